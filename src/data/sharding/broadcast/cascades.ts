@@ -148,7 +148,9 @@ function* findDivergences(
       (one.onDelete ?? one.onUpdate) &&
       (!isSameName(one.parent, table) || findReferencedColumns([one], after).length > 0),
   )
-  const affected = change.hasIntermediateValue && findDependent(set, acting, table, 'onUpdate')
+  // A copy would update a row that was reinserted with another value.
+  const isIndirect = change.hasIntermediateValue || (hasReusedKey && change.hasReplacedValue)
+  const affected = isIndirect && findDependent(set, acting, table, 'onUpdate')
   if (affected)
     found.push({
       message: `the broadcast changes a referenced value of ${table} and writes that row again, so the copies could cascade differently to ${affected}; change the value in a broadcast of its own`,

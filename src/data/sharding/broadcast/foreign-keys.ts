@@ -183,15 +183,21 @@ export function findDependent(
 
 /** Returns conditions that select the children of the parent rows that `ids` select. */
 export function referringConditions(
-  { dialect: { quote } }: Shard,
-  { parent, columns, parentColumns }: Reference,
+  { dialect: { name, quote } }: Shard,
+  { child, parent, columns, parentColumns }: Reference,
   ids: readonly string[],
 ): string[] {
+  // SQLite compares under the collation of the left side, and a foreign key under that of the parent.
+  const joined = columns.map(
+    (column, at) => `referred.${quote(parentColumns[at] ?? '')} = ${quote(child)}.${quote(column)}`,
+  )
+  const head =
+    name === 'sqlite'
+      ? `EXISTS (SELECT 1 FROM ${quote(parent)} AS referred WHERE ${joined.join(' AND ')} AND`
+      : `(${columns.map(quote)}) IN (SELECT ${parentColumns.map(quote)} FROM ${quote(parent)} WHERE`
   const conditions: string[] = []
-  for (let at = 0; at < ids.length; at += rowsPerQuery) {
-    conditions.push(`(${columns.map(quote)}) IN (SELECT ${parentColumns.map(quote)} FROM ${quote(parent)}
-      WHERE ${ids.slice(at, at + rowsPerQuery).join(' OR ')})`)
-  }
+  for (let at = 0; at < ids.length; at += rowsPerQuery)
+    conditions.push(`${head} (${ids.slice(at, at + rowsPerQuery).join(' OR ')}))`)
   return conditions
 }
 

@@ -186,13 +186,24 @@ function* watchOnMysql({ dialect }: Shard, copy: TableCopy, set: ShardSet): Step
     // A cascade fires no trigger, but never inserts. Without any deletion, surplus insertions were rolled back.
     if (inserted > 0 && (yield* readStatus('delete')) > deletesBefore)
       return classify(counts, inserted - counts.added, observed)
+    // With only the trigger of deletions, a reinserted row would make up for a changed key.
+    const hashes =
+      inserted === 0 && changedKeys === 0 && counts.added > 0 ? (observed.written ?? []) : []
+    const kept =
+      hashes.length > 0
+        ? yield* query(
+            `SELECT 1 FROM ${dialect.quote(table)} WHERE ${keyHashSql(dialect, primaryKey)} IN (${hashes.map(Number)})`,
+          )
+        : []
     const surplus = deleted - counts.removed
-    // The triggers may be absent. But each changed key takes an update.
-    const hasUncountedDeletions =
-      surplus < 0 &&
-      changedKeys === 0 &&
-      (yield* readStatus('update')) - updatesBefore <= counts.updated
-    return classify(counts, hasUncountedDeletions ? 0 : surplus, observed)
+    if (kept.length > Math.max(0, surplus))
+      return classify(counts, surplus, { ...observed, changedKeys: 1 })
+    // The triggers of insertions and updates may be absent, or all of them. But each changed key takes an update.
+    const hasSpareUpdates =
+      surplus !== 0 && (yield* readStatus('update')) - updatesBefore > counts.updated
+    const hasUncountedDeletions = surplus < 0 && changedKeys === 0 && !hasSpareUpdates
+    const written = surplus > 0 && hasSpareUpdates ? undefined : observed.written
+    return classify(counts, hasUncountedDeletions ? 0 : surplus, { ...observed, written })
   }
 }
 

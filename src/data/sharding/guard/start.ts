@@ -2,7 +2,7 @@
  * What each process checks in the databases before it uses the shards. A database that is down does not fail the start.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError } from '../../../errors.ts'
+import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../../runtime/sleep.ts'
@@ -46,7 +46,8 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
           partlyGuarded.push(shard.name)
         return [[shard.name, await shard.read(readUniqueness(shard, set.tables), signal)] as const]
       } catch (error) {
-        if (error instanceof ConfigurationError) throw error
+        if (error instanceof ConfigurationError || error instanceof CapabilityMissingError)
+          throw error
         if (set.guard !== false && !signal.aborted) installLater(set, shard, error, signal)
         return []
       }

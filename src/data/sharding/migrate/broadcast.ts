@@ -130,7 +130,9 @@ async function readVersions({ holders }: Draft, isLocking: boolean): Promise<Ver
 
 /** Call it before DDL locks a table. A broadcast visits the databases in another order, and none of them would see the deadlock. */
 export async function waitForBroadcasts(draft: Draft): Promise<void> {
-  if (draft.set.broadcast.length > 0) await readVersions(draft, true)
+  if (draft.set.broadcast.length > 0 && !draft.hasWaitedForBroadcasts)
+    await readVersions(draft, true)
+  draft.hasWaitedForBroadcasts = true
 }
 
 /** Gives every database the next version, so that it ignores the late copy of an earlier broadcast. */
@@ -194,6 +196,7 @@ export async function writeBroadcast<Result>(
   const before = await readFilledTables(draft, source, tables)
   const listChanges = await source.read(watchChanges(set, source, before))
   const firstStep = draft.steps.length
+  const insertedBefore = draft.lastInsertedIn
   const result = await withGuard([source], guardSettings(set, source.dialect, [], true), () =>
     work(source),
   )
@@ -217,6 +220,9 @@ export async function writeBroadcast<Result>(
   for (const target of targets) await writeToJournal(draft, target, write(target))
   // If the source repeated the statement, it could generate other ids. So it gets the writes of a database that had the same rows.
   const equal = targets.find((target) => !differing.has(target))
+  // Those writes generate no id.
+  if (equal && source !== draft.home && draft.lastInsertedIn !== insertedBefore)
+    draft.lastInsertedIn = new Set()
   for (const step of equal ? draft.steps.splice(firstStep) : []) {
     if (step.only !== source.name) draft.steps.push(step)
     if (step.only === equal?.name) draft.steps.push({ ...step, only: source.name })

@@ -41,6 +41,7 @@ export interface Draft extends Layout, JournalState {
   lastInsertedIn?: ReadonlySet<ConnectedShard>
   /** Whether the copies of the broadcast tables that no start has adopted are known to be equal. */
   hasComparedNewTables?: boolean
+  hasWaitedForBroadcasts?: boolean
   /** Sends and collects writes. */
   sender(shard: ConnectedShard): Send
 }

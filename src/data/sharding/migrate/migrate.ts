@@ -11,9 +11,10 @@ import { unsupportedSql } from '../../sql/refusal.ts'
 import { loadLexer, parseStatement } from '../../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Setting, Write } from '../../sql/syntax/tree.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
 import { installGuardIn, warnUnguarded } from '../guard/install.ts'
 import { findMap, getShard, type ShardSet } from '../shard-map.ts'
-import { repairCopies, skipDiscardedVersion } from './broadcast.ts'
+import { repairCopies, skipDiscardedVersion, waitForBroadcasts } from './broadcast.ts'
 import {
   ask,
   type ConnectedShard,
@@ -70,12 +71,21 @@ function requireSameValue({ names }: Setting, { tokens }: TokenizedStatement): v
     )
 }
 
+function requireNoSetConfig({ tree }: ParsedStatement): void {
+  if (descendants(tree).some((node) => node.kind === 'call' && node.name === 'set_config'))
+    throw unsupportedSql(
+      'set_config() would reach only one database',
+      "Use SET in its place, or remove it if it is pg_dump's empty search_path",
+    )
+}
+
 async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
   const parts: Part[] = []
   let open: Part | undefined
   for (const source of (await loadLexer(engineOf(set))).tokenize(text)) {
     const parsed = parseStatement(source, engineOf(set))
     const { tree } = parsed
+    requireNoSetConfig(parsed)
     if (tree.kind === 'setting') requireSameValue(tree, source)
     if (tree.kind === 'transaction' && tree.action === 'begin') continue
     if (tree.kind === 'transaction' && tree.action === 'commit') open = undefined
@@ -106,6 +116,7 @@ async function applyPart(
 ): Promise<Change> {
   draft.settings = await readJournalSettings(draft.home, assigned)
   if (!isAtomic) return applyStepByStep(draft, (statements[0] as Statement).source, file)
+  if (statements.some(({ parsed }) => parsed.tree.kind === 'ddl')) await waitForBroadcasts(draft)
   if (altered) await repairCopies(draft, altered)
   for (const { source, parsed } of statements) {
     if (parsed.tree.kind === 'ddl') await applyInTransaction(draft, source)

@@ -16,7 +16,7 @@ import type { LocalTransaction } from '../pool/local-transaction.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import { findMap, migratingNodes } from '../shard-map.ts'
-import { repairCopies } from './broadcast.ts'
+import { repairCopies, waitForBroadcasts } from './broadcast.ts'
 import {
   connectedShard,
   lockAll,
@@ -113,11 +113,17 @@ function inDraft<Result>(
 ): Promise<Result> {
   return inTransaction(session, async (transaction) => {
     const { progress, context } = transaction
-    const { draft, stepCount } = progress.migration ?? { draft: await beginDraft(transaction) }
+    const {
+      draft,
+      stepCount,
+      commandCount = 0,
+    } = progress.migration ?? { draft: await beginDraft(transaction) }
     // A rollback to a savepoint has restored an earlier count.
     if (stepCount !== undefined && draft.steps.splice(stepCount).length > 0)
       draft.router = undefined
     draft.settings = journalSettings(progress.settings)
+    for (const text of progress.commands.slice(commandCount))
+      for (const { name } of draft.members) draft.steps.push({ text, only: name })
     try {
       return await work(draft)
     } catch (error) {
@@ -133,7 +139,12 @@ function inDraft<Result>(
       const { length } = draft.steps
       const commit = (inTwoPhases: () => Promise<void>) =>
         commitDraft(transaction, { ...draft, steps: draft.steps.slice(0, length) }, inTwoPhases)
-      progress.migration = { draft, stepCount: length, commit }
+      progress.migration = {
+        draft,
+        stepCount: length,
+        commandCount: progress.commands.length,
+        commit,
+      }
     }
   })
 }
@@ -185,7 +196,10 @@ export async function applyDdl(session: SessionState, text: string): Promise<voi
   try {
     if (await isUnsharded(session, ddl)) await sendUnsharded(session, { text, values: [] }, true)
     else if (isTransactional(context.set, ddl))
-      await inDraft(session, (draft) => applyInTransaction(draft, ddl))
+      await inDraft(session, async (draft) => {
+        await waitForBroadcasts(draft)
+        await applyInTransaction(draft, ddl)
+      })
     else await migrate(context.set, text, { signal, settings })
   } finally {
     if (!session.transaction?.progress.migration) invalidateCatalog(context)

@@ -1,6 +1,8 @@
 /** What a migration reads of the catalog. It uses no cache, because its own changes are not committed yet. */
+
 import { textOf } from '../../../primitives/join/runner.ts'
 import { quoteNames } from '../../resharding/schema/engine.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
 import { digestOf } from '../guard/settings.ts'
 import type { Shard } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
@@ -40,6 +42,14 @@ export async function readDdlContext(set: ShardSet, shard: Shard): Promise<DdlCo
     shard,
     `SELECT ${isMysql ? 'DATABASE()' : 'unnest(current_schemas(false))::text'} AS name`,
   )
+  if (
+    schemas.length === 0 &&
+    (await ask(shard, "SELECT 1 WHERE current_setting('search_path') IN ('', '\"\"')")).length > 0
+  )
+    throw unsupportedSql(
+      'With an empty search_path, the sharded tables cannot be told from others',
+      'Remove the statement that empties it',
+    )
   const objects = []
   for (const text of isMysql ? mysqlObjects : [postgresObjects])
     for (const row of await ask(shard, text))

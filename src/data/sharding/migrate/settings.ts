@@ -32,17 +32,25 @@ export async function readJournalSettings(
   if (names.length === 0) return undefined
   const values = await shard.use((tx) => readSettings(engine, tx, names), { isAutocommit: false })
   // Postgres has no value for a form such as RESET ALL.
-  return [...values].filter(([, value]) => engine === 'mysql' || value !== 'NULL')
+  return [...values].filter(([, value]) => engine === 'mysql' || !value.startsWith('NULL'))
 }
 
 /** After a failure, close the connection. */
 export async function sendStep(
   shard: ConnectedShard,
-  { text, values = [], settings }: Step,
+  { text, values = [], settings = [] }: Step,
 ): Promise<void> {
   const options = { isAutocommit: false }
+  // A literal lacks the collation of a user variable, so one that has the value already stays as it is.
+  const present = new Map(
+    await readJournalSettings(
+      shard,
+      settings.map(([name]) => name),
+    ),
+  )
+  const differing = [...new Map(settings)].filter(([name, value]) => present.get(name) !== value)
   const restore = await shard.use(
-    (tx) => applySettings(engineOfShard(shard), tx, new Map(settings)),
+    (tx) => applySettings(engineOfShard(shard), tx, new Map(differing)),
     options,
   )
   await shard.send({ text, values })

@@ -6,7 +6,7 @@ import { TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts
 import { rangeMin, readUniqueness, rivalCounters } from '../guard/uniqueness.ts'
 import type { Shard } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
-import { compareNewTables, completeCopies, repairCopies, waitForBroadcasts } from './broadcast.ts'
+import { compareNewTables, completeCopies, repairCopies } from './broadcast.ts'
 import { checkExistingRows } from './checks/existing-rows.ts'
 import { engineOf, withSpareConnections } from './connections.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
@@ -101,7 +101,6 @@ async function repeatingColumns(
 
 export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement): Promise<void> {
   const planned = await plan(draft, ddl)
-  if (planned.some(({ only }) => only === undefined)) await waitForBroadcasts(draft)
   const repeating = await repeatingColumns(draft, ddl)
   const altered = alteredCopies(draft.set, ddl)
   if (altered.length > 0) await completeCopies(draft)

@@ -39,6 +39,8 @@ interface Progress {
   migration?: {
     readonly draft: Draft
     readonly stepCount: number
+    /** How many of `commands` the steps include. */
+    readonly commandCount: number
     commit(inTwoPhases: () => Promise<void>): Promise<void>
   }
   /** The key or kind of table that it is bound to, as messages name it. */

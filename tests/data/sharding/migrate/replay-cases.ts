@@ -25,6 +25,60 @@ export function replayCases(engine, open) {
     },
   )
 
+  it.runIf(isPostgres)('repeats a file that changes its role and resets its settings', async () => {
+    const { shop, real, interrupted, tablesWith } = await open()
+    await real.a.query('CREATE ROLE keeper')
+    await shop.each((tx) => tx.query('ALTER TABLE users OWNER TO keeper'))
+    const text = `SET ROLE keeper; ALTER TABLE users ADD extra int; RESET ROLE; ${addProduct(3)}; RESET ALL`
+    await expect(interrupted().migrate(text, { id: 'x' })).rejects.toMatchObject(unknown)
+    await shop.migrate(text, { id: 'x' })
+    expect(await tablesWith('extra')).toEqual(['a.users', 'b.users'])
+  })
+
+  it.runIf(isPostgres)('refuses settings that would mislead later statements', async () => {
+    const { shop } = await open()
+    await expect(
+      shop.migrate("SELECT pg_catalog.set_config('timezone', 'UTC', true)"),
+    ).rejects.toThrow(/Use SET/)
+    await expect(
+      shop.migrate("SET search_path = ''; ALTER TABLE public.users ADD extra int"),
+    ).rejects.toThrow(/empty search_path/)
+  })
+
+  it.runIf(isPostgres)(
+    'repeats a transaction of the pool with its deferred constraints',
+    async () => {
+      const { shop, interrupted, expectRows } = await open()
+      await shop.migrate('ALTER TABLE users ALTER CONSTRAINT users_favorite_fkey DEFERRABLE')
+      const runner = await connect(interrupted().pool({ forMigrations: true }))
+      for (const text of [
+        'BEGIN',
+        'SET CONSTRAINTS ALL DEFERRED',
+        'UPDATE users SET favorite = 3',
+        addProduct(3),
+      ])
+        await runner.query(text)
+      await expect(runner.query('COMMIT')).rejects.toThrow()
+      await shop.migrate('')
+      await expectRows([1, 2, 3])
+    },
+  )
+
+  it.runIf(!isPostgres)('keeps the collation of a variable across DDL', async () => {
+    const { shop } = await open()
+    await shop.migrate(`SET @old = 'u1' COLLATE utf8mb4_unicode_ci; ALTER TABLE users MODIFY email varchar(20) COLLATE utf8mb4_unicode_ci;
+      UPDATE users SET email = 'new' WHERE email = @old AND id = 1`)
+    expect(await rowsOf(shop.pool(), "SELECT id FROM users WHERE email = 'new'")).toEqual([
+      { id: 1 },
+    ])
+  })
+
+  it('refuses a last generated id that the source could not repeat', async () => {
+    const { shop } = (await open()).open(undefined, undefined, { defaultDatabase: 'b' })
+    const text = `${addProduct(3)}; UPDATE products SET made = NULL WHERE id = ${isPostgres ? 'lastval()' : 'LAST_INSERT_ID()'}`
+    await expect(shop.migrate(text)).rejects.toThrow(/not known in "a"/)
+  })
+
   it('repeats a parameter that converts itself', async () => {
     const { shop, interrupted } = await open()
     const runner = await connect(interrupted().pool({ forMigrations: true }))

@@ -1,11 +1,39 @@
 /** Broadcast tables beside other transactions, and in sessions with other accounts or time zones. */
+import postgresJs from 'postgres'
 import { expect, it, onTestFinished } from 'vitest'
 import { mariadb } from '../../../../src/drivers/mariadb/index.ts'
+import { postgres } from '../../../../src/drivers/postgres/index.ts'
 import { range, rowsOf } from '../pool/fixture.ts'
 import { intercepted } from './empty-shop.ts'
 import { addProduct, connect } from './favorites.ts'
 
 export function sessionCases(engine, open) {
+  it.runIf(engine === 'postgres')('names the client or the policy that is in the way', async () => {
+    const { real, url, open: another } = await open()
+    const urlOf = (name) => new URL(url.replace(/a$/, name))
+    const withPostgresJs = (_, name) => {
+      const client = postgresJs(urlOf(name).href)
+      onTestFinished(() => client.end())
+      return postgres(client)
+    }
+    await expect(another(undefined, withPostgresJs).node.start()).rejects.toMatchObject({
+      code: 'capability-missing',
+    })
+
+    await real.a.query('CREATE USER tenant')
+    for (const database of [real.a, real.b])
+      await database.query(
+        'GRANT ALL ON ALL TABLES IN SCHEMA public TO tenant; ALTER TABLE users ENABLE ROW LEVEL SECURITY',
+      )
+    await real.b.query(addProduct(9))
+    const { shop } = another(undefined, (_, name) =>
+      postgres(Object.assign(urlOf(name), { username: 'tenant' }).href),
+    )
+    await expect(shop.broadcast((tx) => tx.query(addProduct(3)))).rejects.toThrow(
+      /could cascade to users.*bypasses row-level/,
+    )
+  })
+
   it.runIf(engine === 'postgres')(
     'lets DDL wait for an open broadcast before it locks a table',
     async () => {

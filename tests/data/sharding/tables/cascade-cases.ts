@@ -1,16 +1,8 @@
 /** Cascades from broadcast tables to sharded ones, for each engine. */
 import { expect, it } from 'vitest'
-import { byHash } from '../../../../src/data/index.ts'
-import { inTurn, rowsIn } from '../../resharding/moving.ts'
-import { sql } from '../connect.mjs'
 import type { Fixture } from '../fixture.ts'
-
-const broadcastTables = [
-  'CREATE TABLE regions (id INT PRIMARY KEY)',
-  `CREATE TABLE plans (id INT PRIMARY KEY, code INT UNIQUE, price INT, region INT,
-    FOREIGN KEY (region) REFERENCES regions (id) ON DELETE CASCADE)`,
-  'CREATE TABLE rates (id INT PRIMARY KEY)',
-]
+import { rewrittenRowCases } from './rewritten-row-cases.ts'
+import { broadcastTables, seatsOf } from './seats.ts'
 
 const partitionedTables = [
   ...broadcastTables.filter((text) => !text.includes('plans')),
@@ -19,50 +11,10 @@ const partitionedTables = [
   'CREATE TABLE plans_high PARTITION OF plans DEFAULT',
 ]
 
-export function cascadeCases({ engine, databases, open }: Fixture): void {
-  const isMysql = engine === 'mysql' || engine === 'mariadb'
+export function cascadeCases(fixture: Fixture): void {
+  const { engine, isMysql, openSeats, deleting, off, on } = seatsOf(fixture)
 
-  /** Plans 1 to 12 have one seat each, and 20 and 21 have none. */
-  async function openSeats(foreignKey: string, guard?: boolean, tables = broadcastTables) {
-    const { a, b } = await databases(
-      ['a', 'b'],
-      ...tables,
-      `CREATE TABLE seats (id INT PRIMARY KEY, owner INT, plan INT, FOREIGN KEY ${foreignKey})`,
-    )
-    const { broadcast, shard } = open({
-      databases: { a, b },
-      placement: byHash({ buckets: 8 }),
-      tables: { seats: 'owner' },
-      broadcast: ['regions', 'plans', 'rates'],
-      guard,
-    })
-    const change = (...texts: string[]) => broadcast((tx) => inTurn(tx, texts))
-    const used = Array.from({ length: 12 }, (_, at) => at + 1)
-    await change(
-      'INSERT INTO regions VALUES (1)',
-      'INSERT INTO rates (id) VALUES (1)',
-      `INSERT INTO plans VALUES ${[...used, 20, 21].map((id) => `(${id}, ${id}, 0, 1)`)}`,
-    )
-    for (const id of used)
-      await shard(id).transaction((tx) => sql(tx, `INSERT INTO seats VALUES (${id}, ${id}, ${id})`))
-    const seats = () => rowsIn([a, b], 'SELECT * FROM seats')
-    const dump = async () => [await seats(), await rowsIn([a, b], 'SELECT * FROM plans')]
-    async function refused(message: RegExp, ...texts: string[]) {
-      const before = await dump()
-      await expect(change(...texts), String(texts)).rejects.toMatchObject({
-        outcome: 'invalid',
-        message: expect.stringMatching(message),
-      })
-      expect(await dump()).toEqual(before)
-    }
-    const [{ id: inB }] = await b.ask('SELECT id FROM seats')
-    const [{ id: inA }] = await a.ask('SELECT id FROM seats')
-    return { change, refused, seats, inA, inB, a, b }
-  }
-  const deleting = '(plan) REFERENCES plans (id) ON DELETE CASCADE'
-  const [off, on] = isMysql
-    ? ['foreign_key_checks = 0', 'foreign_key_checks = 1']
-    : ['session_replication_role = replica', 'session_replication_role = origin']
+  rewrittenRowCases(fixture)
 
   it.each([undefined, false])(
     'SH-4: refuses a changed primary key among other changes, with guard: %s',
@@ -83,120 +35,6 @@ export function cascadeCases({ engine, databases, open }: Fixture): void {
       expect(await seats()).toHaveLength(11)
     },
   )
-
-  it('SH-4: refuses a reinserted row, unless no sharded table depends on it', async () => {
-    const { change, refused, seats, inB } = await openSeats(deleting)
-    const message = /deletes and inserts the same row of (plans|regions)/
-    const insert = `INTO plans VALUES (${inB}, ${inB}, 0, 1)`
-    await refused(message, `DELETE FROM plans WHERE id = ${inB}`, `INSERT ${insert}`)
-    if (engine !== 'postgres') await refused(message, `REPLACE ${insert}`)
-    await refused(
-      message,
-      'DELETE FROM regions',
-      'INSERT INTO regions VALUES (1)',
-      `INSERT ${insert}`,
-    )
-    await change(
-      'DELETE FROM rates',
-      'INSERT INTO rates VALUES (1), (2)',
-      `INSERT INTO plans VALUES (1, 1, 5, 1), (30, 30, 5, 1) ${isMysql ? 'ON DUPLICATE KEY UPDATE' : 'ON CONFLICT (id) DO UPDATE SET'} price = 5`,
-      'DELETE FROM plans WHERE id = 20',
-    )
-    expect(await seats()).toHaveLength(12)
-  })
-
-  it('SH-4: refuses a changed primary key that the counters miss without the guard', async () => {
-    const { refused, inB } = await openSeats(`${deleting} ON UPDATE CASCADE`, false)
-    await refused(
-      /primary keys of plans/,
-      `UPDATE plans SET id = 99 WHERE id = ${inB}`,
-      'INSERT INTO plans (id) VALUES (70)',
-      'DELETE FROM plans WHERE id = 70',
-    )
-  })
-
-  it('SH-4: refuses a primary key that a cascade changes among other rows', async () => {
-    const { change, refused, inB } = await openSeats(deleting, true, [
-      'CREATE TABLE regions (id INT PRIMARY KEY)',
-      'CREATE TABLE rates (id INT PRIMARY KEY)',
-      `INSERT INTO rates VALUES (0), ${Array.from({ length: 20 }, (_, at) => `(${at + 2})`)}`,
-      `CREATE TABLE plans (id INT PRIMARY KEY, code INT, price INT, region INT,
-        FOREIGN KEY (id) REFERENCES rates (id) ON UPDATE CASCADE, FOREIGN KEY (price) REFERENCES rates (id) ON UPDATE CASCADE)`,
-    ])
-    await change(`UPDATE plans SET price = ${inB} WHERE id = 20`)
-    await refused(/primary keys of plans/, `UPDATE rates SET id = 99 WHERE id = ${inB}`)
-  })
-
-  it('SH-4: reinserts rows to which no other database refers', async () => {
-    const { change, seats, inA, a, b } = await openSeats(deleting)
-    await change(
-      `DELETE FROM plans WHERE id IN (20, ${inA})`,
-      `INSERT INTO plans VALUES (20, 20, 5, 1), (${inA}, ${inA}, 0, 1)`,
-    )
-    expect(await seats()).toHaveLength(11)
-    for (const database of [a, b]) await database.ask('DELETE FROM seats')
-    await change(
-      'DELETE FROM regions',
-      'INSERT INTO regions VALUES (1)',
-      'INSERT INTO plans VALUES (1, 1, 7, 1)',
-    )
-    expect(await b.ask('SELECT price FROM plans')).toEqual([{ price: 7 }])
-  })
-
-  it('SH-4: lets a new row change its key and its referenced value', async () => {
-    const { change, b } = await openSeats(
-      '(plan) REFERENCES plans (code) ON UPDATE CASCADE ON DELETE CASCADE',
-    )
-    await change(
-      'INSERT INTO plans VALUES (30, 30, 0, 1), (31, 31, 0, 1)',
-      'UPDATE plans SET code = 40 WHERE id = 30',
-      'UPDATE plans SET id = 50 WHERE id = 30',
-      'DELETE FROM plans WHERE id = 31',
-    )
-    expect(await b.ask('SELECT id, code FROM plans WHERE id > 21')).toEqual([{ id: 50, code: 40 }])
-  })
-
-  it('SH-4: refuses a reinserted row after its key column was renamed', async () => {
-    const { refused, inB, a, b } = await openSeats(deleting)
-    for (const database of [a, b]) await database.ask('ALTER TABLE plans RENAME COLUMN id TO plan')
-    await refused(
-      /the same row/,
-      `DELETE FROM plans WHERE plan = ${inB}`,
-      `INSERT INTO plans VALUES (${inB}, ${inB}, 0, 1)`,
-    )
-  })
-
-  it('SH-4: refuses a reinsertion that clears a shard key in the source alone', async () => {
-    const { refused, inA } = await openSeats('(owner) REFERENCES plans (id) ON DELETE SET NULL')
-    await refused(
-      /the same row|shard key/,
-      `DELETE FROM plans WHERE id = ${inA}`,
-      `INSERT INTO plans VALUES (${inA}, ${inA}, 0, 1)`,
-    )
-  })
-
-  it.runIf(engine !== 'sqlite')('SH-4: reloads a table with foreign keys off', async () => {
-    const { change, refused, seats, inB, b } = await openSeats(deleting)
-    const rows = Array.from({ length: 12 }, (_, at) => `(${at + 1}, ${at + 1}, 5, 1)`)
-    const reload = ['DELETE FROM plans', `INSERT INTO plans VALUES ${rows}`]
-    await refused(
-      /the same row/,
-      `DELETE FROM plans WHERE id = ${inB}`,
-      `SET ${off}`,
-      ...reload,
-      `SET ${on}`,
-    )
-    if (!isMysql)
-      await refused(
-        /the same row/,
-        'ALTER TABLE plans DISABLE TRIGGER USER',
-        ...reload,
-        'ALTER TABLE plans ENABLE TRIGGER USER',
-      )
-    await change(`SET ${off}`, ...reload, `SET ${on}`)
-    expect(await seats()).toHaveLength(12)
-    expect(await b.ask('SELECT DISTINCT price FROM plans')).toEqual([{ price: 5 }])
-  })
 
   it('SH-4: refuses a changed primary key beside a reinserted row', async () => {
     const { refused, inB } = await openSeats(deleting)
