@@ -121,7 +121,7 @@ export const kinds = {
           const writers = new Set()
           let commits = 0
           interrupt(context, (text, client) => {
-            if (/^INSERT INTO .?tariff/i.test(text)) writers.add(client)
+            if (/^\s*INSERT INTO .?tariff/i.test(text)) writers.add(client)
             return /^COMMIT/i.test(text) && writers.delete(client) && ++commits > 1
           })
           await Promise.race([migrate(), until(() => commits > 1)])
