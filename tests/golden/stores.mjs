@@ -17,6 +17,7 @@ export const releases = {
   0.2: 'cea6a7cf198d3c03145d3a122a5cbb890f6105f8',
   0.3: '008857356b26166ad5092edecde237c333239320',
   0.4: '5cfcd2f7c76731fca1b9c06877f08c091a8718aa',
+  0.5: '40f476cec4b056e58fcd9b12499f38e8f1b6a1c0',
 }
 
 /** The folder of a commit, built from the repository's history on first use. */
