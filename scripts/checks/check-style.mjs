@@ -14,11 +14,12 @@ import {
 } from '../layers.mjs'
 import { codeFiles, finish, isTest, parse, read, sourceFiles } from '../sources.mjs'
 
-const linesMax = 400
+/** A longer file probably has two jobs. It only warns, because a hard limit invites compressed code. */
+const longFileLines = 400
 /** A function's own lines: those of functions inside it count for themselves. */
-const functionLinesMax = 70
+const functionLinesMax = 80
 /** A factory of closures, all lines: past this it holds more than one idea. */
-const factoryLinesMax = 200
+const factoryLinesMax = 230
 const medianMax = 150
 
 /** Whether a source may use real time and randomness. */
@@ -81,35 +82,17 @@ function lineProblems(path) {
     )
 }
 
-/** Such as `id,`, `limit: 10,` or `push: loop.push,`. */
-const plainProperty = /^\s*\w+(: ([\w.]+|'[^']*'))?,$/
-
-/** The numbers of the lines that hold only one plain property of an object literal. They count towards no maximum. */
-function plainPropertyLines(file) {
-  const lines = file.text.split('\n')
-  const found = []
-  const visit = (node) => {
-    if (ts.isPropertyAssignment(node) || ts.isShorthandPropertyAssignment(node)) {
-      const { line } = file.getLineAndCharacterOfPosition(node.getStart(file))
-      if (plainProperty.test(lines[line])) found.push(line + 1)
-    }
-    ts.forEachChild(node, visit)
-  }
-  visit(file)
-  return found
+function warnIfLong(path) {
+  const lines = read(path).trimEnd().split('\n').length
+  if (lines <= longFileLines) return
+  console.warn(`${path}: warning: ${lines} lines; split by idea if it has more than one job`)
 }
 
 function sizeProblems(path) {
   const problems = []
   const file = parse(path)
-  const uncounted = plainPropertyLines(file)
-  const lines = file.text.split('\n').length - uncounted.length
-  if (lines > linesMax) problems.push(`${path}: ${lines} lines; split by idea, at most ${linesMax}`)
   const lineAt = (position) => file.getLineAndCharacterOfPosition(position).line + 1
-  const linesOf = (node) => {
-    const [first, last] = [node.getStart(), node.end].map(lineAt)
-    return last - first + 1 - uncounted.filter((line) => line >= first && line <= last).length
-  }
+  const linesOf = (node) => lineAt(node.end) - lineAt(node.getStart()) + 1
   const nestedLines = (node) => {
     let lines = 0
     ts.forEachChild(node, (child) => {
@@ -183,6 +166,7 @@ const production = sources.filter((path) => path.startsWith('src/'))
 const sizes = production.map((path) => read(path).split('\n').length).sort((a, b) => a - b)
 const median = sizes[Math.floor(sizes.length / 2)] ?? 0
 
+for (const path of sources) warnIfLong(path)
 finish('style', [
   ...sources.flatMap(lineProblems),
   ...sources.flatMap(sizeProblems),

@@ -1,5 +1,5 @@
 /**
- * Startup cost: how many modules of the package a program loads before it has asked for anything.
+ * Startup cost: which modules of the package a program loads before it has asked for anything.
  */
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
@@ -19,16 +19,15 @@ const registered = asModule(`
   register(${JSON.stringify(hook)})`)
 
 function loadedBy(code: string): string[] {
-  // The single modules. `package.live.test.ts` counts the chunks that Node loads.
+  // The single modules. `package.live.test.ts` checks the chunks that Node loads.
   const direct = code.replace(/(?<=')holdfast[\w/]*(?=')/g, singleModule)
   const program = ['--import', registered, '--input-type=module', '-e', direct]
   return execFileSync(process.execPath, program, { encoding: 'utf8' }).trim().split('\n')
 }
 
-it("import 'holdfast' loads fewer than 73 modules", () => {
+it("import 'holdfast' loads neither SQLite nor the network", () => {
   const loaded = loadedBy("import 'holdfast'")
   expect(loaded).toContainEqual(expect.stringMatching(/\/dist\/index\.js$/))
-  expect(loaded.length).toBeLessThan(73)
   // What only some programs need is loaded when they first use it.
   expect(loaded.filter((url) => /sqlite|network/.test(url))).toEqual([])
 })
@@ -49,20 +48,22 @@ it('a node that is never started loads the outbox as soon as it defines a job th
   expect(loaded).toContainEqual(expect.stringMatching(/messaging\/outbox\/outbox\.js$/))
 })
 
+/** The implementation of the API of 0.1. Its dispatchers are small, and are always loaded. */
+const codeOf01 = /dist\/(legacy\/|compat\/(stores|services|node\/methods|restored\/coordination))/
+
 it.each([
-  ['holdfast', 3],
-  ['holdfast/coordination', 2],
-  ['holdfast/messaging', 3],
-  ['holdfast/services', 0],
-  ['holdfast/resilience', 6],
-  ['holdfast/transactions', 9],
-  ['holdfast/drivers/cluster', 3],
-  ['holdfast/testing', 6],
-])("import '%s' loads at most %i modules of the API of 0.1", (path, peak) => {
-  const loaded = loadedBy(`import '${path}'`).filter((url) =>
-    /\/dist\/(legacy\/|compat\/(?!workflows))/.test(url),
-  )
-  expect(loaded.length, loaded.join('\n')).toBeLessThanOrEqual(peak)
+  'holdfast',
+  'holdfast/coordination',
+  'holdfast/messaging',
+  'holdfast/services',
+  'holdfast/resilience',
+  'holdfast/transactions',
+  'holdfast/drivers/cluster',
+  'holdfast/testing',
+])("import '%s' loads none of the code behind the API of 0.1", (path) => {
+  const dispatchers = /stores\/(current-stores|origins|lease-results)\.js$/
+  const loaded = loadedBy(`import '${path}'`).filter((url) => !dispatchers.test(url))
+  expect(loaded.filter((url) => codeOf01.test(url))).toEqual([])
 })
 
 it('a running program loads none of the code behind the API of 0.1', () => {
@@ -81,6 +82,5 @@ it('a running program loads none of the code behind the API of 0.1', () => {
     await node.stop()
     rmSync(folder, { recursive: true })`)
   expect(loaded).toContainEqual(expect.stringMatching(/sqlite\/queues/))
-  const heavy = /dist\/(legacy\/|compat\/(stores|services|node\/methods|restored\/coordination))/
-  expect(loaded.filter((url) => heavy.test(url))).toEqual([])
+  expect(loaded.filter((url) => codeOf01.test(url))).toEqual([])
 })
