@@ -105,10 +105,12 @@ export interface LogLine {
 }
 
 export interface LogFilter extends Waiting {
+  /** Only lines from this time on. */
   readonly since?: Date | undefined
   /** Only lines of exactly this level. */
   readonly level?: LogLevel | undefined
   /** 32 hex digits. */
   readonly trace?: string | undefined
+  /** Only lines of this process. */
   readonly process?: string | undefined
 }

@@ -76,6 +76,7 @@ export interface Logs extends Running {
   flush(
     options?: Waiting & { readonly timeoutMs?: number; readonly final?: boolean },
   ): Promise<void>
+  /** Returns the counts of this process's collector. */
   stats(): LogStats
 }
 

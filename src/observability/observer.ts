@@ -66,6 +66,7 @@ export type Fields = Readonly<Record<string, unknown>>
 export interface SpanOptions {
   /** The span kind of OpenTelemetry. Default `internal`. */
   readonly kind?: 'internal' | 'client' | 'server' | 'producer' | 'consumer'
+  /** The attributes with which the span starts. */
   readonly attributes?: Fields
   /** The remote parent: the `traceparent` that came with the call or the message. */
   readonly parent?: string | undefined

@@ -98,12 +98,15 @@ export interface BranchStore<Tx> extends BranchNotes {
 /** The statements of a branch. They throw the client's own errors, and have no time limit. */
 export interface SessionBranch {
   readonly id: BranchId
+  /** Begins the branch's transaction. */
   begin(): Promise<unknown>
+  /** Prepares the transaction: the first phase of the commit. */
   prepare(): Promise<unknown>
   /** After `prepare`. */
   finish(outcome: BranchOutcome): Promise<unknown>
   /** These two are for a branch that is not prepared. */
   commitOnePhase(): Promise<unknown>
+  /** Rolls the branch back. */
   rollback(): Promise<unknown>
 }
 
@@ -111,6 +114,7 @@ export interface Branch<Tx> {
   readonly tx: Tx
   /** Whether the work has ended the transaction itself, so that a rollback cannot undo it. */
   hasEnded?(): boolean
+  /** Prepares the transaction: the first phase of the commit. */
   prepare(): Promise<void>
   /** Ends it and returns the connection. Only a prepared branch commits. */
   finish(outcome: BranchOutcome): Promise<void>

@@ -84,6 +84,7 @@ export type DriverStores<Offered extends Port = never> = {
   readonly migrations?: MigrationTarget
   /** What `holdfast move` had stored about the namespace when the driver opened. */
   readonly moveMark?: string | undefined
+  /** Closes the stores. */
   close(): Promise<void>
 }
 

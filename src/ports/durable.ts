@@ -46,7 +46,10 @@ export interface UntilOptions extends Waiting {
   readonly until?: 'decided' | 'ended'
 }
 
-type UntilDecided = Waiting & { readonly until: 'decided' }
+type UntilDecided = Waiting & {
+  /** Resolves as soon as the outcome is decided. */
+  readonly until: 'decided'
+}
 
 /** `pending` names the steps that have yet to apply the outcome. */
 export type DecidedEnd<End> = End & { readonly pending: readonly string[] }

@@ -140,8 +140,9 @@ export interface Waiting {
 
 /** The options of every call that lists a page of results. */
 export interface Page extends Waiting {
+  /** Continues a listing after this position. */
   readonly after?: string
-  /** 1 to 1_000. */
+  /** The maximum number of results. 1 to 1_000. */
   readonly limit?: number
 }
 

@@ -109,6 +109,7 @@ export interface ReceiveOptions {
 }
 
 export interface Receiver {
+  /** Called for each message that the store hands to this consumer. */
   delivered(delivery: Delivery): void
   /**
    * Others may get this delivery's message: stop working on it. It stays in flight until it is settled,

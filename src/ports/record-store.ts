@@ -23,6 +23,7 @@ export interface RecordStore {
   /** Without it, `store` is composed from the methods below. A wrapper that changes values or names must wrap or omit it. */
   readonly entries?: EntryStore
 
+  /** Reads a record, or returns `undefined` if it does not exist. */
   get(space: string, key: string): Promise<StoredRecord | undefined>
 
   /**

@@ -14,5 +14,6 @@ export interface SqlDatabase {
    * @returns a function that stops listening.
    */
   listen(topic: string, wake: () => void): () => void
+  /** Closes the database. */
   close(): Promise<void>
 }

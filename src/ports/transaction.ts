@@ -33,6 +33,7 @@ export interface SqlTransaction {
 
 /** A database of better-sqlite3 or node:sqlite in which a transaction is open. */
 export interface SyncTransaction {
+  /** Compiles a statement. */
   prepare(text: string): { all(...values: never[]): unknown[] }
 }
 
@@ -122,7 +123,7 @@ export interface Database<Tx> {
 }
 
 export interface DatabaseTransactionOptions {
-  /** Default: that of the connection. SQLite is always serializable. */
+  /** The isolation level. Default: that of the connection. SQLite is always serializable. */
   readonly isolation?: Isolation
   /** Postgres and MariaDB then refuse writes and row locks. SQLite ignores it. Default `false`. */
   readonly readOnly?: boolean

@@ -21,6 +21,7 @@ export interface StoredValue {
 }
 
 export interface VersionedOptions<Value, Input = unknown> extends Versioned<Value, Input> {
+  /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: JSON. */
   readonly codec?: Codec | undefined
 }
 

@@ -10,6 +10,7 @@
 import { ConfigurationError } from '../errors.ts'
 
 export interface Disk {
+  /** Opens a file. */
   open(path: string, mode: OpenMode): Promise<DiskFile>
   /** Replaces the target atomically. */
   rename(source: string, target: string): Promise<void>
@@ -19,6 +20,7 @@ export interface Disk {
   list(path: string): Promise<readonly string[]>
   /** Creates the folder and its parents. */
   makeDirectory(path: string): Promise<void>
+  /** Makes the creation, renaming and removal of the folder's files durable. */
   syncDirectory(path: string): Promise<void>
   /** Follows links. @returns `undefined` if there is no regular file. */
   stat(path: string): Promise<FileStatus | undefined>
@@ -66,9 +68,13 @@ export interface DiskFile {
     bytes: Uint8Array,
     hints?: { readonly syncsNext: boolean },
   ): Promise<void>
+  /** Makes earlier writes durable. */
   sync(): Promise<void>
+  /** Sets the length of the file. */
   truncate(sizeBytes: number): Promise<void>
+  /** Returns the length of the file. */
   sizeBytes(): Promise<number>
+  /** Closes the file. */
   close(): Promise<void>
 }
 

@@ -120,6 +120,7 @@ export interface ServiceRecord {
 export interface ConnectOptions {
   /** 1 to 600_000. */
   readonly timeoutMs: number
+  /** Aborts the attempt to connect. */
   readonly signal?: AbortSignal
 }
 
@@ -174,6 +175,7 @@ export interface ByteStream {
 }
 
 export interface StreamReceiver {
+  /** Called with the bytes that have arrived. */
   data(bytes: Uint8Array): void
   /** The other side closed the connection gracefully. */
   ended(): void
@@ -193,5 +195,6 @@ export interface DatagramSocket {
   readonly address: string
   /** Sends without any confirmation. */
   send(target: string, bytes: Uint8Array): void
+  /** Closes the socket. */
   close(): Promise<void>
 }

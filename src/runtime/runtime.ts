@@ -66,9 +66,11 @@ export interface TurnListener {
   readonly about: { readonly workflow: string; readonly id: string }
   /** The function went on from an await of its own, so other callbacks can run before the turn ends. Only rejections are caught. */
   readonly isShared?: boolean
+  /** Called when a promise of the turn rejects without a handler. */
   onUnhandledRejection(promise: unknown, reason: unknown): void
   /** The function has awaited such a promise after all. */
   onRejectionHandled(promise: unknown): void
+  /** Called when a callback of the turn throws. */
   onUncaughtException(error: unknown): void
 }
 
@@ -93,6 +95,7 @@ export interface Cryptography {
   decrypt(key: Uint8Array, encrypted: string, associated: string): string | undefined
   /** `encrypt` for bytes, without Base64. Encrypted backups need it. */
   encryptBytes?(key: Uint8Array, nonce: string, plain: Uint8Array, associated: string): Uint8Array
+  /** `decrypt` for bytes. */
   decryptBytes?(key: Uint8Array, encrypted: Uint8Array, associated: string): Uint8Array | undefined
 }
 

@@ -24,6 +24,7 @@ export interface SqlEngine {
 }
 
 export interface SqlOpenOptions {
+  /** The file of the database. */
   readonly path: string
   /**
    * SQL scripts, applied in order, each once, in one transaction. The number applied is kept in

@@ -15,6 +15,7 @@ export interface Attempt<Input = unknown, Output = unknown> extends Operation<In
 
 export interface HistoryJudge<Input = unknown, Output = unknown> {
   readonly name: string
+  /** Checks a recorded history. */
   judge(history: readonly Attempt<Input, Output>[]): HistoryJudgement
 }
 

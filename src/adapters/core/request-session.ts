@@ -27,5 +27,6 @@ export interface RequestSession<Data> {
    * change. If a login is submitted twice within ten seconds, the second request gets a session of its own.
    */
   renew(change?: (data: Data) => Data): Promise<Data>
+  /** Ends the session, as at a logout. */
   delete(): Promise<void>
 }

@@ -45,6 +45,7 @@ export interface HoldfastModuleOptions<Data>
   extends StopOptions,
     HealthOptions,
     SessionCookieOptions {
+  /** The node that the module provides to the application. */
   readonly node: HoldfastNode
   /** Every request gets `request.holdfast.session`, before the guards run. */
   readonly sessions?: Sessions<Data>
@@ -71,7 +72,9 @@ export interface HoldfastModuleOptions<Data>
 }
 
 export interface HoldfastModuleAsyncOptions<Data> {
+  /** The modules that export the providers in `inject`. */
   readonly imports?: DynamicModule['imports']
+  /** The providers to pass to `useFactory`, in order. */
   readonly inject?: FactoryProvider['inject']
   /** Gets the providers of `inject`. It runs once for each application, so each can have its own node. */
   readonly useFactory: (

@@ -18,7 +18,10 @@ export const processorMark: string = 'holdfast:processor'
 export type ProcessorOptions<Input = unknown> =
   | Partial<ConsumeOptions>
   | JobConsumeOptions<Input>
-  | { readonly version: number }
+  | {
+      /** Only for a workflow: the version that this processor runs. */
+      readonly version: number
+    }
 
 /** Options, or a function that gets the provider after its `onModuleInit`, and so can use what that has injected. */
 export type ProvidedOptions<Provider, Input = unknown> =

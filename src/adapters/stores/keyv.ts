@@ -14,9 +14,13 @@ export interface KeyvStore {
   /** Keyv sets it. */
   namespace?: string | undefined
   readonly opts: object
+  /** Returns the value, or `undefined` if the key has none. */
   get<Value>(key: string): Promise<Value | undefined>
+  /** Stores the value, which expires after `ttlMs` if that is given. */
   set(key: string, value: unknown, ttlMs?: number): Promise<boolean>
+  /** Whether the key has a value. */
   has(key: string): Promise<boolean>
+  /** Removes the key, and returns whether it existed. */
   delete(key: string): Promise<boolean>
   /** Deletes the keys of this namespace. */
   clear(): Promise<void>

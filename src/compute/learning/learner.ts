@@ -14,7 +14,9 @@ export interface Learner<Prediction, Parameters = unknown, State = unknown> {
   readonly labelType?: 'number' | 'boolean' | 'string'
   /** Adds the terms of one row. @param state JSON; `undefined` in the first round. */
   add(into: Statistics, state: State | undefined, features: Vector, label: Prediction): void
+  /** Computes the parameters and the next state from the totals of a round. */
   step(totals: Statistics, state: State | undefined): Step<Parameters, State>
+  /** Applies trained parameters to the features of one row. */
   predict(parameters: Parameters, features: Vector): Prediction
 }
 

@@ -22,11 +22,17 @@ export interface PartialStatistics {
 }
 
 export interface Statistics {
+  /** Adds the terms of one row to the sums of a group. */
   add(group: Group, terms: Vector): void
+  /** Offers a point for the sample. */
   addToSample(point: Vector): void
+  /** Adds the statistics of another task. */
   merge(partial: PartialStatistics): void
+  /** Returns the statistics in the form that `merge` takes. */
   partial(): PartialStatistics
+  /** The groups to which rows were added. */
   groups(): Group[]
+  /** The number of rows in a group. */
   count(group: Group): number
   /** Empty if nothing was added. */
   means(group: Group): Vector

@@ -23,6 +23,7 @@ import { type RoundWork, runRounds, sumSplit, validateFeatures } from './rounds.
 import type { ModelData, TrainingOptions } from './types.ts'
 
 export interface Model<Item, Prediction, Parameters = unknown> extends ModelData<Parameters> {
+  /** Applies the trained model to one item. */
   predict(item: Item): Prediction
 }
 

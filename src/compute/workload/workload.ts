@@ -37,6 +37,7 @@ export interface Workload extends Running {
   readonly name: string
   /** Sets the replica count. Resolves when it is stored, not when the replicas run. */
   scale(copies: number): Promise<void>
+  /** Reads the current state of the workload and its replicas. */
   status(): Promise<WorkloadStatus>
   /** Starts a rolling update with the same definition, as after new files were deployed. Each call starts a new one. */
   restart(): Promise<void>

@@ -15,7 +15,9 @@ export type Order = 'before' | 'after' | 'equal' | 'concurrent'
 export interface VectorClock {
   /** @param replica 1 to 200 characters without a comma. */
   tick(replica: string): VectorClock
+  /** Returns a clock with the larger counter of each process. */
   merge(other: VectorClock): VectorClock
+  /** Tells whether this clock is before, after, equal to or concurrent with the other. */
   compare(other: VectorClock): Order
   /** Equal clocks have equal texts. */
   toString(): string

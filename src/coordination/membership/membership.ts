@@ -34,11 +34,13 @@ export interface Membership extends Observed<readonly Member[]> {
 export interface Detector {
   /** The detector's name, for display. */
   readonly detector: string
+  /** Opens the group of this name. `membership` calls it. */
   group(node: HoldfastNode, name: string): MemberGroup
 }
 
 /** A failure detector that runs for one group. */
 export interface MemberGroup {
+  /** Makes this process a member until the result is stopped. */
   join(metadata: Member['metadata']): Promise<Running>
   /** Starts watching the list of members. */
   follow(): Promise<StateSource<readonly Member[]>>

@@ -85,6 +85,7 @@ export interface Cache<Value, Miss, Input = Value> {
   invalidate<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
   /** Preloads up to 1_000_000 keys. It never overwrites a newer value, and stops at the first failure. */
   warm(keys: readonly string[], options?: WarmOptions): Promise<void>
+  /** Returns the hits, misses and loads of this process. */
   stats(): CacheStats
 }
 
@@ -96,9 +97,11 @@ export interface CacheStats extends Readonly<Counts> {
 type OptionsFor<Read, Written> = Omit<CacheOptions<Read>, 'schema' | 'save' | 'saveEveryMs'> &
   Saves<Written, Read>
 type SchemaOptions<Value, Input> = OptionsFor<NoInfer<Value>, NoInfer<Input>> & {
+  /** Validates values, and gives them their type. */
   readonly schema: SchemaOption<Value, Input>
 }
 type JsonOptions<Value> = OptionsFor<NoInfer<AsJson<Value>>, Value> & {
+  /** Without a schema, values are not validated. */
   readonly schema?: undefined
   readonly codec?: undefined
 }

@@ -20,8 +20,11 @@ export interface Crdt<State> {
 
 /** Items are JSON of up to 1_024 characters, compared by value. An addition wins over a concurrent deletion. */
 export interface OrSet<Item, Input = Item> {
+  /** Adds the item on this replica. Gossip carries it to the others. */
   add(item: Input | Item): void
+  /** Removes the additions of the item that this replica has seen. */
   delete(item: Input | Item): void
+  /** Whether this replica has the item. */
   has(item: Input | Item): boolean
   /** In the same order on all replicas. */
   values(): readonly Item[]
@@ -36,8 +39,11 @@ export interface PnCounter {
 
 /** Keys have up to 1_024 characters, values up to 65_536 as JSON. Of two concurrent writes to a key, one is lost. */
 export interface LwwMap<Value, Input = Value> {
+  /** Sets the key on this replica. Of concurrent writes, the last wins. */
   set(key: string, value: Input | Value): void
+  /** Returns the value, or `undefined` if the key has none. */
   get(key: string): Value | undefined
+  /** Removes the key. */
   delete(key: string): void
   /** Sorted. */
   keys(): readonly string[]

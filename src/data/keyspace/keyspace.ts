@@ -70,6 +70,7 @@ export interface KeyspaceCallOptions extends Waiting {
 
 /** A key has 1 to 512 characters, and a value is JSON of at most 262_144. */
 export interface Keyspace<Value, Input = Value> extends Running {
+  /** Returns the value, or `undefined` if the key has none. */
   get(key: string, options?: KeyspaceCallOptions): Promise<Value | undefined>
   /**
    * Replaces all versions that the responding replica has.
@@ -82,6 +83,7 @@ export interface Keyspace<Value, Input = Value> extends Running {
     change: (value: Value | undefined) => Input,
     options?: KeyspaceCallOptions,
   ): Promise<void>
+  /** Removes the key. */
   delete(key: string, options?: KeyspaceCallOptions): Promise<void>
   /** Returns a token, small enough for a cookie, that covers everything this process has read and written. */
   position(): string

@@ -134,6 +134,7 @@ export interface SearchIndex<Document, Input = Document> {
    * @param id 1 to 128 characters.
    */
   set(id: string, document: Input): Promise<void>
+  /** Removes the document from the index. */
   delete(id: string): Promise<void>
   /**
    * Finds the documents that contain all words of `text`. Words in double quotes are a phrase, and must be adjacent and in

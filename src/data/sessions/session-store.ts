@@ -10,6 +10,7 @@ export interface SessionStore {
   readonly store: string
   /** Whether the session id contains the data. */
   readonly carriesData: boolean
+  /** Returns the session id that the client gets. */
   encode(claims: Claims, context: IdContext): Promise<string>
   /** Takes any text from a client. */
   decode(id: string, context: IdContext): Promise<Claims | 'not-authentic' | 'expired'>

@@ -90,14 +90,20 @@ export interface ShardsOptions<Tx> {
 
 /** Stands for Kysely, which is yours to install. For all its types, write `(tables: Kysely<YourTables>) => …`. */
 export interface ShardedTables {
+  /** Starts a query of one table. */
   selectFrom(table: string): ShardedSelect
 }
 
 export interface ShardedSelect {
+  /** Chooses the columns. */
   select(columns: string | readonly string[]): ShardedSelect
+  /** Adds a condition. */
   where(column: string, operator: string, value: unknown): ShardedSelect
+  /** Sorts by a column. */
   orderBy(column: string, direction?: 'asc' | 'desc'): ShardedSelect
+  /** Returns at most this many rows. */
   limit(count: number): ShardedSelect
+  /** Runs the query and returns its rows. */
   execute(): Promise<Record<string, unknown>[]>
 }
 

@@ -28,6 +28,7 @@ export interface StoreListOptions extends Page {
  * outcome `unknown`, and is never repeated.
  */
 export interface Store<Value, Input = Value> {
+  /** Returns the value, or `undefined` if the key has none. */
   get(key: string, options?: Waiting): Promise<Value | undefined>
   /** Returns the values of up to 10_000 keys, in their order. It is not a snapshot. */
   getAll(keys: readonly string[], options?: Waiting): Promise<(Value | undefined)[]>

@@ -95,6 +95,7 @@ export interface ClusterMemberOptions extends MemberCredentials {
    * @defaultValue none
    */
   readonly monitor?: string
+  /** Receives the events and metrics of this member. */
   readonly observer?: Observer
 }
 
@@ -136,6 +137,7 @@ export interface ClusterMember extends AsyncDisposable {
   readonly address: string
   /** The address of `monitor`, with the port that was actually bound. */
   readonly monitorAddress?: string
+  /** Returns this member's own view of its role and progress. */
   status(): ClusterMemberStatus
   /** Resolves when the member stops because it was closed or removed, or its disk failed. */
   readonly stopped: Promise<StopReason>

@@ -60,6 +60,7 @@ export interface ClusterOperator extends AsyncDisposable {
    * @throws {LimitExceededError} The state does not fit into the heap of the leader.
    */
   restore(path: string): Promise<number>
+  /** Closes the connections. */
   close(): Promise<void>
 }
 

@@ -46,6 +46,7 @@ export function mysqlDatabase(connections: CheckedConnections): DatabaseStore {
 
 /** A connection of mysql2, with promises, on which a transaction is open. */
 export interface Mysql2Transaction {
+  /** Runs a statement in the transaction. */
   query(text: string, values?: unknown[]): Promise<readonly [unknown, ...unknown[]]>
 }
 

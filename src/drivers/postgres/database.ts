@@ -46,6 +46,7 @@ export function postgresDatabase(
 
 /** A client of pg on which a transaction is open. */
 export interface PgTransaction {
+  /** Runs a statement in the transaction. */
   query(
     text: string,
     values?: unknown[],

@@ -23,8 +23,11 @@ import {
 import { isDenied, requireS3Client, type S3Client, s3Objects } from './client.ts'
 
 export interface FencedObjectOptions {
+  /** The bucket that holds the object. */
   readonly bucket: string
+  /** The key of the object. */
   readonly key: string
+  /** The fencing token of the lock that you hold. */
   readonly token: bigint
   /**
    * The deadline of each request, including the SDK's retries. Range: 100 to 3_600_000.

@@ -17,6 +17,7 @@ import {
 } from './errors.ts'
 
 export interface CallOptions {
+  /** Aborts the request. */
   readonly abortSignal: AbortSignal
 }
 

@@ -48,6 +48,7 @@ export interface ZookeeperClient {
    * @throws {NodeRefusedError} For the first change that was rejected.
    */
   changeAll(changes: readonly Change[]): Promise<readonly Changed[]>
+  /** Reads a node, or returns `undefined` if it does not exist. */
   get(path: string, watch?: () => void): Promise<Node | undefined>
   /** The watch also fires when the node is created. */
   exists(path: string, watch?: () => void): Promise<Stat | undefined>
@@ -60,6 +61,7 @@ export interface ZookeeperClient {
    * @returns A function that unsubscribes.
    */
   onInterruption(listener: () => void): () => void
+  /** Ends the session and closes the connection. */
   close(): Promise<void>
 }
 

@@ -155,8 +155,12 @@ export interface JobToBegin<Input> extends BeginOptions {
 }
 
 export interface ListOptions<Status> extends Waiting {
-  /** @defaultValue all */
+  /**
+   * Selects jobs with this status, or with one of these.
+   * @defaultValue all
+   */
   readonly status?: Status | readonly Status[]
+  /** Selects the jobs of this group. */
   readonly group?: string
   /** Selects jobs that have all of these tags. The lookup uses an index. */
   readonly tags?: JobTags
@@ -164,11 +168,17 @@ export interface ListOptions<Status> extends Waiting {
   readonly fromMs?: number
   /** Selects jobs that entered their status at this time or earlier. */
   readonly toMs?: number
-  /** @defaultValue 'newest' */
+  /**
+   * Which jobs come first.
+   * @defaultValue 'newest'
+   */
   readonly order?: 'newest' | 'oldest'
   /** Continues a listing after the item with this `cursor`. */
   readonly after?: string
-  /** @defaultValue all */
+  /**
+   * The maximum number of jobs.
+   * @defaultValue all
+   */
   readonly limit?: number
 }
 

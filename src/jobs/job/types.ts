@@ -172,6 +172,7 @@ export interface FoundJob<Input, Result> extends JobSummary<Input, Result> {
 /** What you leave out stays as it is. */
 export interface RescheduleOptions<Input>
   extends Pick<JobBeginOptions, 'delayMs' | 'dueAtMs' | 'priority'> {
+  /** Replaces the input of the job. */
   readonly input?: Input
 }
 
@@ -223,6 +224,7 @@ export interface Job<Payload, Result = unknown, Input = Payload>
   list(options?: PagedListOptions<JobStatus>): AsyncIterable<Listed<JobSummary<Input, Result>>>
   /** The exact number that `list` selects with this filter, on all its pages. */
   count(filter?: PagedListOptions<JobStatus>): Promise<number>
+  /** Counts the jobs of this name by status, across all processes. */
   stats(): Promise<JobStats>
   /**
    * Throughput, failures and waiting time in all processes, as evenly spaced points, oldest first. The last point is incomplete.
@@ -263,7 +265,9 @@ export interface Job<Payload, Result = unknown, Input = Payload>
   cancelAll(filter?: ListOptions<JobStatus>): Promise<number>
   /** `retry` for each failed job that `list` would give, and for cancelled ones if `status` names them. It leaves children to their runs, unless they are detached. */
   retryAll(filter?: ListOptions<JobStatus>): Promise<number>
+  /** `discard` for each job that `list` would give. Returns how many were discarded. */
   discardAll(filter?: ListOptions<JobStatus>): Promise<number>
+  /** `reschedule` for each job that `list` would give. Returns how many were changed. */
   rescheduleAll(
     filter: ListOptions<JobStatus>,
     changes: Omit<RescheduleOptions<Input>, 'input'>,
@@ -272,5 +276,6 @@ export interface Job<Payload, Result = unknown, Input = Payload>
   pause(options: PauseOptions): Promise<void>
   /** Stops all processes from starting jobs of this name, also after a restart. Running jobs finish, and new ones can be begun. */
   pause(): Promise<void>
+  /** Ends a `pause`. */
   resume(): Promise<void>
 }

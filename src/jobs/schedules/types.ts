@@ -71,6 +71,7 @@ export interface Schedules<Input> {
    * @param key 1 to 200 characters.
    */
   set(key: string, schedule: ScheduleEntry<Input>): Promise<void>
+  /** Returns the schedule of this key, or `undefined` if there is none. */
   find(key: string): Promise<FoundSchedule<Input> | undefined>
   /** Jobs that it has begun continue, and `overlap` applies to them if the key is set again. @returns `false` if there was none. */
   delete(key: string): Promise<boolean>

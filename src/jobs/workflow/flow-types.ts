@@ -68,7 +68,10 @@ export interface WorkflowStepOptions<Result> extends FlowCallOptions, Compensati
 }
 
 export interface WorkflowTransactionOptions<Result> extends WorkflowStepOptions<Result> {
-  /** @defaultValue that of the connection */
+  /**
+   * The isolation level of the transaction.
+   * @defaultValue that of the connection
+   */
   readonly isolation?: Isolation
 }
 
@@ -81,7 +84,9 @@ export interface SignalWaitOptions extends FlowCallOptions {
 }
 
 export interface WaitForAnyOptions<SignalName, RequestName> extends SignalWaitOptions {
+  /** The names of the signals to wait for. */
   readonly signals?: readonly SignalName[]
+  /** The names of the requests to wait for. */
   readonly requests?: readonly RequestName[]
 }
 

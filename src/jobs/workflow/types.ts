@@ -240,11 +240,13 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   ): Promise<(WorkflowView<Input, Result> & ByStatus<Result, WorkflowStatus>) | undefined>
   /** Its present status and progress, then each later one, until it ends. */
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<Result, WorkflowStatus>>
+  /** Lists the runs that match, by default the newest first. */
   list(
     options?: PagedListOptions<WorkflowStatus>,
   ): AsyncIterable<Listed<WorkflowSummary<Input, Result>>>
   /** The exact number that `list` selects with this filter, on all its pages. */
   count(filter?: PagedListOptions<WorkflowStatus>): Promise<number>
+  /** Counts the runs of this workflow by status, across all processes. */
   stats(): Promise<JobStats<WorkflowStatus>>
   /** Throughput, failures and waiting time of all runs, as `history` of a job gives them. For the steps of one run, use `find`. */
   history(options?: HistoryOptions): Promise<HistoryPoint[]>
@@ -347,6 +349,7 @@ export interface Workflow<Input, Result, Signals = AnySignals, Requests = AnySig
   cancelAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
   /** `retry` for each parked run that `list` would give. */
   retryAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
+  /** `discard` for each run that `list` would give. Returns how many were discarded. */
   discardAll(filter?: ListOptions<WorkflowStatus>): Promise<number>
 
   /** With `forMs`, the pause ends by itself, even if this process stops. A handler may call it, for example after a 429. */

@@ -50,6 +50,7 @@ export interface Group<Payload> {
    * @returns how many were moved.
    */
   redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
+  /** Reads how far the group lags behind the topic. */
   stats(): Promise<GroupStats>
 }
 

@@ -7,7 +7,9 @@ import type { Labels } from '../observer.ts'
 
 /** One name is a counter or a histogram: use one of the two methods. Numbers are 0 or more. */
 export interface Metric {
+  /** Adds to a counter. */
   add(by: number, labels?: Labels): void
+  /** Records a value in a histogram. */
   record(value: number, labels?: Labels): void
 }
 

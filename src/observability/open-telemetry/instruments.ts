@@ -9,8 +9,11 @@ import type { Labels, Observer } from '../observer.ts'
 type Attributes = Record<string, string | number | boolean>
 
 interface InstrumentOptions {
+  /** What the instrument measures. */
   description?: string
+  /** The unit of its values, such as `ms`. */
   unit?: string
+  /** The bucket bounds that a histogram suggests to the SDK. */
   advice?: { explicitBucketBoundaries?: number[] }
 }
 

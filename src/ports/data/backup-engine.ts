@@ -95,6 +95,7 @@ export interface LogFollower {
   read(): Promise<LogPiece>
   /** The archive has the log up to here, so the database may reuse it. */
   confirm(position: string): Promise<void>
+  /** Stops following the log. */
   close(): Promise<void>
 }
 

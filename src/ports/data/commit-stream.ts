@@ -24,6 +24,7 @@ export interface CommitListener {
   /** The name of the outbox, as stored in its rows. */
   readonly outbox: string
   readonly signal: AbortSignal
+  /** Called when the stream has started. */
   ready(): void
   /** The `seq` of each row. */
   committed(numbers: readonly string[]): void

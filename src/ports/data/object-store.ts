@@ -8,6 +8,7 @@ export interface ObjectStore {
   readonly location: string
   /** Durable when it returns. @returns `false` if the key is taken, perhaps by an earlier attempt of this call. */
   create(key: string, bytes: Uint8Array): Promise<boolean>
+  /** Reads an object, or returns `undefined` if it does not exist. */
   get(key: string): Promise<Uint8Array | undefined>
   /** Lists the base names of the keys in a folder that has no subfolders, in any order. */
   list(folder: string): AsyncIterable<string>
@@ -17,6 +18,7 @@ export interface ObjectStore {
 
 /** Implemented by `s3()` and `files()`. */
 export interface ObjectStorage {
+  /** Opens the storage for reading and writing objects. */
   objectStore(): Promise<ObjectStore>
 }
 
@@ -39,5 +41,6 @@ export interface SourceFile {
 
 /** Implemented by `s3()`. */
 export interface FileStorage {
+  /** Opens the storage as a source of input files. */
   fileSource(): Promise<FileSource>
 }

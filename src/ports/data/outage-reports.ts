@@ -4,6 +4,7 @@
 
 /** Where a store reports the failures of the background work that it does for one consumer. */
 export interface OutageReports {
+  /** Reports one failure. */
   failed(error: unknown, fields?: Readonly<Record<string, unknown>>): void
   /** Cheap enough for every success. */
   recovered(): void

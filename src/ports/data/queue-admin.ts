@@ -30,6 +30,7 @@ export interface QueueAdmin {
    */
   pause(queue: string, isPaused: boolean): Promise<void>
 
+  /** Whether the queue is paused. */
   isPaused(queue: string): Promise<boolean>
 }
 

@@ -7,6 +7,7 @@
 import type { JobTags, StoredStatus } from './stored-job.ts'
 
 export interface JobSearch {
+  /** Counts the jobs of a name that match. */
   count(name: string, filter: StoredJobFilter): Promise<number>
   /** Returns fewer than `limit` only if no more match. */
   byCreation(name: string, page: CreationPage): Promise<readonly CreationPosition[]>

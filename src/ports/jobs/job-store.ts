@@ -72,7 +72,9 @@ export interface JobStore extends HoldsValues {
    * output nor tags.
    */
   output?(name: string, id: string, after: number, limit: number): Promise<readonly string[]>
+  /** Reads one page of the jobs of a name. */
   list(name: string, page: JobPage): Promise<JobListing>
+  /** Counts the jobs of a name by status. */
   counts(name: string): Promise<JobCounts>
   readonly search?: JobSearch | undefined
   readonly admin?: JobAdmin | undefined

@@ -44,6 +44,7 @@ export interface SearchShard {
    * @returns `undefined` if this write wins, and otherwise the winning version.
    */
   apply(document: IndexedDocument): Promise<number | undefined>
+  /** Returns the counts that are needed to score these words across shards. */
   statistics?(words: readonly string[]): Promise<ShardStatistics>
   /** Returns the top hits by descending score, and then by the UTF-8 bytes of their ids. */
   query(query: ShardQuery): Promise<ShardAnswer>
@@ -133,7 +134,9 @@ export interface ShardReplication {
   readonly id: string
   /** Returns the winning writes in the order in which this replica applied them. Positions start at 1. */
   changes(after: number, limit: number): Promise<readonly ShardChange[]>
+  /** Returns the stored positions by name. */
   checkpoints(): Promise<Readonly<Record<string, number>>>
+  /** Stores a position under a name. */
   setCheckpoint(name: string, position: number): Promise<void>
 }
 

@@ -50,6 +50,7 @@ export interface Transfer {
   clear(kind: CollectionKind): Promise<void>
   /** Deletes the namespace's cache entries. */
   clearCache?(): Promise<void>
+  /** Releases the resources of the transfer. */
   close(): Promise<void>
 }
 
@@ -118,6 +119,7 @@ export interface RateTransfer {
   read(after: string | undefined): Promise<TransferPage<RateItem>>
   /** Stores items with distinct keys. Where a key exists, the later expiry wins. */
   write(items: readonly RateItem[]): Promise<void>
+  /** Deletes the items. */
   clear(): Promise<void>
 }
 

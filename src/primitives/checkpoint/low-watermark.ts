@@ -33,6 +33,7 @@ export interface LowWatermarkOptions {
   readonly flushEvery?: number
   /** Move it at the latest this long after an item was passed, 1 to 3_600_000. Default 1_000. */
   readonly flushAfterMs?: number
+  /** Receives the events and metrics. */
   readonly observer?: Observer
 }
 

@@ -27,6 +27,7 @@ export interface ManagedOwnership<State, Outcome> extends Ownership<State, Outco
   readonly leftForMs: number | undefined
   /** Sends a heartbeat now, and picks up new requests. */
   extend(): Promise<void>
+  /** Ends the ownership in this process. */
   stop(reason: Error): void
 }
 

@@ -95,6 +95,7 @@ export interface DecisionRunner {
   beginFollowUp(key: string): boolean
   /** Returns the ownership of this key if it runs in this process. */
   owned(key: string): ManagedOwnership<unknown, unknown> | undefined
+  /** Returns the ownerships that run in this process. */
   running(): readonly Ownership<unknown, unknown>[]
   /** Stops taking new work, and resolves when nothing is in flight. */
   drain(): Promise<void>

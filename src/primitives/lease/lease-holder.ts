@@ -58,6 +58,7 @@ export interface LeaseHolderOptions {
    * @defaultValue `machine/process`
    */
   readonly holder?: string
+  /** Receives the events and metrics. */
   readonly observer?: Observer
   /** What the leases are for, in reports of an outage: `the lock "invoice"`. */
   readonly subject?: string
@@ -91,7 +92,9 @@ export interface LeaseHolder {
 }
 
 export interface TryAcquireOptions {
+  /** The longest wait. 0 tries once. Default 0. */
   readonly waitMs?: number | undefined
+  /** Ends the wait. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -15,6 +15,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 
 /** A changing state, such as a list of endpoints or members. */
 export interface StateSource<State> {
+  /** Returns the current state. */
   state(): State
   /** @returns a function that unsubscribes. */
   subscribe(onChange: () => void): () => void

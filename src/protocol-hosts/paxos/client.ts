@@ -23,6 +23,7 @@ export interface PaxosClient extends AsyncDisposable {
    * @throws {UnavailableError} The call timed out.
    */
   question(question: Uint8Array, options: { readonly timeoutMs: number }): Promise<Uint8Array>
+  /** Closes the connections. */
   close(): Promise<void>
 }
 

@@ -18,12 +18,14 @@ export interface PaxosStorage {
    * @throws {OutcomeUnknownError} a write or sync failed part way. The storage refuses all after it.
    */
   write(batch: readonly PaxosWrite[]): Promise<void>
+  /** Closes the files. */
   close(): Promise<void>
 }
 
 export interface PaxosStorageOptions {
   /** A folder of its own. */
   readonly folder: string
+  /** The id of this member, unique in its group. */
   readonly id: string
   /** For an empty folder. */
   readonly genesis: Genesis

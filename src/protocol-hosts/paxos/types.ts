@@ -31,21 +31,27 @@ export interface PaxosMachine {
 }
 
 export interface PaxosHostOptions {
+  /** The id of this member, unique in its group. */
   readonly id: string
   /** `host:port` of this member, as in the configuration. */
   readonly address: string
+  /** The configuration with which the group began. */
   readonly genesis: Genesis
   /** A folder of its own. */
   readonly folder: string
+  /** The state machine that applies committed commands. */
   readonly machine: PaxosMachine
   /** Receives `paxosDiskStalled` and `paxosDiskRecovered`. */
   readonly observer?: Observer
+  /** The election timeout. Default 1_000. */
   readonly electionMs?: number
+  /** The interval of heartbeats. Default 100. */
   readonly heartbeatMs?: number
   /** Commands between two snapshots. Default 1_000. */
   readonly snapshotEvery?: number
   /** Entries kept behind a snapshot for members that are slow. Default twice the window. */
   readonly keep?: number
+  /** As in `PaxosStorageOptions`. */
   readonly segmentBytes?: number
   /**
    * The number of client sessions kept for deduplication.
@@ -56,6 +62,7 @@ export interface PaxosHostOptions {
   readonly storage?: (storage: PaxosStorage, id: string) => PaxosStorage
   /** For tests: the pure machine that is run, and access to its state. */
   readonly protocol?: PaxosProtocol
+  /** For tests: observes the protocol's state and outputs. */
   readonly watch?: (state: PaxosState, out: PaxosOutputs) => void
 }
 
@@ -67,6 +74,7 @@ export interface PaxosProtocol {
 
 export interface PaxosHost extends AsyncDisposable {
   readonly id: string
+  /** Returns this member's own view of its role and progress. */
   status(): PaxosStatus
   /**
    * Changes the membership, and resolves when the new configuration is in force.

@@ -11,6 +11,7 @@ import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { BootstrapPolicy, ReplicatedMachine } from './types.ts'
 
 export interface RaftHostOptions {
+  /** Provides the clock, the disk and the network. */
   readonly runtime: Runtime
   /** This member and its disk: never give the id to another disk. */
   readonly id: MemberId
@@ -29,6 +30,7 @@ export interface RaftHostOptions {
   readonly bootstrap: Configuration
   /** When a first member with an empty folder may begin the group. Default `majority`; `all` is safer. */
   readonly bootstrapPolicy?: BootstrapPolicy | undefined
+  /** The state machine that applies committed commands. */
   readonly machine: ReplicatedMachine
   /**
    * Pre-shared keys for TLS: one to four, of 16 to 1_024 random bytes. The first is offered, all are accepted. Without
@@ -37,6 +39,7 @@ export interface RaftHostOptions {
   readonly secrets?: readonly Uint8Array[]
   /** Instead of `secrets`. The certificates of members, and no others, have the `clusterId` among their names. */
   readonly tls?: NetworkTls | undefined
+  /** Receives the events and metrics of this member. */
   readonly observer?: Observer
   /** The timeouts and limits of the protocol. Here `commitDelayMs` is 5 by default. */
   readonly raft?: Omit<RaftOptions, 'id' | 'seed'>

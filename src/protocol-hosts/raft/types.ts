@@ -39,6 +39,7 @@ export interface RaftHost extends AsyncDisposable {
   readonly id: MemberId
   /** Where the other members reach it, with the real port. */
   readonly address: string
+  /** Returns this member's own view of its role and progress. */
   status(): RaftHostStatus
   /**
    * Commits a command through the leader, and returns the result from this member's state machine.
@@ -78,6 +79,7 @@ export interface RaftHost extends AsyncDisposable {
 export interface WaitOptions {
   /** 1 to 600_000. */
   readonly timeoutMs: number
+  /** Ends the wait. */
   readonly signal?: AbortSignal
 }
 

@@ -18,6 +18,7 @@ import type { Message } from './message.ts'
 import type { Quorums } from './quorum.ts'
 
 export interface PaxosOptions {
+  /** The id of this member, unique in its group. */
   readonly id: NodeId
   /**
    * A member campaigns after a random time between this and twice this without a leader. Each rejection doubles the wait, up

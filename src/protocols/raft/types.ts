@@ -16,6 +16,7 @@ import type { Configuration, Entry, MemberId, SnapshotMark } from './log/entry.t
 import type { Message } from './message.ts'
 
 export interface RaftOptions {
+  /** The id of this member, unique in its group. */
   readonly id: MemberId
   /**
    * A follower that hears nothing from a leader for this long, up to twice as long at random, stands for

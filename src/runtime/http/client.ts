@@ -5,6 +5,7 @@
 import type { ForwardRequest, HttpHeaders, UpstreamTls } from './exchange.ts'
 
 export interface HttpClientOptions {
+  /** The TLS settings for connections to the servers. */
   readonly tls?: UpstreamTls | undefined
   /** A response body on which no byte moves for this long is closed. */
   readonly idleMs: number
@@ -19,6 +20,7 @@ export interface HttpClient {
   send(address: string, request: OutgoingRequest, listener: ResponseListener): Sending
   /** Closes the response bodies that no caller reads, and resolves when the others have ended. */
   drain(reason: Error): Promise<void>
+  /** Closes the connections. */
   close(reason: Error): void
 }
 
@@ -55,6 +57,7 @@ export interface Sending {
   readonly isSent: boolean
   /** The server cannot answer yet, because the caller has not supplied the whole body. */
   readonly isWaitingForCaller: boolean
+  /** Abandons the request. */
   cancel(reason: unknown): void
 }
 

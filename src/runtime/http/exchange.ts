@@ -59,7 +59,9 @@ export interface UpstreamTls {
 }
 
 export interface UpstreamOptions {
+  /** Whether the server speaks HTTP/2. */
   readonly isHttp2: boolean
+  /** The TLS settings for connections to the servers. */
   readonly tls?: UpstreamTls | undefined
 }
 
@@ -106,6 +108,7 @@ export interface HttpExchange {
   filterResponse(filter: ResponseFilter): void
   /** Reads the body of a request that is not forwarded. It throws if the client disconnects before the end. */
   body(): AsyncIterable<Uint8Array>
+  /** Sends a complete response. */
   respond(status: number, headers: HttpHeaders, body: string): void
   /** Streams `body` with backpressure. If `body` throws, the response is aborted. Never rejects. */
   respondStream(
@@ -120,7 +123,9 @@ export interface HttpExchange {
 
 /** Sees a response as it passes. It must not throw. */
 export interface ResponseReader {
+  /** Called for each chunk of the body. */
   read(chunk: Uint8Array): void
+  /** Called when the body is complete. */
   end(trailers: Readonly<ResponseHeaders> | undefined): void
 }
 

@@ -17,7 +17,9 @@ export interface Deadline {
 export interface Deadlines {
   /** Safe to repeat. */
   add(deadline: Deadline): void
+  /** Stops watching a deadline. */
   remove(deadline: Deadline): void
+  /** Stops watching all deadlines. */
   close(): void
 }
 

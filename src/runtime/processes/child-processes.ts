@@ -24,6 +24,7 @@ export interface Program {
 }
 
 export interface Child {
+  /** The process id, if the process has one. */
   pid(): number | undefined
   /** The usage of the process and its descendants. It is `undefined` except on Linux. */
   usage(): Usage | undefined

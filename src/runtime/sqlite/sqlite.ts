@@ -79,6 +79,7 @@ export const sqliteCodes = {
 
 /** A connection that the user has open: of better-sqlite3 or `node:sqlite`. */
 export interface SyncSqlite {
+  /** Compiles a statement. */
   prepare(text: string): {
     all(...values: SqlValue[]): Readonly<Record<string, unknown>>[]
     run(...values: SqlValue[]): { readonly changes: number | bigint }

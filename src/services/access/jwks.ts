@@ -80,6 +80,7 @@ export interface JwksIdentity extends TokenIdentity {
 }
 
 export interface JwksTokens extends BearerTokens {
+  /** Verifies the token in an `Authorization` header. */
   verify(
     authorization: string | undefined,
     wallMs: number,

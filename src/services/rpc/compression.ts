@@ -17,6 +17,7 @@ const names = optionNames<GzipOptions>(
 export interface Compression {
   readonly name: 'gzip'
   readonly sizeBytesMin: number
+  /** Returns the compressed bytes. */
   compress(bytes: Uint8Array): Uint8Array
   /** Stops and throws at the limit. Ignores zeros after the end. */
   decompress(bytes: Uint8Array, sizeBytesMax: number): Uint8Array

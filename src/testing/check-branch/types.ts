@@ -4,7 +4,9 @@
 import type { BranchProtocol, RemoteBranch } from '../../primitives/remote-branch/types.ts'
 
 export interface CheckBranchOptions<Input> {
+  /** The participant to test, from `remoteBranch`. */
   readonly remote: RemoteBranch<Input>
+  /** The protocol that the participant implements. */
   readonly protocol: BranchProtocol
   /** Every branch gets this input. The service must be able to apply it ten times. */
   readonly input: NoInfer<Input>

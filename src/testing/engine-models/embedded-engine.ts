@@ -62,7 +62,7 @@ type EmbeddedPort =
 export interface EmbeddedEngineOptions {
   /** The store's machine. Default `store`. */
   readonly machine?: string
-  /** Default 4_000. */
+  /** The store's port. Default 4_000. */
   readonly port?: number
   /**
    * With `full`, a power cut of the store's machine loses no acknowledged write. With `relaxed`, it can lose the latest ones,
@@ -74,7 +74,7 @@ export interface EmbeddedEngineOptions {
 export interface EngineClientOptions {
   /** Namespaces are isolated from each other. Default `world`. */
   readonly namespace?: string
-  /** Default 1_000. */
+  /** The timeout for connecting. Default 1_000. */
   readonly connectTimeoutMs?: number
   /** After this long without a response, the outcome is unknown. Default 3_000. */
   readonly answerTimeoutMs?: number

@@ -34,6 +34,7 @@ export interface Cutter extends AsyncDisposable {
    * `keepsConnections` leaves them on the old server, as a DNS change does.
    */
   moveTo(serverUrl: string, options?: { readonly keepsConnections?: boolean }): void
+  /** Stops the proxy. */
   close(): Promise<void>
 }
 

@@ -29,6 +29,7 @@ export interface EngineServer extends AsyncDisposable {
   restart(): Promise<void>
   /** Freezes the server, as a long garbage collection would. Connections stay open but get no response. */
   pause(): Promise<void>
+  /** Lets a paused server continue. */
   resume(): void
   /** Ends it and deletes its data. Safe to repeat. */
   stop(): Promise<void>

@@ -123,6 +123,7 @@ export interface Process {
 export interface FaultControl {
   /** Cuts traffic between two machines, one-way if asked, until healed. */
   partition(source: string, target: string, options?: { readonly oneWay?: boolean }): void
+  /** Ends the faults that were injected here. */
   heal(): void
   /** Sets the share of datagrams and change notifications that are lost, from 0 to 1. */
   loss(share: number): void
@@ -150,6 +151,7 @@ export interface Fault {
 export interface SimulateOptions {
   /** Seeds `firstSeed … firstSeed + seeds - 1`. Default 1 seed. */
   readonly seeds?: number
+  /** The seed of the first run. Default 1. */
   readonly firstSeed?: number
   /** `none` for plain tests in virtual time. Default `none`. */
   readonly faults?: 'all' | 'none' | readonly FaultKind[]

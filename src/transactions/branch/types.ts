@@ -83,7 +83,10 @@ export interface BranchOptions<Input, Result, Tx> extends Omit<ParticipantOption
 export type BatchBranchOptions<Input> = Pick<
   BranchOptions<Input, never, never>,
   'input' | 'retainMs' | 'appliedRetainMs'
-> & { readonly database: SqlDatabase } & {
+> & {
+  /** The database in which the statements run. */
+  readonly database: SqlDatabase
+} & {
   readonly [Handler in 'try' | 'confirm' | 'cancel' | 'run' | 'compensate']?: FirstPhase<
     Input,
     readonly SqlStatement[],

@@ -7,7 +7,9 @@ import type { BeginOptions, Durable } from '../../ports/durable.ts'
 export interface ByValueOptions<Input, Risky, Other> {
   /** Must be pure. While processes with different rules run, one id that is sent to both at once can take both ways. */
   readonly isRisky: (input: Input) => boolean | Promise<boolean>
+  /** Runs the inputs for which `isRisky` is true. */
   readonly risky: Durable<Input, Risky>
+  /** Runs all other inputs. */
   readonly otherwise: Durable<Input, Other>
 }
 

@@ -36,7 +36,7 @@ export function effectTables(table: string): string {
 export type EffectState = 'applied' | 'confirmed' | 'refused' | 'undone'
 
 export interface EffectKey {
-  /** Default `holdfast_effects`. */
+  /** The table that records the effects. Default `holdfast_effects`. */
   readonly table?: string
   /** Who deduplicates: a consumer group, a participant. 1 to 200 characters. */
   readonly scope: string

@@ -14,7 +14,9 @@ export interface StoreTransaction<Value> {
   get(key: string & IfConcrete<Value>): Promise<AsJson<Value> | undefined>
   /** In generic code, where the stored form of `Value` is not known. */
   get(key: string): Promise<Value | undefined>
+  /** Writes the key in this transaction. */
   set(key: string, value: Value): Promise<void>
+  /** Removes the key in this transaction. */
   delete(key: string): Promise<void>
 }
 

@@ -9,9 +9,11 @@ import { type CheckReport, createFindings } from './findings.ts'
 export type BankFinding = 'wrong total' | 'negative balance' | 'missing account'
 
 export interface BankOptions {
+  /** The accounts that every read must contain. */
   readonly accounts: readonly string[]
+  /** What their balances must add up to. */
   readonly total: bigint
-  /** Default false. */
+  /** Whether a balance may be negative. Default false. */
   readonly negativeAllowed?: boolean
 }
 

@@ -33,17 +33,19 @@ import type { ListTransaction, RegisterTransaction, Transaction } from './transa
 import { type IsolationModel, validateHistory } from './validate.ts'
 
 export interface IsolationOptions {
+  /** The kind of operations in the history. */
   readonly model: IsolationModel
   /** The level that `verdict` is about. Default `strict-serializable`. */
   readonly level?: IsolationLevel | undefined
-  /** Default true: check real time. False if the recorded times do not come from one clock. */
+  /** Checks real time. Turn it off if the recorded times do not come from one clock. Default true. */
   readonly realtime?: boolean | undefined
-  /** Default true: check the order within each process. */
+  /** Checks the order within each process. Default true. */
   readonly process?: boolean | undefined
   /** Default 1_000_000_000, some tens of seconds. The verdict is `unknown` when they are spent. */
   readonly stepsMax?: number | undefined
   /** With `nowMs`: the verdict is `unknown` after this long. */
   readonly timeoutMs?: number | undefined
+  /** The clock for `timeoutMs`. */
   readonly nowMs?: (() => number) | undefined
   /** How many examples of each anomaly are reported, from 1. Default 8. */
   readonly anomaliesMax?: number | undefined

@@ -15,7 +15,7 @@ export interface CheckOptions {
   readonly memoryMax?: number
   /** A clock that does not go back. Needed by `timeoutMs`. */
   readonly nowMs?: () => number
-  /** Default: no limit but `stepsMax`. */
+  /** The time limit of the search. Default: no limit but `stepsMax`. */
   readonly timeoutMs?: number
 }
 

@@ -14,6 +14,7 @@ export interface Model<State, Input, Output> {
    * An absent output is unknown: any that the state allows is right.
    */
   step(state: State, input: Input, output: Output | undefined): State | undefined
+  /** Whether two states are the same. */
   equal(a: State, b: State): boolean
   /** 32 bits. Equal states have equal hashes. */
   hash(state: State): number

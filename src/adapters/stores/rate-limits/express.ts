@@ -10,10 +10,15 @@ export interface ExpressRateLimitStore {
   /** Lets the library tell two limiters apart when it checks for double counting. */
   readonly prefix: string
   readonly localKeys: false
+  /** Receives the length of the window from the middleware. */
   init(options: { readonly windowMs: number }): void
+  /** Reads the hits of the current window without adding one. */
   get(key: string): Promise<{ totalHits: number; resetTime: Date } | undefined>
+  /** Adds a hit, and reports the total and the end of the window. */
   increment(key: string): Promise<{ totalHits: number; resetTime: Date }>
+  /** Takes back one hit. */
   decrement(key: string): Promise<void>
+  /** Forgets the hits of the key. */
   resetKey(key: string): Promise<void>
 }
 

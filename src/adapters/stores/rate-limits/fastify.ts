@@ -9,9 +9,13 @@ type Callback = (error: Error | null, result?: { current: number; ttl: number })
 
 /** The store interface of `@fastify/rate-limit`. */
 export interface FastifyRateLimitStore {
+  /** Adds a hit, and reports the total and the end of the window. */
   incr(key: string, callback: Callback, timeWindow?: number, max?: number): void
+  /** Reads the hits of the current window without adding one. */
   read(key: string, callback: Callback): void
+  /** Takes back one hit. */
   decr(key: string, callback: Callback): void
+  /** Returns the store for a route that has its own limit. */
   child(options: object): FastifyRateLimitStore
 }
 

@@ -6,6 +6,7 @@ import { hitCounters } from './counters.ts'
 
 /** The storage interface of `@nestjs/throttler`. It takes milliseconds and returns seconds. */
 export interface ThrottlerStorage {
+  /** Adds a hit, and reports the total and whether the key is blocked. */
   increment(
     key: string,
     ttl: number,

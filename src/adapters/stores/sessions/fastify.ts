@@ -10,7 +10,9 @@ import {
 } from './session-entries.ts'
 
 export interface FastifySessionStore {
+  /** Loads the session. */
   get<Session>(id: string, callback: Callback<Session | null>): void
+  /** Saves the session. */
   set(id: string, session: CookieSession, callback: Callback<unknown>): void
   /** Fails with the code `ENOENT` if the session has ended or was regenerated. */
   compareAndSet(
@@ -19,6 +21,7 @@ export interface FastifySessionStore {
     session: CookieSession,
     callback: Callback<unknown>,
   ): void
+  /** Deletes the session. */
   destroy(id: string, callback: Callback<unknown>): void
 }
 

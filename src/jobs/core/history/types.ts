@@ -6,7 +6,10 @@
 export type HistoryPeriod = 'hour' | 'day' | 'week'
 
 export interface HistoryOptions {
-  /** @defaultValue 'hour' */
+  /**
+   * How far back the history reaches.
+   * @defaultValue 'hour'
+   */
   readonly period?: HistoryPeriod
 }
 

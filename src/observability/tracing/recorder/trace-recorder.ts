@@ -45,6 +45,7 @@ export interface TraceRecorderOptions {
 }
 
 export interface TraceRecorder extends Pick<Observer, 'span' | 'event' | 'attach' | 'adoptsIds'> {
+  /** Lists the recorded traces that match. */
   find(query?: TraceQuery): readonly FoundTrace[]
   /** @returns `undefined` if this process has nothing of it. */
   read(traceId: string): RecordedTrace | undefined

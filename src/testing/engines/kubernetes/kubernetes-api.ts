@@ -7,7 +7,10 @@ import { text } from 'node:stream/consumers'
 export type KubernetesObject = Readonly<Record<string, unknown>>
 
 export interface KubernetesApplyOptions {
-  /** @defaultValue `'default'` */
+  /**
+   * The Kubernetes namespace of the objects.
+   * @defaultValue `'default'`
+   */
   readonly namespace?: string
   /** Validates and admits the objects, but stores nothing. */
   readonly dryRun?: boolean

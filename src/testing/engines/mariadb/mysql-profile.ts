@@ -25,7 +25,7 @@ export type MysqlProfileName =
   | 'newest'
 
 export interface MysqlProfileOptions {
-  /** Default: `'mysql9'` for the profile `newest`, and `'mysql'`, which is 8.4, for the others. */
+  /** The server to start. Default: `'mysql9'` for the profile `newest`, and `'mysql'`, which is 8.4, for the others. */
   readonly engine?: 'mysql' | 'mysql9' | 'mariadb'
 }
 
@@ -43,6 +43,7 @@ export interface MysqlProfile extends AsyncDisposable {
    * read-only and keeps its connections.
    */
   failOver?(): Promise<void>
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

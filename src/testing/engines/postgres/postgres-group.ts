@@ -17,6 +17,7 @@ export interface PostgresGroup extends AsyncDisposable {
   readonly servers: readonly EngineServer[]
   /** Does what an operator does with a former primary: stops it, runs `pg_rewind`, and starts it as a standby. */
   rewind(server: EngineServer, primary: EngineServer): Promise<void>
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

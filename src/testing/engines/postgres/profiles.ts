@@ -21,6 +21,7 @@ export interface PostgresProfile extends AsyncDisposable {
   readonly role: string
   /** The primary at the start. */
   readonly server: EngineServer
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

@@ -26,6 +26,7 @@ export interface PostgresReplicated extends AsyncDisposable {
    * too, on a history of its own: a split brain that Postgres does not heal.
    */
   failOver(): Promise<EngineServer>
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

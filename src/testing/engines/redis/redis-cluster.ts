@@ -32,6 +32,7 @@ export interface RedisClusterGroup extends AsyncDisposable {
   moveSlot(key: string, midway?: () => Promise<void>): Promise<void>
   /** Waits until every server says that all slots are served, as after a restart. */
   whole(): Promise<void>
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

@@ -17,6 +17,7 @@ export interface RedisProfile extends AsyncDisposable {
   readonly ownerUrl: string
   /** The primary; of a cluster, the first. */
   readonly server: EngineServer
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

@@ -14,7 +14,7 @@ import { parseFields, type RedisReply, redisCommand, redisCommands } from './red
 import { type RedisServerOptions, startRedis } from './redis-server.ts'
 
 export interface RedisSentinelOptions extends RedisServerOptions {
-  /** Default: 2. */
+  /** The number of replicas. Default: 2. */
   readonly replicas?: number
   /** How long a primary may be silent before it counts as down. Default: 500. */
   readonly downAfterMs?: number
@@ -33,6 +33,7 @@ export interface RedisSentinelGroup extends AsyncDisposable {
    * eight when their first vote is a tie. `old` may then be restarted or resumed.
    */
   failOver(by?: 'kill' | 'pause'): Promise<{ old: EngineServer; primary: EngineServer }>
+  /** Stops all of its servers. */
   stop(): Promise<void>
 }
 

@@ -30,6 +30,7 @@ export interface HistoryOperation<Input = unknown, Output = unknown> {
 
 /** Records the outcome of a call. Only the first outcome counts. Without one, the call stays open. */
 export interface OpenCall<Output> {
+  /** Records that the call returned this output. */
   returned(output: Output): void
   /** Records that the call had no effect and never will. */
   failed(): void
