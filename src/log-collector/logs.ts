@@ -117,7 +117,7 @@ export function logs(node: HoldfastNode, name: string, options: LogsOptions): Lo
   requireNode(node)
   requireText('name of the logs', name, 50)
   const of = `of the logs "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['files', 'retainMs'])
   const { files, retainMs, everyMs = 500, machine = node.runtime.identity.machine, otlp } = options
   checkOptionNames(node, `the logs "${name}"`, options, logsNames)
   checkOptionNames(node, `otlp ${of}`, otlp, otlpNames)

@@ -40,10 +40,18 @@ export function requireOptions(subject: string, options: object | undefined): vo
 
 /**
  * Like `requireOptions`, but the object must be present.
+ * @param required the names of its required properties, for the message.
  * @throws {InvalidArgumentError}
  */
-export function requireObject(subject: string, options: object): void {
-  if (options === undefined) throw invalidArgument(subject, options, 'an object')
+export function requireObject<Options extends object>(
+  subject: string,
+  options: Options,
+  required?: readonly NoInfer<keyof Options & string>[],
+): void {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    const expected = required ? `an object with { ${required.join(', ')} }` : 'an object'
+    throw invalidArgument(subject, options, expected)
+  }
   requireOptions(subject, options)
 }
 
@@ -144,7 +152,8 @@ export function requireOneOf(subject: string, value: unknown, choices: readonly 
  * @throws {InvalidArgumentError}
  */
 export function requireText(subject: string, value: string, lengthMax: number): void {
-  if (typeof value !== 'string' || value.length > lengthMax || value.trim() === '') {
+  if (typeof value !== 'string') throw invalidArgument(subject, value, 'a string', { lengthMax })
+  if (value.length > lengthMax || value.trim() === '') {
     const expected = `1 to ${lengthMax} characters, not only white space`
     throw invalidArgument(subject, value, expected, { lengthMax })
   }
@@ -156,7 +165,8 @@ export function requireText(subject: string, value: string, lengthMax: number): 
  * @throws {InvalidArgumentError}
  */
 export function requireLength(subject: string, value: string, lengthMax: number): void {
-  if (typeof value === 'string' && value.length <= lengthMax) return
+  if (typeof value !== 'string') throw invalidArgument(subject, value, 'a string', { lengthMax })
+  if (value.length <= lengthMax) return
   throw invalidArgument(subject, value, `at most ${lengthMax} characters`, { lengthMax })
 }
 

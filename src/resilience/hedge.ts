@@ -29,7 +29,7 @@ export interface HedgeOptions {
  * the other. The work must be idempotent.
  */
 export function hedge(options: HedgeOptions): Rule {
-  requireObject('options of hedge', options)
+  requireObject('options of hedge', options, ['delayMs'])
   requireInteger('delayMs', options.delayMs, 1, 86_400_000)
   if (options.budgetShare !== undefined) requireNumber('budgetShare', options.budgetShare, 0, 1)
   const rule = { rule: 'hedge', options, executor: createExecutor }

@@ -144,7 +144,7 @@ function ofTransactions(node: HoldfastNode): { calls: Calls; objects: Record<str
         only(node),
         named((fresh) => fresh),
         options({
-          version: only(1),
+          version: optional(only(1)),
           input: optional(only(undefined)),
           timeoutMs: optional(only(50)),
           concurrency: optional(only(5)),

@@ -31,7 +31,7 @@ export function ofCommits(node: HoldfastNode, db: object): Pick<Made, 'calls' | 
     timeoutMs: optional(only(500)),
   }
   const common = {
-    version: only(1),
+    version: optional(only(1)),
     input: optional(only(undefined)),
     timeoutMs: optional(only(5_000)),
     concurrency: optional(only(5)),

@@ -37,7 +37,11 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
   const reports = coordination.httpFence(node, 'reports', { ttlMs })
   const detector = coordination.leased({ ttlMs })
   const tills = coordination.membership(node, 'tills', { detector })
-  const fair = { ttlMs: only(ttlMs), holdMaxMs: optional(only(5_000)), fair: optional(only(true)) }
+  const fair = {
+    ttlMs: optional(only(ttlMs)),
+    holdMaxMs: optional(only(5_000)),
+    fair: optional(only(true)),
+  }
   const fenced = { ...fair, fence: optional(only(true)) }
   const calls = {
     ...ofLeaseMethods('lock()', locks),
@@ -47,11 +51,11 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
     lock: row(lock, () => [only(node), name(), options(fenced)]),
     semaphore: row(semaphore, () => [only(node), name(), options({ ...fair, permits: only(2) })]),
     readWriteLock: row(readWriteLock, () => [only(node), name(), options(fenced)]),
-    election: row(election, () => [only(node), name(), options({ ttlMs: only(ttlMs) })]),
+    election: row(election, () => [only(node), name(), options({ ttlMs: optional(only(ttlMs)) })]),
     barrier: row(barrier, () => [
       only(node),
       name(),
-      options({ ttlMs: only(ttlMs), parties: only(1) }),
+      options({ ttlMs: optional(only(ttlMs)), parties: only(1) }),
     ]),
     latch: row(latch, () => [
       only(node),
@@ -67,7 +71,7 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
     httpFence: row(coordination.httpFence, () => [
       only(node),
       name(),
-      options({ ttlMs: only(ttlMs) }),
+      options({ ttlMs: optional(only(ttlMs)) }),
     ]),
     'httpFence().handle': row(reports.handle, () => [
       text(),

@@ -45,7 +45,7 @@ export function ofQueues(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     ]),
     'queue().consume': row(
       (...values: Parameters<typeof orders.consume>) => orders.consume(...values).stop(),
-      () => [only(work), options({ concurrency: only(1), ...consuming })],
+      () => [only(work), options({ concurrency: optional(only(1)), ...consuming })],
     ),
     'queue().consumeAll': row(
       (...values: Parameters<typeof orders.consumeAll>) => orders.consumeAll(...values).stop(),

@@ -91,7 +91,7 @@ export function ofServices(node: HoldfastNode): {
       only(node),
       named((fresh) => services.service(fresh, { procedures: {} })),
       options({
-        timeoutMs: only(50),
+        timeoutMs: optional(only(50)),
         attemptsMax: optional(only(3)),
         slowStartMs: optional(only(1_000)),
         panicShare: optional(only(0.5)),
@@ -105,7 +105,7 @@ export function ofServices(node: HoldfastNode): {
       only(node),
       name(),
       options({
-        timeoutMs: only(50),
+        timeoutMs: optional(only(50)),
         attemptsMax: optional(only(3)),
         idleMs: optional(only(1_000)),
         prefer: optional(only(healthy)),

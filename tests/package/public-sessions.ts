@@ -95,7 +95,7 @@ export function ofSessions(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> 
     getWorkflowToken: row(nestjs.getWorkflowToken, () => [text()]),
     Consume: row(nestjs.Consume, () => [
       { ...text(), good: queue(node, 'consumed', {}) },
-      { good: {}, legal: ['an object'] },
+      { good: {}, legal: ['an object', 'undefined'] },
     ]),
     HoldfastModule: row(nestjs.HoldfastModule.forRoot, () =>
       [

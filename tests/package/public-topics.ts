@@ -30,7 +30,7 @@ export function ofTopics(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     ]),
     'group().consume': row(
       (...values: Parameters<typeof group.consume>) => group.consume(...values).stop(),
-      () => [only(work), options({ concurrency: only(1), ttlMs: optional(only(1_000)) })],
+      () => [only(work), options({ concurrency: optional(only(1)), ttlMs: optional(only(1_000)) })],
     ),
     'group().deadLetters': row(group.deadLetters, () => [letters]),
     'group().redrive': row(group.redrive, () => [

@@ -18,7 +18,7 @@ export interface DeadlineOptions {
 const names = optionNames<DeadlineOptions>({ timeoutMs: true })
 
 export function deadlineStep(options: DeadlineOptions): Step {
-  requireObject('options of deadline', options)
+  requireObject('options of deadline', options, ['timeoutMs'])
   checkMiddlewareOptions('deadline', options, names)
   const { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)

@@ -114,7 +114,7 @@ export class HoldfastModule {
 
   /** As `forRoot`, with options from a factory that can inject providers such as `ConfigService`. */
   static forRootAsync<Data>(options: HoldfastModuleAsyncOptions<Data>): DynamicModule {
-    requireObject('options of HoldfastModule.forRootAsync', options)
+    requireObject('options of HoldfastModule.forRootAsync', options, ['useFactory'])
     const { useFactory } = options
     requireFunction('useFactory of HoldfastModule.forRootAsync', useFactory)
     return rootModule({
@@ -167,7 +167,7 @@ export class HoldfastModule {
 }
 
 function validateOptions(options: Options): Options {
-  requireObject('options of HoldfastModule', options)
+  requireObject('options of HoldfastModule', options, ['node'])
   const { node, problems = true, traced = false, autoStart = true, workers = true } = options
   requireNode(node)
   checkOptionNames(node, 'HoldfastModule', options, names)

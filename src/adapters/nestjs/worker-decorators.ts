@@ -8,12 +8,7 @@ import type { JobWorker } from '../../jobs/core/worker/worker.ts'
 import type { JobConsumeOptions } from '../../jobs/job/types.ts'
 import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
-import {
-  requireFunction,
-  requireObject,
-  requireOptions,
-  requireText,
-} from '../../ports/arguments.ts'
+import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { Running } from '../../ports/node.ts'
 import type { Application } from './application.ts'
 import type { Process } from './features.ts'
@@ -42,7 +37,7 @@ export type RunOnceOptions = Omit<ScheduleOptions, 'cron' | 'timeZone' | 'run'>
 /** Makes the method the handler of `queue.consume`. Its provider must be a singleton. */
 export function Consume<Payload>(
   queue: Queue<Payload, never>,
-  options: ConsumeOptions,
+  options?: Partial<ConsumeOptions>,
 ): MethodDecorator
 /** Makes the method the handler of a job that you have defined outside NestJS. */
 export function Consume<Input>(
@@ -68,7 +63,7 @@ export function Consume(
     })
   }
   requireFunction('consume of the queue', source?.consume)
-  if (!('begin' in source)) requireObject('options of Consume', options as object)
+  if (!('begin' in source)) requireOptions('options of Consume', options)
   return markMethod(({ application: { runsWorkers, workers }, call }) => {
     if (runsWorkers) workers.push(source.consume(call as never, options as never))
   })

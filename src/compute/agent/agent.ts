@@ -92,7 +92,7 @@ export function agent(node: HoldfastNode, name: string, options: AgentOptions): 
   requireNode(node)
   requireText('name of the agent', name, 100)
   const of = `of the agent "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['allow'])
   const { allow, offers = {}, environment = {}, ttlMs = defaultTtlMs } = options
   checkOptionNames(node, `the agent "${name}"`, options, agentNames)
   checkOptionNames(node, `offers ${of}`, offers, offersNames)

@@ -92,7 +92,7 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
   requireNode(node)
   requireText('name of the autoscaler', name, 100)
   const of = `of the autoscaler "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['workload', 'copiesMin', 'copiesMax', 'target'])
   const { copiesMin, copiesMax, everyMs = 5_000, stabilizationMs = 300_000 } = options
   const shared = requireWorkload(`workload ${of}`, options.workload)
   const workload = options.workload.name

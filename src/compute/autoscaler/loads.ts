@@ -54,7 +54,7 @@ const customNames = optionNames<CustomLoadOptions>({ read: true, perCopy: true }
  * @param options `share` is the part of `needs.cpu` that a ready replica should use, 0.01 to 10.
  */
 export function cpuLoad(options: { readonly share: number }): Load {
-  requireObject('options of cpuLoad', options)
+  requireObject('options of cpuLoad', options, ['share'])
   const { share } = options
   requireNumber('share of cpuLoad', share, 0.01, 10)
   const meter: Meter = async ({ copies, wanted, cpu }) => {
@@ -87,7 +87,7 @@ export interface CustomLoadOptions {
  */
 export function customLoad(name: string, options: CustomLoadOptions): Load {
   requireText('name of the load', name, 100)
-  requireObject(`options of the load "${name}"`, options)
+  requireObject(`options of the load "${name}"`, options, ['read', 'perCopy'])
   const { read, perCopy } = options
   requireFunction(`read of the load "${name}"`, read)
   requireNumber(`perCopy of the load "${name}"`, perCopy, 0.001, 1e12)

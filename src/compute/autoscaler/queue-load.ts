@@ -59,7 +59,7 @@ const queueLoadNames = optionNames<{ oldestMs: number }>({ oldestMs: true })
 export function queueLoad(source: QueueSource, options: { readonly oldestMs: number }): Load {
   requireObject('source of queueLoad', source)
   requireFunction('stats of the source of queueLoad', source.stats)
-  requireObject('options of queueLoad', options)
+  requireObject('options of queueLoad', options, ['oldestMs'])
   const { oldestMs } = options
   requireInteger('oldestMs of queueLoad', oldestMs, 1, 86_400_000)
   const isJob = 'begin' in source

@@ -31,7 +31,7 @@ const kMeansNames = optionNames<{ clusters: number }>({ clusters: true }, { k: '
  * @param options `clusters` is 1 to 100. Clusters times features is at most 12_000.
  */
 export function kMeans(options: { readonly clusters: number }): Learner<number, Clusters> {
-  requireObject('options of kMeans()', options)
+  requireObject('options of kMeans()', options, ['clusters'])
   const { clusters } = options
   requireInteger('clusters of kMeans()', clusters, 1, groupsMax)
   const learner = {

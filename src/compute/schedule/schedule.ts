@@ -107,7 +107,7 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
   requireNode(node)
   requireText('name of the schedule', name, 100)
   const of = `of the schedule "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['cron', 'timeZone', 'run'])
   checkOptionNames(node, `schedule "${name}"`, options, scheduleNames)
   const { cron, timeZone, run, missed = 'once', overlap = 'forbid' } = options
   const { timeoutMs, ttlMs = 30_000, crashesMax = 5 } = options

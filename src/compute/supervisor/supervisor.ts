@@ -79,7 +79,7 @@ export function supervisor(node: HoldfastNode, name: string, options: Supervisor
   requireNode(node)
   requireText('name of the supervisor', name, 100)
   const of = `of the supervisor "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['workloads', 'restartsMax', 'everyMs'])
   checkOptionNames(node, `the supervisor "${name}"`, options, supervisorNames)
   const { workloads, restartsMax, everyMs, sickShareMax = 0.5 } = options
   requireList(`workloads ${of}`, workloads, limits.workloadsMax)

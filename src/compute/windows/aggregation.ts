@@ -151,7 +151,14 @@ export function aggregation<Event, Value, Result>(
   requireNode(node)
   requireText('name of the aggregation', name, 70)
   const subject = `the aggregation "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, [
+    'from',
+    'at',
+    'value',
+    'summary',
+    'window',
+    'lateMaxMs',
+  ])
   checkOptionNames(node, subject, options, aggregationNames)
   reportDeferredOptions(node, options.window)
   const {

@@ -38,7 +38,7 @@ const sessionNames = optionNames<{ gapMs: number }>({ gapMs: true })
 
 /** Fixed windows that do not overlap: each event is in exactly one. */
 export function tumbling(options: TumblingOptions): Window {
-  requireObject('options of tumbling', options)
+  requireObject('options of tumbling', options, ['sizeMs'])
   return deferUnknownOptions(
     'tumbling()',
     options,
@@ -52,7 +52,7 @@ export function tumbling(options: TumblingOptions): Window {
  * `sizeMs`.
  */
 export function sliding(options: TumblingOptions & { readonly everyMs: number }): Window {
-  requireObject('options of sliding', options)
+  requireObject('options of sliding', options, ['sizeMs', 'everyMs'])
   return deferUnknownOptions(
     'sliding()',
     options,
@@ -63,7 +63,7 @@ export function sliding(options: TumblingOptions & { readonly everyMs: number })
 
 /** A window for each burst of a key's events. It ends `gapMs` after the last of them. */
 export function sessionWindow(options: { readonly gapMs: number }): Window {
-  requireObject('options of sessionWindow', options)
+  requireObject('options of sessionWindow', options, ['gapMs'])
   requireInteger('gapMs of sessionWindow', options.gapMs, 1, durationMsMax)
   const window: Window = { window: 'session', gapMs: options.gapMs }
   return deferUnknownOptions('sessionWindow()', options, sessionNames, window)

@@ -90,7 +90,7 @@ export const limits = { workloadsMax: 100, copiesMax: 1_000, agentsMax: 500 } as
 
 /** @param of such as `of the workload "resizer"`. @throws {InvalidArgumentError} */
 export function toSpecification(of: string, options: ReplicaOptions): Specification {
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['command'])
   const { command, health, priority = 0, fence = false, drainMs = 10_000, steadyMs } = options
   requireCommand(`command ${of}`, command)
   requireResources('needs', of, options.needs)

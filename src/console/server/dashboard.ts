@@ -66,7 +66,7 @@ export function dashboard<Native = unknown>(
   options: DashboardOptions<Native>,
 ): Dashboard {
   requireNode(node)
-  requireObject('options of dashboard()', options)
+  requireObject('options of dashboard()', options, ['allow'])
   checkOptionNames(node, 'dashboard()', options, knownOptions)
   const { allow } = options
   requireFunction('allow of dashboard()', allow)

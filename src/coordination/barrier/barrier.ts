@@ -15,6 +15,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { type Optional, withDefault } from '../../ports/options/defaults.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
@@ -22,6 +23,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { scopedKey } from '../ids/tool-part.ts'
+import { ttlMsDefault } from '../lock/keyed-leases.ts'
 import { type BarrierRecord, breakRound, joinRound, leaveRound, roundState } from './rounds.ts'
 import { awaitRecord, changeRecord } from './shared-record.ts'
 
@@ -33,6 +35,7 @@ export interface BarrierOptions {
   /**
    * How long after a waiting party crashes its lease expires, which fails the round. From the engine's minimum to
    * 3_600_000.
+   * @defaultValue 30_000
    */
   readonly ttlMs: number
 }
@@ -59,10 +62,15 @@ const retainMs = 604_800_000
  * const stocktake = barrier(node, 'stocktake', { parties: 3, ttlMs: 10_000 })
  * await stocktake.enter('2026')
  */
-export function barrier(node: HoldfastNode, name: string, options: BarrierOptions): Barrier {
+export function barrier(
+  node: HoldfastNode,
+  name: string,
+  given: Optional<BarrierOptions, 'ttlMs'>,
+): Barrier {
+  const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireNode(node)
   requireText('name of the barrier', name, 100)
-  requireObject(`options of the barrier "${name}"`, options)
+  requireObject(`options of the barrier "${name}"`, options, ['parties'])
   const { parties, ttlMs } = options
   requireInteger(`parties of the barrier "${name}"`, parties, 1, 100)
   requireInteger(`ttlMs of the barrier "${name}"`, ttlMs, 1, 3_600_000)

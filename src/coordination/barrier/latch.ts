@@ -70,7 +70,7 @@ const pollMs = 5_000
 export function latch(node: HoldfastNode, name: string, options: LatchOptions): Latch {
   requireNode(node)
   requireText('name of the latch', name, 100)
-  requireObject(`options of the latch "${name}"`, options)
+  requireObject(`options of the latch "${name}"`, options, ['parties'])
   const { parties, retainMs = weekMs } = options
   requireInteger(`parties of the latch "${name}"`, parties, 1, 1_000)
   requireInteger(`retainMs of the latch "${name}"`, retainMs, 1_000, 31_536_000_000)
@@ -90,7 +90,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
     return {
       async countDown(key: string, countOptions: { readonly id: string }) {
         const path = recordKey(key)
-        requireObject('options of countDown', countOptions)
+        requireObject('options of countDown', countOptions, ['id'])
         checkCallOptions(node, `countDown() of ${subject}`, countOptions, countNames)
         const { id } = countOptions
         requireText('id', id, 100)

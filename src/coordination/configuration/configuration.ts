@@ -133,7 +133,7 @@ export function configuration<Value>(
 ): Configuration<Value> {
   requireNode(node)
   requireText('name of the configuration', name, 100)
-  requireObject(`options of the configuration "${name}"`, options)
+  requireObject(`options of the configuration "${name}"`, options, ['initial'])
   if (options.initial === undefined) {
     throw new InvalidArgumentError(
       `initial of the configuration "${name}" is undefined; expected JSON`,

@@ -77,7 +77,7 @@ export function consensus<Value>(
   requireNode(node)
   requireText('name of the consensus', name, 60)
   const subject = `the consensus "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['protocol'])
   requireVersioned(subject, options)
   const protocol = validateProtocol(subject, options.protocol)
   checkOptionNames(node, subject, options, names)

@@ -88,7 +88,7 @@ export const snapshotBytesMax: Readonly<Record<Protocol['protocol'], number>> = 
 }
 
 function createProtocol(protocol: Protocol['protocol'], options: RaftProtocolOptions): Protocol {
-  requireObject(`options of ${protocol}`, options)
+  requireObject(`options of ${protocol}`, options, ['members'])
   const { members, folder = '.holdfast', timeoutMs = 10_000, electionMs = 1_000 } = options
   requireMembers(members)
   requireText('folder', folder, 1_000)

@@ -149,7 +149,7 @@ export function stateMachine<State, Command, Result>(
   requireNode(node)
   requireText('name of the state machine', name, 60)
   const subject = `the state machine "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['protocol', 'initial', 'apply'])
   const { apply, version = 1, idsMax = 100_000, stateBytesMax } = options
   const protocol = validateProtocol(subject, options.protocol)
   const initial = exactJson(`initial of ${subject}`, options.initial)

@@ -16,6 +16,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { desiredState } from '../../primitives/registration/desired-state.ts'
 import { membershipList } from '../../primitives/registration/membership-list.ts'
@@ -24,6 +25,7 @@ import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Held } from '../lock/held.ts'
 import { escapedKeyPrefix } from '../lock/key-path.ts'
+import { ttlMsDefault } from '../lock/keyed-leases.ts'
 import { createCandidate } from './candidate.ts'
 
 const names = optionNames<ElectionOptions>({ ttlMs: true }, { leaseDuration: 'ttlMs' })
@@ -32,6 +34,7 @@ export interface ElectionOptions {
   /**
    * How long after the leader's last heartbeat another process can be elected. A lower value fails over sooner, but a
    * pause is more easily mistaken for a crash. 100 to 3_600_000; an engine may need more than 100.
+   * @defaultValue 30_000
    */
   readonly ttlMs: number
 }
@@ -73,7 +76,12 @@ export interface Election extends Observed<Leader | undefined> {
  * })
  * await node.start()
  */
-export function election(node: HoldfastNode, name: string, options: ElectionOptions): Election {
+export function election(
+  node: HoldfastNode,
+  name: string,
+  given?: Partial<ElectionOptions>,
+): Election {
+  const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireNode(node)
   requireText('name of the election', name, 100)
   requireObject(`options of the election "${name}"`, options)

@@ -7,10 +7,12 @@
  * database closes this gap with `fence(tx, …)`. A token is no credential: a made-up large one shuts all holders out, so
  * authenticate first.
  */
+
 import { escapedError } from '../../errors/inner-outcome.ts'
 import { isHoldfastError, StoreBusyError } from '../../errors.ts'
 import { requireBigint, requireFunction, requireObject, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { requireDurableRecords, scopedKey } from '../ids/tool-part.ts'
@@ -20,6 +22,7 @@ import {
   type Permit,
   requireLeaseOptions,
   toPermit,
+  ttlMsDefault,
 } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
 
@@ -29,6 +32,7 @@ export interface HttpFenceOptions {
   /**
    * The TTL of the lock under which a handler runs, and how long a request waits for that lock before it gets 503. From
    * the engine's minimum to 86_400_000.
+   * @defaultValue 30_000
    */
   readonly ttlMs: number
 }
@@ -74,7 +78,12 @@ export function fenceHeaders(held: { readonly token: bigint }): Record<string, s
  * const reports = httpFence(node, 'report', { ttlMs: 10_000 })
  * const put = (request: Request) => reports.handle('2026', request, () => new Response('saved'))
  */
-export function httpFence(node: HoldfastNode, name: string, options: HttpFenceOptions): HttpFence {
+export function httpFence(
+  node: HoldfastNode,
+  name: string,
+  given?: Partial<HttpFenceOptions>,
+): HttpFence {
+  const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireLeaseOptions('fence', node, name, options, names)
   const { ttlMs } = options
   const title = `fence "${name}"`

@@ -45,11 +45,14 @@ const tryNames = optionNames<WaitMs>(
   { timeout: 'waitMs', timeoutMs: 'waitMs', acquireTimeout: 'waitMs' },
 )
 
+export const ttlMsDefault = 30_000
+
 export interface LockOptions {
   /**
    * The TTL: how long after the holder's last renewal another process can acquire the key. Renewal is automatic, so
    * work may take longer. A lower value recovers from a crash sooner, but tolerates shorter pauses. From the engine's
    * minimum (10 on most) to 86_400_000.
+   * @defaultValue 30_000
    */
   readonly ttlMs: number
   /**

@@ -10,6 +10,7 @@
 import type { ClosedError } from '../../errors.ts'
 import { requireList, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Held, toHeldLock } from './held.ts'
 import { acquireTogether, type HeldTogether } from './held-together.ts'
@@ -22,6 +23,7 @@ import {
   type Rights,
   requireLeaseOptions,
   toPermit,
+  ttlMsDefault,
 } from './keyed-leases.ts'
 
 /** A distributed lock with fencing tokens. Each key is locked separately. */
@@ -41,7 +43,7 @@ export interface Lock extends Rights<Held> {
 export function lock(
   node: HoldfastNode,
   name: string,
-  options: LockOptions & { readonly fence: false },
+  options: Partial<LockOptions> & { readonly fence: false },
 ): Rights<Permit>
 /**
  * Defines a distributed lock (mutex): each key has at most one holder across all processes.
@@ -57,12 +59,15 @@ export function lock(
  *   await tx.query('COMMIT')
  * })
  */
+export function lock(node: HoldfastNode, name: string, options?: Partial<LockOptions>): Lock
+/** Defines a distributed lock (mutex). `Parameters<typeof lock>` reads this signature. */
 export function lock(node: HoldfastNode, name: string, options: LockOptions): Lock
 export function lock(
   node: HoldfastNode,
   name: string,
-  options: LockOptions,
+  given?: Partial<LockOptions>,
 ): Lock | Rights<Permit> {
+  const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireLeaseOptions('lock', node, name, options)
   return node.part('lock', name, options, (): (Lock | Rights<Permit>) & Part => {
     const definition = { kind: 'lock', name, options } as const

@@ -44,7 +44,7 @@ const registrationsMax = 1_000
  * converge on one list.
  */
 export function leased(options: LeasedOptions): Detector {
-  requireObject('options of leased()', options)
+  requireObject('options of leased()', options, ['ttlMs'])
   const { ttlMs } = options
   requireInteger('ttlMs of leased()', ttlMs, 100, 3_600_000)
   const detector: LeasedDetector = { detector: 'leased', ttlMs, group }

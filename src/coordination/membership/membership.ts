@@ -72,7 +72,7 @@ export function membership(
 ): Membership {
   requireNode(node)
   requireText('name of the membership', name, 100)
-  requireObject(`options of the membership "${name}"`, options)
+  requireObject(`options of the membership "${name}"`, options, ['detector'])
   const { detector } = options
   if (typeof detector?.group !== 'function') {
     const shown = shownValue(detector)

@@ -7,6 +7,7 @@
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { type Held, toHeldLock } from '../lock/held.ts'
 import {
   createKeyedLeases,
@@ -15,6 +16,7 @@ import {
   type Rights,
   requireLeaseOptions,
   toPermit,
+  ttlMsDefault,
 } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
 import { withReentrantReads } from './nested-reads.ts'
@@ -37,8 +39,9 @@ export interface ReadWriteLock {
 export function readWriteLock(
   node: HoldfastNode,
   name: string,
-  options: LockOptions,
+  given?: Partial<LockOptions>,
 ): ReadWriteLock {
+  const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireLeaseOptions('read-write lock', node, name, options)
   return node.part('read-write lock', name, options, (): ReadWriteLock & Part => {
     const definition = { kind: 'read-write', name, options } as const

@@ -9,6 +9,7 @@
 
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { type Optional, withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import {
   createKeyedLeases,
@@ -18,6 +19,7 @@ import {
   type Rights,
   requireLeaseOptions,
   toPermit,
+  ttlMsDefault,
 } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
 
@@ -43,8 +45,9 @@ export interface SemaphoreOptions extends Omit<LockOptions, 'fence'> {
 export function semaphore(
   node: HoldfastNode,
   name: string,
-  options: SemaphoreOptions,
+  given: Optional<SemaphoreOptions, 'ttlMs'>,
 ): Rights<Permit> {
+  const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireLeaseOptions('semaphore', node, name, options, names)
   const { permits } = options
   requireInteger(`permits of the semaphore "${name}"`, permits, 1, 1_000)

@@ -56,7 +56,7 @@ export function distributedSnapshot<State, Message = unknown>(
   requireNode(node)
   requireText('name of the snapshot', name, 100)
   const subject = `of the snapshot "${name}"`
-  requireObject(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options, ['members', 'record', 'receive'])
   const { members, record, receive, restore } = options
   requireList(`members ${subject}`, members, membersMax)
   for (const member of members) requireText(`one of the members ${subject}`, member, 200)

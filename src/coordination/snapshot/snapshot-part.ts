@@ -113,7 +113,7 @@ export function createSnapshotPart<State, Message>(
       flushSoon()
     },
     async take(callOptions) {
-      requireObject('options of take', callOptions)
+      requireObject('options of take', callOptions, ['timeoutMs'])
       checkOptionNames(node, `take() of the snapshot "${name}"`, callOptions, requestNames)
       return toCut(await request(undefined, callOptions.timeoutMs, callOptions.signal))
     },

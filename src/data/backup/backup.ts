@@ -236,7 +236,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
       running ??= new Promise((resolve) => tasks.spawn('backup', () => run().finally(resolve)))
     },
     async restore(options) {
-      requireObject('options of restore', options)
+      requireObject('options of restore', options, ['into'])
       checkOptionNames(node, `restore() of ${subject}`, options, restoreNames)
       const { into } = options
       if (typeof into === 'string') requireText('into', into, 4_096)

@@ -63,7 +63,7 @@ const yearMs = 366 * 86_400_000
 export function resolveSettings(name: string, options: BackupOptions): BackupSettings {
   requireText('name of the backup', name, 80)
   const of = `of the backup "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['from', 'to', 'everyMs', 'retainMs'])
   const { to, logEveryMs = 5_000, ttlMs = 15_000, scratchFolder, unloggedTables } = options
   requireSource(`from ${of}`, options.from)
   if (typeof to?.objectStore !== 'function') {

@@ -35,7 +35,7 @@ export function lfu(options: EvictionOptions): Eviction {
 }
 
 function createEviction(eviction: Eviction['eviction'], options: EvictionOptions): Eviction {
-  requireObject(`options of ${eviction}`, options)
+  requireObject(`options of ${eviction}`, options, ['entriesMax'])
   const policy = { eviction, entriesMax: options.entriesMax }
   requireEviction(eviction, policy)
   return deferUnknownOptions(`${eviction}()`, options, evictionNames, policy)

@@ -163,7 +163,7 @@ export function resolveSettings<Value>(
   options: OptionsWithLoad<Value>,
 ): Settings<Value> {
   const subject = `the cache "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['freshMs'])
   checkOptionNames(node, subject, options, cacheNames)
   reportDeferredOptions(node, options.near)
   requireVersioned(subject, options)

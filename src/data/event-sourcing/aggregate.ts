@@ -105,7 +105,7 @@ export function aggregate<State, Event>(
   requireNode(node)
   requireText('name of the aggregate', name, 100)
   const subject = `the aggregate "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['initial', 'apply'])
   checkOptionNames(node, subject, options, aggregateNames)
   const { initial, apply, snapshotVersion = 1 } = options
   requireFunction(`apply of ${subject}`, apply)

@@ -123,7 +123,7 @@ export function projection<Tx, State, Event, Table extends string = never>(
   requireNode(node)
   requireText('name of the projection', name, 100)
   const subject = `the projection "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['from', 'into', 'apply'])
   checkOptionNames(node, subject, options, projectionNames)
   const { from, into, apply, tables = {}, version = 1, ttlMs = 10_000, renamedFrom } = options
   const store = getEventStore(`from of ${subject}`, from)

@@ -70,7 +70,7 @@ export function gossip<State>(
   requireNode(node)
   requireText('name of the gossip', name, 100)
   const subject = `gossip "${name}"`
-  requireObject(`options of the ${subject}`, options)
+  requireObject(`options of the ${subject}`, options, ['state'])
   checkOptionNames(node, subject, options, gossipNames)
   const { everyMs = 200, retainMs = 7 * dayMs } = options
   const crdt = options.state as ReplicatedCrdt<State>

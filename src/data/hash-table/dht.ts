@@ -88,7 +88,7 @@ export function dht<Value>(
   requireNode(node)
   requireText('name of the hash table', name, 100)
   const subject = `the hash table "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['copies'])
   checkOptionNames(node, subject, options, dhtNames)
   const { copies, retainMs = 86_400_000 } = options
   requireInteger(`copies of ${subject}`, copies, 1, 16)

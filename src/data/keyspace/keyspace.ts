@@ -149,7 +149,7 @@ export function keyspace<Value>(
   requireNode(node)
   requireText('name of the keyspace', name, 60)
   const subject = `the keyspace "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['folder', 'consistency', 'members', 'copies'])
   checkOptionNames(node, subject, options, keyspaceNames)
   checkOptionNames(node, `quorum of ${subject}`, options.quorum, quorumNames)
   const placement = validatePlacement(subject, options)

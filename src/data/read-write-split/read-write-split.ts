@@ -127,7 +127,7 @@ export function readWriteSplit<Tx>(
   requireNode(node)
   requireText('name of the read-write split', name, 100)
   const of = `of the read-write split "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['primary', 'replicas'])
   checkOptionNames(node, `the read-write split "${name}"`, options, splitNames)
   const { primary, replicas, lagMaxMs = 1_000, primaryReadsMax = 1_000 } = options
   requireServer(`primary ${of}`, primary, ['postgres', 'mysql'])

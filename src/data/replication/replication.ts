@@ -75,7 +75,7 @@ export function replication<Tx>(
   requireNode(node)
   requireText('name of the replication', name, 80)
   const of = `of the replication "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['servers', 'confirmedBy', 'ttlMs'])
   checkOptionNames(node, `the replication "${name}"`, options, replicationNames)
   const { servers, ttlMs, addresses = {}, rejoin } = options
   requireObject(`servers ${of}`, servers)

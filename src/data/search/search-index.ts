@@ -203,7 +203,7 @@ export function searchIndex<Document>(
   requireNode(node)
   requireName('name of the search index', name, 60)
   const subject = `the search index "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['fields'])
   checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
   const fields = validateFields(subject, options.fields)

@@ -27,7 +27,7 @@ const replicatedNames = optionNames<ReplicatedOptions>({
  * three tolerate the loss of one member, and two tolerate none.
  */
 export function replicated(options: ReplicatedOptions): SessionStore {
-  requireObject('options of replicated()', options)
+  requireObject('options of replicated()', options, ['folder', 'members', 'copies'])
   const placement = validatePlacement('replicated()', options)
   requireText('folder of replicated()', options.folder, 1_000)
   const store = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }

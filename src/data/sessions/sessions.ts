@@ -71,7 +71,7 @@ export function sessions<Data>(
   requireNode(node)
   requireText('name of the sessions', name, 60)
   const subject = `the sessions "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['idleMs'])
   checkOptionNames(node, subject, options, sessionsNames)
   reportDeferredOptions(node, options.store)
   requireInteger(`idleMs of ${subject}`, options.idleMs, 1_000, lifetimeMsMax)

@@ -46,7 +46,7 @@ function loadJose(): Promise<typeof import('jose')> {
  * A session store that keeps the data in an encrypted cookie (AES-256-GCM). The client can neither read nor change it.
  */
 export function sealedCookie(options: SealedCookieOptions): SessionStore {
-  requireObject('options of sealedCookie', options)
+  requireObject('options of sealedCookie', options, ['secrets'])
   const keys = createKeyRing(options.secrets, (secret) => {
     const key = deriveKey(secret, 'sealed cookie', 32)
     return crypto.subtle.importKey('raw', key, 'AES-GCM', false, ['encrypt', 'decrypt'])
@@ -81,7 +81,7 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
  * was issued.
  */
 export function jwt(options: JwtOptions): SessionStore {
-  requireObject('options of jwt', options)
+  requireObject('options of jwt', options, ['issuer', 'secrets'])
   const { issuer } = options
   requireText('issuer', issuer, 200)
   const keys = createKeyRing(options.secrets, (secret) => {

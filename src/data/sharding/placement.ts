@@ -48,7 +48,7 @@ const hashNames = optionNames<{ buckets: number }>({ buckets: true }, { shards: 
  * @param options `buckets` is 1 to 4_096, and cannot be changed later.
  */
 export function byHash(options: { readonly buckets: number }): ShardPlacement {
-  requireObject('options of byHash()', options)
+  requireObject('options of byHash()', options, ['buckets'])
   const { buckets } = options
   requireInteger('buckets of byHash()', buckets, 1, bucketsMax)
   const placement = hashPlacement(buckets, (databases, present) => {

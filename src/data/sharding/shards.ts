@@ -187,7 +187,7 @@ export function shards<Tx>(
   requireNode(node)
   requireName('name of the shards', name, /^[\w.-]+$/, 100)
   const subject = `of the shards "${name}"`
-  requireObject(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options, ['databases', 'placement', 'tables'])
   checkOptionNames(node, `the shards "${name}"`, options, shardsNames)
   reportDeferredOptions(node, options.placement)
   const {

@@ -148,7 +148,7 @@ export function clusterStores(
 
 /** @throws {InvalidArgumentError | ConfigurationError} */
 function requireCluster(options: ClusterOptions): void {
-  requireObject('options of the cluster', options)
+  requireObject('options of the cluster', options, ['members'])
   requireMembers(options.members, options)
   const { callTimeoutMs = 10_000, connectTimeoutMs = 1_000, answerTimeoutMs = 2_000 } = options
   requireInteger('callTimeoutMs', callTimeoutMs, 1, 60_000)

@@ -175,7 +175,7 @@ export async function startMember(
 ): Promise<ClusterMember> {
   requireRuntime(given)
   const runtime = { ...given, tasks: given.detachedTasks ?? given.tasks }
-  requireObject('options of the member', options)
+  requireObject('options of the member', options, ['id', 'listen', 'folder'])
   checkCredentialNames(
     { observer: options.observer ?? silentObserver },
     'clusterMember()',

@@ -85,7 +85,7 @@ const retryMs = 200
  */
 export function clusterOperator(runtime: Runtime, options: OperatorOptions): ClusterOperator {
   requireRuntime(runtime)
-  requireObject('options of the operator', options)
+  requireObject('options of the operator', options, ['members'])
   requireMembers(options.members, options)
   return createOperator(runtime, options)
 }

@@ -58,7 +58,7 @@ const triesMax = 10
  */
 export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
   requireS3Client('client of fencedObject()', client)
-  requireObject('options of fencedObject()', options)
+  requireObject('options of fencedObject()', options, ['bucket', 'key', 'token'])
   const { bucket, key, token, timeoutMs = 30_000 } = options
   requireText('bucket', bucket, 255)
   requireText('key', key, 1_024)

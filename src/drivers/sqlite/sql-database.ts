@@ -76,7 +76,7 @@ export async function openDatabase(
 }
 
 function checkDatabase(options: SqliteDatabaseOptions): void {
-  requireObject('options of the database', options)
+  requireObject('options of the database', options, ['path', 'migrations'])
   const { path, migrations } = options
   requireText('path', path, 4_096)
   if (Array.isArray(migrations) && migrations.every((script) => typeof script === 'string')) return

@@ -86,7 +86,7 @@ export function zookeeperClient(
   options: ZookeeperOptions,
 ): ZookeeperClient {
   requireRuntime(runtime)
-  requireObject('options of zookeeperClient()', options)
+  requireObject('options of zookeeperClient()', options, ['sessionMs'])
   const { sessionMs, orLess = false, ...credentials } = options
   requireBoolean('orLess', orLess)
   requireServers('zookeeper', servers)

@@ -118,7 +118,7 @@ export function schedules(
   requireNode(node)
   requireText('name of the schedules', name, 80)
   const subject = `schedules "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['to'])
   checkOptionNames(node, subject, options, names)
   const { to, missed = 'once', overlap = 'forbid' } = options
   const target = getTarget(`to of ${subject}`, to)

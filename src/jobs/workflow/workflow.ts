@@ -76,7 +76,7 @@ type SentRequests<RequestSchemas, Requests> = string extends keyof RequestSchema
  * their stored results. Code outside steps must be deterministic.
  *
  * @example
- * const checkout = workflow(node, 'checkout', {}, async (order: Order, flow) => {
+ * const checkout = workflow(node, 'checkout', async (order: Order, flow) => {
  *   await flow.step('reserve', ({ id }) => reserve(order, id), { compensate: (_, { id }) => release(order, id) })
  *   const approval = await flow.waitForSignal('approved', { timeoutMs: 3 * 86_400_000 })
  *   if (approval === undefined) return refuse('not approved in time')
@@ -140,6 +140,17 @@ export function workflow<
   SentSignals<Schemas>,
   SentRequests<RequestSchemas, Requests>
 >
+/** Defines a durable workflow with the default options. Annotate `flow` as `Flow<{ approved: Approval }>` to type its signals. */
+export function workflow<
+  Input,
+  Returned,
+  Signals = AnySignals,
+  Requests = ReceivedSignals<SignalSchemas>,
+>(
+  node: HoldfastNode,
+  name: string,
+  run: (input: Input, flow: Flow<Signals, Requests, NoInfer<Input>>) => Returned,
+): Workflow<Input, StepResult<Returned>, Signals, Requests>
 /** Defines a durable workflow without schemas. Annotate `flow` as `Flow<{ approved: Approval }>` to type its signals. */
 export function workflow<
   Input,
@@ -156,8 +167,21 @@ export function workflow<
 export function workflow(
   node: HoldfastNode,
   name: string,
+  options: WorkflowOptions | WorkflowFunction,
+  run?: WorkflowFunction,
+): unknown {
+  return typeof options === 'function' && run === undefined
+    ? defineWorkflow(node, name, {}, options)
+    : defineWorkflow(node, name, options as WorkflowOptions, run)
+}
+
+type WorkflowFunction = (input: never, flow: never) => unknown
+
+function defineWorkflow(
+  node: HoldfastNode,
+  name: string,
   options: WorkflowOptions,
-  run: (input: never, flow: never) => unknown,
+  run: WorkflowFunction | undefined,
 ): unknown {
   requireNode(node)
   requireJobName('name of the workflow', name)

@@ -48,7 +48,10 @@ export interface ConsumerOptions {
 }
 
 export interface ConsumeOptions extends ConsumerOptions {
-  /** The most messages that this consumer handles at the same time. 1 to 10_000. */
+  /**
+   * The most messages that this consumer handles at the same time. 1 to 10_000.
+   * @defaultValue 1
+   */
   readonly concurrency: number
   /**
    * How many more messages the consumer takes in advance, which speeds up short handlers. No other consumer gets them

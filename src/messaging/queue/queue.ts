@@ -15,6 +15,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part, Running } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import type { ByteCodec } from '../../ports/values/byte-codec.ts'
@@ -104,7 +105,7 @@ export interface Queue<Payload, Input = Payload> {
    * Adds a consumer that runs from `node.start()` until it is stopped. Returning acknowledges the message, throwing
    * retries it, and `return refuse(reason)` makes it a dead letter at once. All consumers of a queue share its messages.
    */
-  consume(handler: Handler<Payload>, options: ConsumeOptions): Running
+  consume(handler: Handler<Payload>, options?: Partial<ConsumeOptions>): Running
   /** Like `consume`, but passes up to `batchMax` waiting messages to the handler, one call at a time. */
   consumeAll(handler: BatchHandler<Payload>, options: ConsumeAllOptions): Running
   /**
@@ -220,9 +221,11 @@ function createQueue<Payload>(
     name,
     send,
     sendAll,
-    consume(handler, consumeOptions) {
+    consume(handler, given) {
+      requireOptions(`options of the consumer of queue "${name}"`, given)
+      const consumeOptions = withDefault(given, 'concurrency', 1)
       checkConsumerNames(node, `consume() of queue "${name}"`, consumeOptions, consumeNames)
-      const callsMax = consumeOptions?.concurrency
+      const callsMax = consumeOptions.concurrency
       requireInteger(`concurrency of queue "${name}"`, callsMax, 1, 10_000)
       const inFlightMax = checkPrefetch(name, consumeOptions)
       const work = createInvoker(lazy, payloads, handler)

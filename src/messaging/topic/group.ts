@@ -6,6 +6,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part, Running } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -42,7 +43,7 @@ export interface Group<Payload> {
    * the message is retried while the rest of its partition waits. After `attemptsMax` attempts or a refusal it becomes a
    * dead letter. In a rebalance, a running handler has `ttlMs` to finish before its partition moves.
    */
-  consume(handler: Handler<Payload>, options: GroupConsumeOptions): Running
+  consume(handler: Handler<Payload>, options?: Partial<GroupConsumeOptions>): Running
   /** Lists the group's dead letters, oldest first. */
   deadLetters(page?: Page): AsyncIterable<DeadLetter>
   /**
@@ -108,7 +109,8 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
   })
   let consumers = 0
   const part: Group<Payload> & Part = {
-    consume(handler, options) {
+    consume(handler, given) {
+      const options = withDefault(given, 'concurrency', 1)
       checkConsumerNames(node, `consume() of group "${label}"`, options, groupConsumeNames)
       const resolved = resolveConsumerOptions(label, handler, options)
       const { concurrency } = options

@@ -190,7 +190,7 @@ export function transactionalMessage(
 ): CheckedMessage<unknown> | TransactionalMessage<unknown> {
   requireNode(node)
   requireKeyName('name of the transactional message', name)
-  requireObject(`options of the transactional message "${name}"`, options)
+  requireObject(`options of the transactional message "${name}"`, options, ['to'])
   checkOptionNames(node, `transactional message "${name}"`, options, definitionNames)
   const { to, timeoutMs = 60_000 } = options
   if (!isRemoteBranch(to)) addressOf(node, to)
@@ -276,7 +276,7 @@ function createSender(
     async send(payload, work, options) {
       // A generator would return at once, and commit a message whose work has not run.
       requireHandler('work', work)
-      requireObject('options', options)
+      requireObject('options', options, ['id'])
       const { id } = options
       requireText('id', id, 200)
       checkDeferredSendOptions(node, `send() of ${subject}`, to, options)

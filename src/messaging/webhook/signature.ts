@@ -83,7 +83,7 @@ export async function verifyWebhook(
       'request is not a Request; expected an object with headers.get() and text()',
     )
   }
-  requireObject('options', options)
+  requireObject('options', options, ['secrets'])
   const { secrets } = options
   requireSecrets('secrets', secrets)
   const headers = Object.fromEntries(

@@ -158,7 +158,7 @@ export function webhook<Payload = unknown, Input = Payload>(
   requireNode(node)
   requireKeyName('name of the webhook', name)
   const subject = `webhook "${name}"`
-  requireObject(`options of the ${subject}`, options)
+  requireObject(`options of the ${subject}`, options, ['secrets'])
   checkOptionNames(node, subject, options, webhookNames)
   const { secrets, headers, delaysMs, timeoutMs = defaultTimeoutMs, allow } = options
   if (typeof secrets !== 'function') requireSecrets(`secrets of the ${subject}`, secrets)
@@ -262,7 +262,7 @@ function createWebhook(
 
   return {
     async send(payload, sendOptions) {
-      requireObject(`options for the ${subject}`, sendOptions)
+      requireObject(`options for the ${subject}`, sendOptions, ['to', 'id'])
       checkOptionNames(node, sendSubject, sendOptions, sendNames)
       const { to, id } = sendOptions
       requireUrl(to, allow)

@@ -120,7 +120,7 @@ export function alert(node: HoldfastNode, name: string, options: AlertOptions): 
   requireNode(node)
   requireText('name of the alert', name, 200)
   const of = `of the alert "${name}"`
-  requireObject(`options ${of}`, options)
+  requireObject(`options ${of}`, options, ['when', 'above', 'forMs'])
   const { when, above, forMs, notify } = options
   checkOptionNames(node, `the alert "${name}"`, options, alertNames)
   checkOptionNames(node, `notify ${of}`, notify, notifyNames)

@@ -62,7 +62,7 @@ export function eventCount(
   options: { readonly windowMs: number },
 ): () => number {
   requireNode(node)
-  requireObject('options of eventCount()', options)
+  requireObject('options of eventCount()', options, ['windowMs'])
   const events = slidingSum(node, options.windowMs)
   requireText('event of eventCount()', event, 200)
   if (node.singleton) {
@@ -124,7 +124,7 @@ export interface BurnRateOptions {
  */
 export function burnRate(node: HoldfastNode, options: BurnRateOptions): () => Promise<number> {
   requireNode(node)
-  requireObject('options of burnRate()', options)
+  requireObject('options of burnRate()', options, ['read', 'failureShareMax', 'windowMs'])
   const { read, failureShareMax, windowMs } = options
   requireFunction('read of burnRate()', read)
   requireNumber('failureShareMax', failureShareMax, 1e-9, 1)

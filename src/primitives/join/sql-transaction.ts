@@ -47,7 +47,7 @@ export interface SqlTransactionResult {
  * await outbox(node, 'events').send(joined, queue(node, 'orders'), order)
  */
 export function sqlTransaction(options: SqlTransactionOptions): SqlTransaction {
-  requireObject('options of sqlTransaction()', options)
+  requireObject('options of sqlTransaction()', options, ['dialect', 'query'])
   const { dialect } = options
   requireOneOf('dialect of sqlTransaction()', dialect, ['postgres', 'mysql', 'sqlite'])
   requireFunction('query of sqlTransaction()', options.query)

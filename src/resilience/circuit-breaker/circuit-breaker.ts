@@ -76,7 +76,7 @@ export interface CircuitBreakerOptions {
  * `circuit-open` for `openMs`, and then admits a few probes. Its state is local to the process.
  */
 export function circuitBreaker(options: CircuitBreakerOptions): Rule {
-  requireObject('options of circuitBreaker', options)
+  requireObject('options of circuitBreaker', options, ['failureShareMax', 'openMs'])
   const { failureShareMax, openMs, count, everyMs, callsMin, slowMs, slowShareMax, probes } =
     options
   requireNumber('failureShareMax', failureShareMax, 0, 1)

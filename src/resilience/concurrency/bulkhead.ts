@@ -31,7 +31,7 @@ export interface BulkheadOptions {
  * A slot is freed when the work ends, not when an outer timeout stops waiting. A nested call needs a slot of its own.
  */
 export function bulkhead(options: BulkheadOptions): Rule {
-  requireObject('options of bulkhead', options)
+  requireObject('options of bulkhead', options, ['concurrency'])
   requireInteger('concurrency', options.concurrency, 1, 100_000)
   if (options.waitMs !== undefined) requireInteger('waitMs', options.waitMs, 0, 86_400_000)
   const rule = { rule: 'bulkhead', options, executor: createExecutor }

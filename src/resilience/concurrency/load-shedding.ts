@@ -24,7 +24,7 @@ export interface LoadSheddingOptions {
  * `deadline-exceeded` when less time is left than a call usually takes.
  */
 export function loadShedding(options: LoadSheddingOptions): Rule {
-  requireObject('options of loadShedding', options)
+  requireObject('options of loadShedding', options, ['delayMsMax'])
   requireInteger('delayMsMax', options.delayMsMax, 1, 60_000)
   const rule = { rule: 'loadShedding', options, executor: createExecutor }
   return deferUnknownOptions('loadShedding()', options, names, rule)

@@ -140,7 +140,7 @@ export interface Limiter {
 export function limiter(node: HoldfastNode, name: string, options: LimiterOptions): Limiter {
   requireNode(node)
   requireText('name of the limiter', name, 60)
-  requireObject(`options of the limiter "${name}"`, options)
+  requireObject(`options of the limiter "${name}"`, options, ['rate', 'outage'])
   const { rate, outage } = options
   requireRate(`rate of the limiter "${name}"`, rate)
   if (typeof outage !== 'object' || outage?.outage !== 'localShare') {
@@ -232,7 +232,7 @@ function limiterPart(
     },
     async block(key, options) {
       const storedKey = toRequest(key, 0).key
-      requireObject(`options of ${subjects.block}`, options)
+      requireObject(`options of ${subjects.block}`, options, ['forMs'])
       checkOptionNames(node, subjects.block, options, blockNames)
       const { forMs } = options
       requireInteger('forMs', forMs, 1, rateDurationMaxMs)

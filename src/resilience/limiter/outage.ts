@@ -26,7 +26,7 @@ export interface LocalShare {
  * the rate.
  */
 export function localShare(options: { readonly processes: number }): LocalShare {
-  requireObject('options of localShare', options)
+  requireObject('options of localShare', options, ['processes'])
   requireInteger('processes', options.processes, 1, 10_000)
   const share: LocalShare = { outage: 'localShare', processes: options.processes }
   return deferUnknownOptions('localShare()', options, names, share)

@@ -81,7 +81,7 @@ export function slidingWindow(options: RateOptions): Rate {
 }
 
 function parseRateOptions(subject: string, options: RateOptions): RateOptions {
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['count', 'everyMs'])
   const { count, everyMs } = options
   requireInteger('count', count, 1, 1_000_000)
   requireInteger('everyMs', everyMs, 1, 2_592_000_000)

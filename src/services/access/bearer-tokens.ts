@@ -59,7 +59,7 @@ export interface TokenIdentity {
  * serve(node, till, { buy() {} }, { tokens, allow: { buy: ['scope:buy'] } })
  */
 export function bearerTokens(options: BearerTokensOptions): BearerTokens {
-  requireObject('options of bearerTokens', options)
+  requireObject('options of bearerTokens', options, ['issuer', 'audience', 'keys'])
   const { issuer, audience, keys } = options
   requireText('issuer of bearerTokens', issuer, 1_000)
   requireText('audience of bearerTokens', audience, 1_000)

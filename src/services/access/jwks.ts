@@ -127,7 +127,7 @@ const names = optionNames<JwksOptions>(
  * serve(node, till, { buy() {} }, { tokens, allow: { buy: ['scope:buy'] } })
  */
 export function jwks(options: JwksOptions): JwksTokens {
-  requireObject('options of jwks', options)
+  requireObject('options of jwks', options, ['issuer', 'audience'])
   const { issuer, audienceClaim = 'aud', claims = {} } = options
   const {
     algorithms: allowedAlgorithms = ['RS256', 'ES256'],

@@ -63,7 +63,7 @@ export function dnsServer(node: HoldfastNode, zone: string, options: DnsServerOp
   if (!isDnsName(zone)) {
     throw new InvalidArgumentError(`zone of the DNS server is "${zone}"; expected shop.internal`)
   }
-  requireObject(`options of the DNS server of "${zone}"`, options)
+  requireObject(`options of the DNS server of "${zone}"`, options, ['listen'])
   const { listen, ttlMs = 5_000 } = options
   requireText(`listen of the DNS server of "${zone}"`, listen, 255)
   if (!/^(\[[^\]]+\]|[^:]+):\d{1,5}$/.test(listen)) {

@@ -104,7 +104,7 @@ export const defaultTimeoutMs: number = 30_000
 /** @throws {InvalidArgumentError} */
 export function requireGateway(name: string, options: GatewayOptions): void {
   const subject = `of the gateway "${name}"`
-  requireObject(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options, ['listen', 'routes'])
   const { listen, routes, health, tls, hosts, slowStartMs = 0, proxyHops = 0 } = options
   const { requestsMax = 1, connectionsMax = 1, bodyBytesMax = 1, idleMs = 100 } = options
   requireText(`listen ${subject}`, listen, 255)

@@ -41,7 +41,7 @@ const weightRange = { min: 0.1, max: 100 }
 
 /** In the order given. @throws {InvalidArgumentError} */
 export function parseNodes(subject: string, options: HashNodes): readonly WeightedNode[] {
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['nodes'])
   const { nodes, seed } = options
   if (seed !== undefined) requireText(`seed of ${subject}`, seed, 1_000)
   const isList = Array.isArray(nodes)

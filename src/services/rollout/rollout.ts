@@ -75,7 +75,7 @@ export function rollout(node: HoldfastNode, name: string, options: RolloutOption
   requireNode(node)
   requireSegment('name of the rollout', name)
   const subject = `of the rollout "${name}"`
-  requireObject(`options ${subject}`, options)
+  requireObject(`options ${subject}`, options, ['service', 'percents', 'everyMs', 'healthy'])
   const { service, percents, everyMs, callsMin = 200 } = options
   if (typeof service === 'string') requireSegment(`service ${subject}`, service)
   else requireService(service)

@@ -38,6 +38,9 @@ export interface PoolOptions {
   readonly panicShare?: number
 }
 
+/** The deadline of a call, as for a route of the gateway. */
+export const timeoutMsDefault = 30_000
+
 interface BalancingOptions extends PoolOptions {
   readonly timeoutMs: number
   readonly attemptsMax?: number

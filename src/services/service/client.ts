@@ -12,6 +12,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
@@ -36,7 +37,13 @@ import {
   type SentOf,
   type Service,
 } from '../rpc/service.ts'
-import { lazyEndpoints, requireBalancing, subsetSize, withSubset } from './client-endpoints.ts'
+import {
+  lazyEndpoints,
+  requireBalancing,
+  subsetSize,
+  timeoutMsDefault,
+  withSubset,
+} from './client-endpoints.ts'
 import { clientPicker, type HealthOptions, requireHealth } from './client-picker.ts'
 import { hashedIfKeyed, hasOrdered } from './ordered-calls.ts'
 
@@ -106,7 +113,10 @@ type Method<Input, Output> = undefined extends Input
   : (input: Input, options?: CallOptions) => Promise<Output>
 
 export interface ClientOptions extends HealthOptions {
-  /** The deadline of each call, for all attempts together. 1 to 3_600_000. */
+  /**
+   * The deadline of each call, for all attempts together. 1 to 3_600_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs: number
   /**
    * The number of attempts, including the first. After an unknown outcome, only `idempotent` procedures are retried. 1
@@ -157,8 +167,9 @@ const backoff = { baseMs: 20, capMs: 1_000, jitter: 'full' } as const
 export function client<P extends Procedures>(
   node: HoldfastNode,
   service: Service<P>,
-  options: ClientOptions,
+  given?: Partial<ClientOptions>,
 ): Client<P> {
+  const options = withDefault(given, 'timeoutMs', timeoutMsDefault)
   requireNode(node)
   requireService(service)
   requireOptions(`options of the client of "${service.name}"`, options)

@@ -1,15 +1,15 @@
 /**
  * The options of an upstream and of its calls, and their checks.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+
 import {
   requireBoolean,
   requireInteger,
   requireOptions,
   requireText,
-  shownValue,
 } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import {
@@ -29,7 +29,12 @@ import {
   tlsNames,
   tlsOf,
 } from '../gateway/route-options.ts'
-import { type PoolOptions, requireBalancing } from '../service/client-endpoints.ts'
+import {
+  type PoolOptions,
+  requireBalancing,
+  timeoutMsDefault,
+} from '../service/client-endpoints.ts'
+import { withAddresses } from './endpoint-urls.ts'
 
 const names = optionNames<UpstreamOptions>(
   {
@@ -56,7 +61,10 @@ export const runNames: OptionNames = optionNames<UpstreamRunOptions>(
 )
 
 export interface UpstreamOptions extends PoolOptions {
-  /** The deadline of each call, for all attempts together. For `fetch` it ends when the response begins. 1 to 3_600_000. */
+  /**
+   * The deadline of each call, for all attempts together. For `fetch` it ends when the response begins. 1 to 3_600_000.
+   * @defaultValue 30_000
+   */
   readonly timeoutMs: number
   /**
    * How often an idempotent call may be delivered. Connections that fail do not count. 1 to 20.
@@ -64,7 +72,7 @@ export interface UpstreamOptions extends PoolOptions {
    */
   readonly attemptsMax?: number
   /**
-   * A `discovery(…)`, or 1 to 1_000 fixed `host:port` addresses.
+   * A `discovery(…)`, or 1 to 1_000 fixed addresses: `host:port`, `http://host:port`, or `https://host:port`, which turns `tls` on.
    * @defaultValue the discovery of the upstream's name
    */
   readonly endpoints?: Endpoints | readonly string[]
@@ -91,7 +99,7 @@ export interface UpstreamOptions extends PoolOptions {
   readonly ejectSlow?: boolean
   /**
    * HTTPS for `fetch` and health checks. Certificates are always verified. `true` trusts the authorities that Node trusts.
-   * @defaultValue false
+   * @defaultValue false, unless the endpoints begin with `https://`
    */
   readonly tls?: boolean | UpstreamTls
   /**
@@ -143,25 +151,16 @@ export interface UpstreamAttempt {
 }
 
 /** @throws {InvalidArgumentError} */
-export function requireUpstream(node: MisuseContext, name: string, options: UpstreamOptions): void {
+export function resolveUpstream(
+  node: MisuseContext,
+  name: string,
+  given: Partial<UpstreamOptions> | undefined,
+): UpstreamOptions {
   const subject = `the upstream "${name}"`
-  requireOptions(`options of ${subject}`, options)
+  requireOptions(`options of ${subject}`, given)
+  const options = withAddresses(subject, withDefault(given, 'timeoutMs', timeoutMsDefault))
   requireBalancing(`of ${subject}`, options)
-  const {
-    endpoints,
-    health,
-    tls = false,
-    idleMs = 1,
-    ejectSlow = true,
-    expectContinue = false,
-  } = options
-  const url = Array.isArray(endpoints)
-    ? endpoints.find((address) => /[/@?#\s]/.test(address))
-    : undefined
-  if (url !== undefined)
-    throw new InvalidArgumentError(
-      `one of the endpoints of ${subject} is ${shownValue(url)}; expected host:port`,
-    )
+  const { health, tls = false, idleMs = 1, ejectSlow = true, expectContinue = false } = options
   requireInteger(`idleMs of ${subject}`, idleMs, 1, 86_400_000)
   requireBoolean(`ejectSlow of ${subject}`, ejectSlow)
   requireBoolean(`expectContinue of ${subject}`, expectContinue)
@@ -171,6 +170,7 @@ export function requireUpstream(node: MisuseContext, name: string, options: Upst
   checkOptionNames(node, `health of ${subject}`, health, healthNames)
   checkOptionNames(node, `tls of ${subject}`, tlsOf(options), tlsNames)
   reportDeferredOptions(node, options.balancer)
+  return options
 }
 
 /** @throws {InvalidArgumentError} */

@@ -27,7 +27,7 @@ import { fetchRequest, withBufferedBody } from './fetch-request.ts'
 import { openContext } from './upstream-context.ts'
 import {
   requireCall,
-  requireUpstream,
+  resolveUpstream,
   runNames,
   type UpstreamAttempt,
   type UpstreamCallOptions,
@@ -69,10 +69,14 @@ export interface Upstream extends Running {
  * const response = await users.fetch('/users/7')
  * console.log(await response.json())
  */
-export function upstream(node: HoldfastNode, name: string, options: UpstreamOptions): Upstream {
+export function upstream(
+  node: HoldfastNode,
+  name: string,
+  given?: Partial<UpstreamOptions>,
+): Upstream {
   requireNode(node)
   requireSegment('name of the upstream', name)
-  requireUpstream(node, name, options)
+  const options = resolveUpstream(node, name, given)
   return node.part('upstream', name, options, () => upstreamPart(node, name, options))
 }
 

@@ -46,7 +46,7 @@ const secondPhases = {
 export async function checkBranch<Input>(
   options: CheckBranchOptions<Input>,
 ): Promise<BranchReport> {
-  requireObject('options of checkBranch()', options)
+  requireObject('options of checkBranch()', options, ['remote', 'protocol', 'input', 'read'])
   const { remote, protocol, read, timeoutMs = 10_000 } = options
   requireOneOf('protocol of checkBranch()', protocol, Object.keys(secondPhases))
   requireRemote('remote of checkBranch()', remote, protocol)

@@ -1,6 +1,7 @@
 /**
  * The callee of a remote branch. It validates requests, applies their deadlines, and maps outcomes to DTM's status codes.
  */
+
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import {
   DeadlineExceededError,
@@ -22,6 +23,7 @@ import {
   shownValue,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { requireCompensationName } from '../../ports/options/compensation-name.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { parseWith, requireSchema } from '../../ports/schema.ts'
 import { isolations } from '../../ports/transaction.ts'
@@ -115,7 +117,8 @@ export function branch(node: HoldfastNode, name: string, definition: object): Lo
   requireNode(node)
   requireText('name of the branch', name, 99)
   const subject = `branch "${name}"`
-  requireObject(`options of ${subject}`, options)
+  requireObject(`options of ${subject}`, options, ['database'])
+  if (options.run !== undefined) requireCompensationName(subject, options, names)
   checkOptionNames(node, subject, options, names)
   const {
     database,

@@ -96,7 +96,7 @@ export function choreography<Event>(
   requireNode(node)
   requireName('name of the choreography', name)
   const suffix = `of the choreography "${name}"`
-  requireObject(`options ${suffix}`, options)
+  requireObject(`options ${suffix}`, options, ['from', 'id', 'end', 'timeoutMs'])
   checkOptionNames(node, `choreography "${name}"`, options, names)
   const { from, id, end, step, overdue, timeoutMs } = options
   requireFunction(`from.group ${suffix}`, from?.group)

@@ -17,7 +17,7 @@ export interface ByValueOptions<Input, Risky, Other> {
 export function byValue<Input, Risky, Other>(
   options: ByValueOptions<Input, Risky, Other>,
 ): Pick<Durable<Input, Risky | Other>, 'run' | 'begin' | 'find'> {
-  requireObject('options of byValue()', options)
+  requireObject('options of byValue()', options, ['isRisky', 'risky', 'otherwise'])
   const { isRisky, risky, otherwise } = options
   requireFunction('isRisky', isRisky)
   requireFunction('risky.begin', risky?.begin)

@@ -95,7 +95,7 @@ export function transaction<Tx>(
   requireNode(node)
   requireText('name of the transaction', name, 100)
   const suffix = `of the transaction "${name}"`
-  requireObject(`options ${suffix}`, options)
+  requireObject(`options ${suffix}`, options, ['database'])
   checkOptionNames(node, `transaction "${name}"`, options, names)
   const { database, isolation = 'serializable', attemptsMax = 20, timeoutMs = 30_000 } = options
   if (typeof database?.session !== 'function') {

@@ -16,6 +16,7 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import { requireCompensationName } from '../../ports/options/compensation-name.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Schema } from '../../ports/schema.ts'
@@ -253,12 +254,10 @@ function planStep(
   const subject = `step "${name}" of saga "${sagaName}"`
   const { pivot = false, timeoutMs = 30_000, retry, attemptsMax } = options ?? {}
   const { refusalIsFinal = false } = options ?? {}
-  checkOptionNames(
-    context,
-    subject,
-    options,
-    stepOptionNames(isEach, options?.remote !== undefined),
-  )
+  const isRemote = options?.remote !== undefined
+  const names = stepOptionNames(isEach, isRemote)
+  if (!isRemote && !pivot && !hasPivot(steps)) requireCompensationName(subject, options, names)
+  checkOptionNames(context, subject, options, names)
   requireOptions(`retry of ${subject}`, retry)
   checkOptionNames(context, `retry of ${subject}`, retry, retryNames)
   requireBoolean(`refusalIsFinal of ${subject}`, refusalIsFinal)

@@ -30,6 +30,7 @@ import type {
   UntilOptions,
 } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
@@ -181,7 +182,7 @@ type None = Record<never, never>
 export function saga<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
   node: HoldfastNode,
   name: string,
-  options: Omit<RetainedOptions<unknown>, 'input' | 'codec'> & {
+  options: Omit<Partial<RetainedOptions<unknown>>, 'input' | 'codec'> & {
     readonly input: Given & IfConcrete<SchemaOutput<Given>>
     readonly codec?: Chosen
   },
@@ -193,7 +194,7 @@ export function saga<Given extends Schema<unknown>, Chosen extends Codec | undef
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string,
-  options: RetainedOptions<Input> & { readonly codec: Codec },
+  options: Partial<RetainedOptions<Input>> & { readonly codec: Codec },
 ): Saga<Input, None, Input, Codec>
 /**
  * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
@@ -202,7 +203,7 @@ export function saga<Input = unknown>(
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
-  options: RetainedOptions<Input> & { readonly input?: never },
+  options?: Partial<RetainedOptions<Input>> & { readonly input?: never },
 ): Saga<Input, None, AsJson<Input>>
 /**
  * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
@@ -211,9 +212,20 @@ export function saga<Input = unknown>(
 export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string,
+  options?: Partial<RetainedOptions<Input>>,
+): Saga<Input, None>
+/** Defines a saga. `Parameters<typeof saga>` reads this signature. */
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
   options: RetainedOptions<Input>,
 ): Saga<Input, None>
-export function saga(node: HoldfastNode, name: string, options: RetainedOptions<unknown>): unknown {
+export function saga(
+  node: HoldfastNode,
+  name: string,
+  given?: Partial<RetainedOptions<unknown>>,
+): unknown {
+  const options = withDefault(given, 'version', 1)
   requireNode(node)
   let current = defineSaga(name, options, node) as unknown as Definition
   const defined = getNodeSagas(node).define(() => current)

@@ -2,7 +2,7 @@
  * The options that sagas, TCC and the commit protocols share, and the options of their calls.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireInteger, requireText } from '../../ports/arguments.ts'
+import { requireInteger, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions, UntilOptions } from '../../ports/durable.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { requireSchema, type Schema } from '../../ports/schema.ts'
@@ -12,6 +12,7 @@ export interface TransactionOptions<Input> {
   /**
    * The version of the definition, 1 to 1_000_000. Raise it when you add, remove or reorder steps. A transaction finishes
    * on the version that it began with, so keep the old definition until none is left.
+   * @defaultValue 1
    */
   readonly version: number
   /** Validates the input once, at the beginning, in the form in which it is stored. Steps get its output. */
@@ -94,8 +95,9 @@ export function requireTransaction(
   options: TransactionOptions<unknown>,
 ): void {
   requireName(`name of the ${kind}`, name)
-  const { version, timeoutMs, concurrency, ttlMs, parkedRetryMs, input } = options ?? {}
   const suffix = `of the ${kind} "${name}"`
+  requireOptions(`options ${suffix}`, options)
+  const { version, timeoutMs, concurrency, ttlMs, parkedRetryMs, input } = options ?? {}
   requireInteger(`version ${suffix}`, version, 1, 1_000_000)
   if (timeoutMs !== undefined) requireInteger(`timeoutMs ${suffix}`, timeoutMs, 1, 365 * 86_400_000)
   if (concurrency !== undefined) requireInteger(`concurrency ${suffix}`, concurrency, 1, 1_000)

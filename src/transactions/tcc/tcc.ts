@@ -8,6 +8,7 @@
 import { requireBoolean, requireHandler, requireInteger } from '../../ports/arguments.ts'
 import type { DurableTransaction, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
@@ -142,7 +143,7 @@ const names = {
 export function tcc<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
   node: HoldfastNode,
   name: string,
-  options: Omit<RetainedOptions<unknown>, 'input' | 'codec'> &
+  options: Omit<Partial<RetainedOptions<unknown>>, 'input' | 'codec'> &
     JoinOptions & {
       readonly input: Given & IfConcrete<SchemaOutput<Given>>
       readonly codec?: Chosen
@@ -155,7 +156,7 @@ export function tcc<Given extends Schema<unknown>, Chosen extends Codec | undefi
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string,
-  options: RetainedOptions<Input> & JoinOptions & { readonly codec: Codec },
+  options: Partial<RetainedOptions<Input>> & JoinOptions & { readonly codec: Codec },
 ): Tcc<Input, Record<never, never>, Input, Codec>
 /**
  * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
@@ -164,7 +165,7 @@ export function tcc<Input = unknown>(
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
-  options: RetainedOptions<Input> & JoinOptions & { readonly input?: never },
+  options?: Partial<RetainedOptions<Input>> & JoinOptions & { readonly input?: never },
 ): Tcc<Input, Record<never, never>, AsJson<Input>>
 /**
  * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
@@ -173,9 +174,14 @@ export function tcc<Input = unknown>(
 export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string,
-  options: RetainedOptions<Input> & JoinOptions,
+  options?: Partial<RetainedOptions<Input>> & JoinOptions,
 ): Tcc<Input, Record<never, never>>
-export function tcc(node: HoldfastNode, name: string, options: RetainedOptions<unknown>): unknown {
+export function tcc(
+  node: HoldfastNode,
+  name: string,
+  given?: Partial<RetainedOptions<unknown>>,
+): unknown {
+  const options = withDefault(given, 'version', 1)
   requireRetention('of a TCC', options?.retainMs)
   return defineCoordinated(node, { protocolName: 'TCC', name, options, names }, () =>
     tccProtocol(options.retainMs),

@@ -8,6 +8,7 @@
 
 import { requireOneOf } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { type Optional, withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
@@ -58,7 +59,7 @@ const names = {
 export function threePhaseCommit<Given extends Schema<unknown>>(
   node: HoldfastNode,
   name: string,
-  options: Omit<ThreePhaseOptions<unknown>, 'input'> & {
+  options: Omit<Optional<ThreePhaseOptions<unknown>, 'version'>, 'input'> & {
     readonly input: Given & IfConcrete<SchemaOutput<Given>>
   },
 ): Atomic<SchemaInput<Given>, Record<never, never>, SchemaOutput<Given>>
@@ -69,7 +70,7 @@ export function threePhaseCommit<Given extends Schema<unknown>>(
 export function threePhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
-  options: ThreePhaseOptions<Input> & { readonly input?: never },
+  options: Optional<ThreePhaseOptions<Input>, 'version'> & { readonly input?: never },
 ): Atomic<Input, Record<never, never>, AsJson<Input>>
 /**
  * Defines a three-phase commit (experimental), with the steps of `twoPhaseCommit`. It releases locks without the
@@ -78,13 +79,14 @@ export function threePhaseCommit<Input = unknown>(
 export function threePhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string,
-  options: ThreePhaseOptions<Input>,
+  options: Optional<ThreePhaseOptions<Input>, 'version'>,
 ): Atomic<Input, Record<never, never>>
 export function threePhaseCommit(
   node: HoldfastNode,
   name: string,
-  options: ThreePhaseOptions<unknown>,
+  given: Optional<ThreePhaseOptions<unknown>, 'version'>,
 ): unknown {
+  const options = withDefault(given, 'version', 1)
   return defineCoordinated<Step>(
     node,
     { protocolName: 'three-phase commit', name, options, names },

@@ -89,7 +89,7 @@ export function transactionalStore<Value = unknown>(
   requireNode(node)
   requireText('name of the store', name, 90)
   const suffix = `of the store "${name}"`
-  requireObject(`options ${suffix}`, options)
+  requireObject(`options ${suffix}`, options, ['control'])
   const { control, attemptsMax = 20, timeoutMs = 30_000 } = options
   requireFunction(`control.scheduler ${suffix}`, control?.scheduler)
   checkOptionNames(node, `store "${name}"`, options, names)

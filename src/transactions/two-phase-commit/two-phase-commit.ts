@@ -9,6 +9,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { DurableTransaction, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
@@ -103,7 +104,7 @@ const names = {
 export function twoPhaseCommit<Given extends Schema<unknown>>(
   node: HoldfastNode,
   name: string,
-  options: Omit<TransactionOptions<unknown>, 'input'> &
+  options: Omit<Partial<TransactionOptions<unknown>>, 'input'> &
     JoinOptions & {
       readonly input: Given & IfConcrete<SchemaOutput<Given>>
     },
@@ -115,7 +116,7 @@ export function twoPhaseCommit<Given extends Schema<unknown>>(
 export function twoPhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
-  options: TransactionOptions<Input> & JoinOptions & { readonly input?: never },
+  options?: Partial<TransactionOptions<Input>> & JoinOptions & { readonly input?: never },
 ): TwoPhaseCommit<Input, Record<never, never>, AsJson<Input>>
 /**
  * Defines a two-phase commit: one atomic transaction over several databases. If the process crashes, another one finishes,
@@ -124,13 +125,14 @@ export function twoPhaseCommit<Input = unknown>(
 export function twoPhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string,
-  options: TransactionOptions<Input> & JoinOptions,
+  options?: Partial<TransactionOptions<Input>> & JoinOptions,
 ): TwoPhaseCommit<Input, Record<never, never>>
 export function twoPhaseCommit(
   node: HoldfastNode,
   name: string,
-  options: TransactionOptions<unknown>,
+  given?: Partial<TransactionOptions<unknown>>,
 ): unknown {
+  const options = withDefault(given, 'version', 1)
   return defineCoordinated<Step & Partial<Remote>>(
     node,
     { protocolName: 'two-phase commit', name, options, names },

@@ -48,7 +48,7 @@ export async function backupClusterFolder(
   options: FolderBackupOptions,
 ): Promise<FolderBackup> {
   requireRuntime(runtime)
-  requireObject('options of the backup', options)
+  requireObject('options of the backup', options, ['folder', 'path'])
   const { folder, path } = options
   requireText('folder', folder, 4_096)
   requireText('path', path, 4_096)

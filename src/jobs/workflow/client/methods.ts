@@ -161,7 +161,7 @@ export function createWorkflowMethods(
       yield* readStream(client, checkId(id), stream, options) as AsyncIterable<never>
     },
     async fork(id, options) {
-      requireObject(`options of fork() of ${subject}`, options)
+      requireObject(`options of fork() of ${subject}`, options, ['before'])
       const { before, number = 1 } = checkOptions('fork', options, forkNames)
       requireText(`before in fork() of ${subject}`, before as string, nameLengthMax)
       requireInteger(`number in fork() of ${subject}`, number, 1, callsMax)

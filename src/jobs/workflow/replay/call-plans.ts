@@ -1,6 +1,7 @@
 /**
  * Checks the arguments of flow calls, and turns them into the plans that a worker follows.
  */
+
 import { InvalidArgumentError } from '../../../errors.ts'
 import {
   requireBoolean,
@@ -13,6 +14,7 @@ import {
   shownValue,
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
+import { requireCompensationName } from '../../../ports/options/compensation-name.ts'
 import {
   checkOptionNames,
   type OptionNames,
@@ -106,6 +108,7 @@ export function planStep(
   const { compensate, pivot = false, attemptsMax, timeoutMs } = options
   if (compensate !== undefined) requireHandler(`compensate of ${subject}`, compensate)
   requireBoolean(`pivot of ${subject}`, pivot)
+  if (!pivot) requireCompensationName(subject, options, names)
   if (pivot && compensate !== undefined) {
     throw new InvalidArgumentError(
       `${subject} is a pivot, which is never undone; remove its compensate`,
@@ -147,6 +150,7 @@ export function planChild(
   const { compensate, detached = false, priority, group, delayMs, tags } = childOptions ?? {}
   requireBoolean(`detached of ${subject}`, detached)
   if (compensate !== undefined) requireFunction(`compensate of ${subject}`, compensate)
+  if (!detached) requireCompensationName(subject, childOptions, childNames)
   if (detached && compensate !== undefined) {
     throw new InvalidArgumentError(
       `${subject} is detached, so it goes on when its parent fails; remove its compensate`,
