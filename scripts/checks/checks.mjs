@@ -15,5 +15,6 @@ export const checks = [
   ['public API', node('scripts/checks/api-report.mjs', '--check')],
   ['wording', node('scripts/checks/check-wording.mjs')],
   ['page of events', node('scripts/docs/events-page.mjs', '--check')],
+  ['reference', node('scripts/docs/reference.mjs', '--check')],
   ['mutants still apply', node('scripts/long-tests/mutate.mjs', '--check')],
 ]

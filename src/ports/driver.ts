@@ -88,5 +88,5 @@ export type DriverStores<Offered extends Port = never> = {
   close(): Promise<void>
 }
 
-/** Which driver serves which port. */
+/** The driver for the port of this name. Default: the driver of `otherwise`. */
 export type PortDrivers = { readonly [Name in Port]?: Driver<Name> }

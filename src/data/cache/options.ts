@@ -47,7 +47,12 @@ export type Save<Value> = (key: string, value: Value, options: SaveOptions) => P
 /** Write-through saves the value as it was given. Write-behind saves it as it is read from the journal. */
 export type Saves<Given, Read> =
   | { readonly save?: Save<Given>; readonly saveEveryMs?: undefined }
-  | { readonly save: Save<Read>; readonly saveEveryMs: number }
+  | {
+      /** Writes the source: during `set`, or later with `saveEveryMs`. */
+      readonly save: Save<Read>
+      /** Write-behind: the delay after which the last value of a key is saved. */
+      readonly saveEveryMs: number
+    }
 
 export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPlacement> {
   /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */

@@ -113,6 +113,7 @@ export interface RunLater {
 export interface JobContext {
   /** The same in every attempt. Use it to make the effect idempotent. */
   readonly id: string
+  /** The group that was passed to `begin`. */
   readonly group: string | undefined
   /** The option `tags` of `begin`, or `{}`. */
   readonly tags: JobTags
@@ -120,7 +121,7 @@ export interface JobContext {
   readonly attempt: number
   /** The limit that was passed to `begin`, or else that of `consume`. */
   readonly attemptsMax: number
-  /** Times are milliseconds since 1970, by the store's clock. */
+  /** When the job was added. Times are milliseconds since 1970, by the store's clock. */
   readonly createdAtMs: number
   /** Since when this attempt has been due: the end of the job's delay or backoff, or else when it was begun. */
   readonly dueAtMs: number
