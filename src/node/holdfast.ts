@@ -179,6 +179,7 @@ function createParts(
     },
   }
   return createPartRegistry(
+    runtime.timers,
     (part, error) => observer.event('partStartFailed', { part, ...errorFields(error) }),
     ports.claims.beforeStart,
     singleton ? context : undefined,

@@ -6,6 +6,8 @@
 import { ClosedError, InvalidArgumentError, LimitExceededError } from '../errors.ts'
 import { requireFunction, requireOptions, requireText } from '../ports/arguments.ts'
 import type { Part } from '../ports/node.ts'
+import type { Timers } from '../runtime/clock.ts'
+import { withoutContext } from '../runtime/lifecycle/continuation.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import { firstDifference } from './same-options.ts'
 import {
@@ -59,6 +61,7 @@ const roleOf = ({ part }: Entry): (typeof roles)[number] => part.role ?? 'tool'
 
 /** @param onStartFailed called when a part that was created after the node started fails to start. */
 export function createPartRegistry(
+  timers: Timers,
   onStartFailed: (part: string, error: unknown) => void,
   beforeStart?: (kind: string, name: string) => Promise<void> | undefined,
   singleton?: SingletonContext,
@@ -77,7 +80,9 @@ export function createPartRegistry(
       await before
       if (!part.signal.aborted) await part.start?.()
     }
-    const start = openOnce(replacements ? () => replacements.start(entry, startPart) : startPart)
+    const start = openOnce(() =>
+      withoutContext(timers, () => replacements?.start(entry, startPart) ?? startPart()),
+    )
     const entry: Entry = { kind, name, options, part, start }
     return entry
   }

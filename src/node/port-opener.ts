@@ -14,6 +14,7 @@ import {
 import { requireText } from '../ports/arguments.ts'
 import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/driver.ts'
 import { reportMisuse } from '../ports/options/misuse.ts'
+import { withoutContext } from '../runtime/lifecycle/continuation.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import { isLoopback } from '../runtime/tls/credentials.ts'
 import type { WrapStore } from './encryption/stores.ts'
@@ -89,7 +90,9 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       ports: portsServedBy(driver),
       records: () => opener.port('records'),
     }
-    const opening = (async () => driver.open(openContext))().catch((error: unknown) => {
+    const opening = withoutContext(context.runtime.timers, async () =>
+      driver.open(openContext),
+    ).catch((error: unknown) => {
       opened.delete(driver)
       if (outcomeOf(error) !== 'unknown') throw error
       // The caller's operation has not been sent, so its outcome is `not-applied`.

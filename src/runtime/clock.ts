@@ -32,10 +32,12 @@ export interface Timers {
    * value from its caller. Absent where `defer` passes on no context.
    */
   readonly deferIsolated?: (callback: () => void) => void
+  /** Calls `work` at once, in the async context of `deferIsolated`. Absent where timers pass on no context. */
+  readonly runIsolated?: <Result>(work: () => Result) => Result
 }
 
 export interface TimerOptions {
-  /** A background timer alone does not keep the process alive. Default `false`. */
+  /** A background timer does not keep the process alive, and does not inherit its caller's async context. Default `false`. */
   readonly background?: boolean
 }
 

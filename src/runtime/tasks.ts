@@ -5,8 +5,8 @@
 
 export interface Tasks {
   /**
-   * Runs `work` in the background. If it rejects, the runtime reports it under `name`: an event in
-   * production, a failed run in the simulator. Work that expects failures handles them itself.
+   * Runs `work` in the background, without the caller's async context. If it rejects, the runtime reports it under
+   * `name`: an event in production, a failed run in the simulator. Work that expects failures handles them itself.
    */
   spawn(name: string, work: () => Promise<void>): void
 }

@@ -12,7 +12,6 @@ import {
 } from '../../primitives/lease/lease-holder.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
@@ -119,9 +118,7 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
       })
       leases = holder
       campaigning = new Promise((resolve) => {
-        tasks.spawn('election', () =>
-          withoutContext(timers, () => campaign(holder)).finally(resolve),
-        )
+        tasks.spawn('election', () => campaign(holder).finally(resolve))
       })
     },
   }

@@ -16,12 +16,10 @@ export function captureContinuation(): Continuation {
   return resume
 }
 
-/** Starts long-lived work without the async context of its caller, which may be a request that happened to need it first. */
-export function withoutContext<Result>(
-  timers: Timers,
-  work: () => Promise<Result>,
-): Promise<Result> {
-  const { deferIsolated } = timers
-  if (deferIsolated === undefined) return work()
-  return new Promise((resolve) => deferIsolated(() => resolve(Promise.resolve().then(work))))
+/**
+ * Starts shared or long-lived work without the async context of its caller, which may be a request that happened to need it
+ * first. Tasks, shared deadlines, the start of a part and the opening of a driver already go through it.
+ */
+export function withoutContext<Result>({ runIsolated }: Timers, work: () => Result): Result {
+  return runIsolated === undefined ? work() : runIsolated(work)
 }

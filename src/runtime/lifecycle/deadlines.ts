@@ -3,6 +3,7 @@
  * deadline, so a timer is set only for the earliest one.
  */
 import type { Clock, Timer, Timers } from '../clock.ts'
+import { withoutContext } from './continuation.ts'
 
 export interface Deadline {
   /** Monotonic time. It may be postponed at any time. After moving it earlier, call `add` again. */
@@ -65,7 +66,9 @@ export function createDeadlines(
     if (atMs >= timerAtMs) return
     timer?.cancel()
     timerAtMs = atMs
-    timer = timers.schedule(Math.max(0, atMs - nowMs), fire, { background: !keepsAlive })
+    timer = withoutContext(timers, () =>
+      timers.schedule(Math.max(0, atMs - nowMs), fire, { background: !keepsAlive }),
+    )
   }
 
   function cancelTimer(): void {

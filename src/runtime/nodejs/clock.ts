@@ -71,8 +71,8 @@ export function nodeTimers(): NodeTimers {
     const dueMs = monotonicMs() + delayMs
     let { background = false } = options
     const arm = (leftMs: number): NodeJS.Timeout => {
-      const handle = setTimeout(fire, Math.min(chunkMs, Math.ceil(leftMs)))
-      return background ? handle.unref() : handle
+      const set = (): NodeJS.Timeout => setTimeout(fire, Math.min(chunkMs, Math.ceil(leftMs)))
+      return background ? origin.runInAsyncScope(set).unref() : set()
     }
     const fire = (): void => {
       const leftMs = dueMs - monotonicMs()
@@ -105,6 +105,16 @@ export function nodeTimers(): NodeTimers {
       setImmediate(callback)
     },
     deferIsolated: (callback) => void origin.runInAsyncScope(setImmediate, undefined, callback),
+    // The inner resource keeps `enterWith` in `work` from changing the origin.
+    runIsolated: (work) =>
+      origin.runInAsyncScope(() => {
+        const scope = new AsyncResource('holdfast', { requireManualDestroy: true })
+        try {
+          return scope.runInAsyncScope(work)
+        } finally {
+          scope.emitDestroy()
+        }
+      }),
     close() {
       // Otherwise `jest --detectOpenHandles` reports it until it is garbage-collected.
       if (!closed) origin.emitDestroy()

@@ -116,7 +116,7 @@ export function nodeRuntime(options: NodeRuntimeOptions = {}): NodeRuntime {
     startHandlerThread: async (url) =>
       (await import('./threads/handler-thread.ts')).startHandlerThread(url),
     sql: { open: async (request) => (await sql.load()).open(request) },
-    tasks: nodeTasks(options.onTaskFailed ?? reportTo(options.observer)),
+    tasks: nodeTasks(timers, options.onTaskFailed ?? reportTo(options.observer)),
     beforeClose(stop) {
       stops.add(stop)
       return () => void stops.delete(stop)

@@ -3,6 +3,8 @@
  */
 import process from 'node:process'
 import v8 from 'node:v8'
+import type { Timers } from '../clock.ts'
+import { withoutContext } from '../lifecycle/continuation.ts'
 import { processWide } from '../modules/process-wide.ts'
 import type { TurnListener } from '../runtime.ts'
 import type { Tasks } from '../tasks.ts'
@@ -10,13 +12,15 @@ import { createBunTurnGuard } from './bun-turn-guard.ts'
 
 export type TaskFailed = (name: string, error: unknown) => void
 
-export function nodeTasks(onTaskFailed: TaskFailed): Tasks {
+export function nodeTasks(timers: Timers, onTaskFailed: TaskFailed): Tasks {
   return {
     spawn(name, work) {
       // `then` rather than a direct call: work that throws at once is a rejection like any other.
-      void Promise.resolve()
-        .then(work)
-        .catch((error: unknown) => onTaskFailed(name, error))
+      void withoutContext(timers, () =>
+        Promise.resolve()
+          .then(work)
+          .catch((error: unknown) => onTaskFailed(name, error)),
+      )
     },
   }
 }

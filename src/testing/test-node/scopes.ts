@@ -67,8 +67,8 @@ export class Scopes {
   }
 
   /** Runs the node's own work, without any async context of the caller. */
-  runDetached(work: () => void): void {
-    this.#origin.runInAsyncScope(() => this.run(nodeScope, work))
+  runDetached<Result>(work: () => Result, scope: Scope = nodeScope): Result {
+    return this.#origin.runInAsyncScope(() => this.run(scope, work))
   }
 
   open(name: string): HandlerScope {

@@ -34,7 +34,7 @@ export function testRuntimes(
     sql: store.engine(isAlive, (callback) => timers.deferIsolated(callback)),
     tasks: {
       spawn(name, work) {
-        if (isAlive()) scopes.run(nodeScope, () => real.tasks.spawn(name, work))
+        if (isAlive()) real.tasks.spawn(name, () => scopes.run(nodeScope, work))
       },
     },
     runSalt: newSalt,
@@ -56,6 +56,7 @@ function createTimers(
   return {
     defer,
     deferIsolated: (callback) => scopes.runDetached(() => defer(callback)),
+    runIsolated: (work) => scopes.runDetached(work, scopes.current()),
     schedule(delayMs, callback, { background = false } = {}) {
       const scope = getScope()
       let endWait = background ? undefined : scopes.beginWait(scope)

@@ -141,13 +141,13 @@ function createTransactionRunner<Tx>(
     )
     // The failure of a hook must not look like that of the transaction.
     for (const hook of hooks) {
-      tasks.spawn('after-commit', async () => {
-        try {
-          await hook()
-        } catch (error) {
-          node.observer.event('afterCommitFailed', { name, ...errorFields(error) })
-        }
-      })
+      // It starts outside the task, to keep the caller's async context.
+      const running = Promise.resolve()
+        .then(() => hook())
+        .catch((error: unknown) =>
+          node.observer.event('afterCommitFailed', { name, ...errorFields(error) }),
+        )
+      tasks.spawn('after-commit', async () => void (await running))
     }
     return result as Result
   }

@@ -16,7 +16,6 @@ import {
 import type { EndStatus, StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Timer } from '../../../runtime/clock.ts'
-import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 
@@ -65,7 +64,7 @@ function createHistoryRecorder(node: HoldfastNode): HistoryRecorder {
 
   function scheduleSend(): void {
     if (timer !== undefined || node.signal.aborted) return
-    timer = timers.schedule(flushEveryMs, () => withoutContext(timers, send), { background: true })
+    timer = timers.schedule(flushEveryMs, send, { background: true })
   }
 
   function currentCounts(name: string, nowMs: number): Counts {

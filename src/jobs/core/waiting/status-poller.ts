@@ -6,7 +6,6 @@
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../../runtime/notifier.ts'
@@ -135,7 +134,7 @@ export function createStatusPoller(
       }
       if (!isLooping) {
         isLooping = true
-        runtime.tasks.spawn(`wait for ${subject}`, () => withoutContext(timers, () => loop(store)))
+        runtime.tasks.spawn(`wait for ${subject}`, () => loop(store))
       }
       return () => {
         if (listeners.delete(listener) && listeners.size === 0) byId.delete(id)

@@ -5,7 +5,6 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { HoldfastError, isHoldfastError, outcomeOf } from '../../../errors.ts'
 import { hasEnded, type JournalEntry, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
@@ -170,7 +169,7 @@ class ReplyReader {
     this.#changed = notifier(timers)
     const both = () => Promise.all([this.#watch(), this.#readReplies()])
     tasks.spawn(`replies of ${client.subject}`, async () => {
-      await withoutContext(timers, both).catch((error: unknown) => this.#close({ error }))
+      await both().catch((error: unknown) => this.#close({ error }))
     })
   }
 

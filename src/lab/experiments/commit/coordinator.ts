@@ -25,7 +25,7 @@ export class CoordinatorMember extends VirtualProcess implements Member<CommitVi
 
   constructor(context: MemberContext<unknown>, define: DefineCommit) {
     super(context)
-    const parts = createPartRegistry(() => {})
+    const parts = createPartRegistry(this.runtime.timers, () => {})
     const records = remoteRecords(this)
     // `holdfast()` needs Node. These are all the members of a node that the coordinator uses.
     const node = {
