@@ -20,6 +20,7 @@ import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../runtime/nodejs/observers/standard-error.ts'
 import { trackBackgroundTasks } from './background-tasks.ts'
+import { createCallGate } from './call-gate.ts'
 import { sendCommand } from './commands.ts'
 import { createNodeEncryption } from './encryption/stores.ts'
 import { createNodeEvents } from './events.ts'
@@ -27,6 +28,7 @@ import { checkNames, checkOptions, type HoldfastOptions, stopNames } from './opt
 import { createPartRegistry, type PartRegistry, type SingletonContext } from './parts.ts'
 import { createPortOpener, type PortOpener } from './port-opener.ts'
 import { registerProfileCommands } from './profile-commands.ts'
+import { shutDown } from './shutdown.ts'
 import {
   forgetNode,
   getSingleton,
@@ -60,7 +62,8 @@ function createNode(options: HoldfastOptions): ProcessNode {
   const observer = createObserver(options, published)
   checkNames({ observer, strict }, options)
   const { runtime, production, closeRuntime } = createRuntime(options, observer)
-  const tasks = trackBackgroundTasks(runtime)
+  const callGate = createCallGate(runtime.timers)
+  const tasks = trackBackgroundTasks({ ...runtime, callGate })
   const { ports, encryption } = createPorts(
     { runtime, namespace, observer, strict },
     { ...options, production },
@@ -84,13 +87,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
   async function stopAll(drainMs: number, isDefault: boolean): Promise<void> {
     forgetNode(own)
     reminder.cancel()
-    const endMs = runtime.clock.monotonicMs() + drainMs
-    const failures = [...(await parts.stop(drainMs, runtime.clock.monotonicMs, isDefault))]
-    await tasks.waitForIdle(Math.max(0, endMs - runtime.clock.monotonicMs()))
-    for (const error of await ports.close()) failures.push({ part: 'port', error })
-    for (const { part, error } of failures) {
-      observer.event('partStopFailed', { part, ...errorFields(error) })
-    }
+    await shutDown({ runtime, observer, parts, callGate, tasks, ports }, drainMs, isDefault)
     alive.release()
     stopController.abort(new ClosedError('the node was stopped'))
     await closeRuntime()

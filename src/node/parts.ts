@@ -30,18 +30,16 @@ export interface PartRegistry {
   start(): Promise<void>
   /** Returns the names of the sources and workers, and how many of them have not been started. */
   running(): { readonly names: readonly string[]; readonly waiting: number }
-  /**
-   * Stops sources, then workers, then tools.
-   * @param isDefault the caller did not pass `drainMs`.
-   * @returns the parts that failed to stop.
-   */
-  stop(drainMs: number, nowMs: () => number, isDefault?: boolean): Promise<readonly StopFailure[]>
+  /** Returns the parts of this role by their keys, including replaced ones that have not stopped. */
+  withRole(role: Role): readonly (readonly [key: string, part: Part])[]
+  /** From now on, only tools can be defined. Running code may be the first to need one. */
+  beginStop(): void
+  /** From now on, nothing can be defined. */
+  close(): void
+  clear(): void
 }
 
-export interface StopFailure {
-  readonly part: string
-  readonly error: unknown
-}
+export type Role = NonNullable<Part['role']>
 
 export interface SingletonContext extends ReplacementContext {
   /** A definition with other options was not applied. */
@@ -55,9 +53,11 @@ export interface SingletonContext extends ReplacementContext {
 
 /** The limit for each kind. Names should be constants in code; values from data belong in keys. */
 const namesMax = 1_000
-const roles = ['source', 'worker', 'tool'] as const
 
-const roleOf = ({ part }: Entry): (typeof roles)[number] => part.role ?? 'tool'
+const roleOf = ({ part }: Entry): Role => part.role ?? 'tool'
+
+const stoppedError = (key: string): ClosedError =>
+  new ClosedError(`the node was stopped; ${key} can no longer be defined`)
 
 /** @param onStartFailed called when a part that was created after the node started fails to start. */
 export function createPartRegistry(
@@ -71,6 +71,7 @@ export function createPartRegistry(
   const unlisten = new WeakMap<Entry, () => void>()
   let starting = false
   let stopped = false
+  let isClosed = false
 
   function createEntry(kind: string, name: string, options: object, part: Part): Entry {
     async function startPart(): Promise<void> {
@@ -144,7 +145,7 @@ export function createPartRegistry(
       const existing = entries.get(key)
       if (existing && isReused(key, existing, options))
         return existing.part as ReturnType<typeof create>
-      if (stopped) throw new ClosedError(`the node was stopped; ${key} can no longer be defined`)
+      if (isClosed || (stopped && existing)) throw stoppedError(key)
       let sameKind = 0
       for (const entry of entries.values()) sameKind += entry.kind === kind ? 1 : 0
       if (sameKind >= namesMax && existing === undefined) {
@@ -155,6 +156,10 @@ export function createPartRegistry(
       const dependentKey = `${ruleOf(kind).dependent} "${name}"`
       const earlierDependent = entries.get(dependentKey)
       const part = create()
+      if (stopped && (part.role ?? 'tool') !== 'tool') {
+        part.stop({ drainMs: 0 }).catch((error: unknown) => onStartFailed(key, error))
+        throw stoppedError(key)
+      }
       const entry = createEntry(kind, name, options, part)
       const dependent = entries.get(dependentKey)
       if (existing) unlisten.get(existing)?.()
@@ -181,27 +186,16 @@ export function createPartRegistry(
       ).length
       return { names: active.map(([key]) => key), waiting }
     },
-    async stop(drainMs, nowMs, isDefault) {
+    withRole: (role) =>
+      [...entries, ...(replacements?.remaining() ?? [])]
+        .filter(([, entry]) => roleOf(entry) === role)
+        .map(([key, { part }]) => [key, part]),
+    beginStop() {
       stopped = true
-      const endMs = nowMs() + drainMs
-      const failures: StopFailure[] = []
-      for (const role of roles) {
-        const group = [...entries, ...(replacements?.remaining() ?? [])].filter(
-          ([, entry]) => roleOf(entry) === role,
-        )
-        const remainingMs = Math.max(0, Math.round(endMs - nowMs()))
-        await Promise.all(
-          group.map(async ([key, { part }]) => {
-            try {
-              await part.stop(isDefault && part.hasOwnDrainMs ? {} : { drainMs: remainingMs })
-            } catch (error) {
-              failures.push({ part: key, error })
-            }
-          }),
-        )
-      }
-      entries.clear()
-      return failures
     },
+    close() {
+      isClosed = true
+    },
+    clear: () => entries.clear(),
   }
 }

@@ -26,7 +26,7 @@ export type {
   SqlStatement,
   SqlValue,
 } from './sql.ts'
-export type { Tasks } from './tasks.ts'
+export type { CallGate, Tasks } from './tasks.ts'
 export type {
   ClientTls,
   MutualTls,

@@ -9,7 +9,7 @@ import type { Network } from './network.ts'
 import type { ChildProcesses } from './processes/child-processes.ts'
 import type { RandomSource } from './random.ts'
 import type { SqlEngine } from './sql.ts'
-import type { HandlerThread, Tasks, Thread } from './tasks.ts'
+import type { CallGate, HandlerThread, Tasks, Thread } from './tasks.ts'
 
 export interface Runtime {
   /** Identifies this process. The names are for people and logs. Compare processes by `incarnation`. */
@@ -30,6 +30,8 @@ export interface Runtime {
   readonly tasks: Tasks
   /** Only a node's runtime has it: tasks that the node's `stop` does not wait for, because they end with the runtime. */
   readonly detachedTasks?: Tasks
+  /** Only a node's runtime has it. */
+  readonly callGate?: CallGate
   /**
    * Runs `stop` when the runtime closes, while its timers and network still work. Absent if the runtime never closes.
    * @param stop must not reject.

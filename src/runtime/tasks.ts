@@ -11,6 +11,17 @@ export interface Tasks {
   spawn(name: string, work: () => Promise<void>): void
 }
 
+/** Counts the calls of user code in all features of a node, so that its shutdown can wait for them. */
+export interface CallGate {
+  /**
+   * @returns a function to call once, when the call has ended.
+   * @throws {ClosedError} the node takes no new calls.
+   */
+  enter(subject: string): () => void
+  /** Runs the code of a call that has entered, so that its own calls are admitted too. */
+  within<Result>(work: () => Result): Result
+}
+
 /** A worker thread that runs one function. Arguments and results are copied by structured clone. */
 export interface Thread {
   /**

@@ -6,6 +6,9 @@ import { debug, error, info, recovery, type Section, warn } from './description.
 export const node: Section = {
   partStartFailed: error('{part} could not start[: {error}]; it does nothing until it is started'),
   partStopFailed: warn('{part} did not stop cleanly[: {error}]; the node continues to shut down'),
+  drainExpired: warn(
+    '{subject} still has work running[ ({running})] at the end of drainMs, and stops without it; finish or release it before stop(), or raise drainMs',
+  ),
   nodeNotStarted: warn('node.start() was not called: [{waiting} ]will not run until it is'),
   nodeDuplicated: warn(
     'another node of {namespace} in this process already runs {part}, perhaps with older code. If a framework evaluates the module again, pass singleton: true to holdfast(); if you want two nodes, pass singleton: false',

@@ -1,0 +1,64 @@
+/**
+ * Decides which calls a stopping node still admits. Running user code must be able to make further calls, but new requests must
+ * be refused, or a busy node would never drain.
+ *
+ * Only an async context tells the two apart, and before Node 24 it slows down every promise. So calls are marked only once the
+ * gate is closing, and it admits every call until the unmarked ones have ended.
+ */
+import { ClosedError } from '../errors.ts'
+import type { Timers } from '../runtime/clock.ts'
+import { type AsyncContext, asyncContext } from '../runtime/lifecycle/async-context.ts'
+import { notifier } from '../runtime/notifier.ts'
+import type { CallGate } from '../runtime/tasks.ts'
+
+export interface NodeCallGate extends CallGate {
+  /** Waits for the calls that are running now, and admits all others. Call it once. */
+  waitForRunning(waitMs: number): Promise<void>
+  /** Stops admitting new calls, and waits until none is running. Afterwards each part refuses its own. */
+  close(waitMs: number): Promise<void>
+}
+
+export function createCallGate(timers: Timers): NodeCallGate {
+  const ended = notifier(timers)
+  /** The running calls, by the phase in which they began. */
+  const counts = { open: 0, waiting: 0, closing: 0 }
+  let phase: keyof typeof counts = 'open'
+  let isOver: (() => boolean) | undefined
+  let admitted: AsyncContext<true> | undefined
+
+  const leaveFrom = (began: typeof phase) => (): void => {
+    counts[began] -= 1
+    if (isOver?.()) ended.notify()
+  }
+  let leave = leaveFrom(phase)
+
+  async function runPhase(
+    next: typeof phase,
+    timeoutMs: number,
+    until: () => boolean,
+  ): Promise<void> {
+    phase = next
+    leave = leaveFrom(next)
+    isOver = until
+    ended.clear()
+    if (timeoutMs > 0 && !until()) await ended.wait({ timeoutMs })
+  }
+
+  return {
+    enter(subject) {
+      if (admitted !== undefined && counts.open + counts.waiting === 0 && !admitted.getStore()) {
+        throw new ClosedError(`the node is stopping, so ${subject} takes no new calls`)
+      }
+      counts[phase] += 1
+      return leave
+    },
+    within: (work) => (admitted === undefined ? work() : admitted.run(true, () => work(), true)),
+    waitForRunning: (waitMs) => runPhase('waiting', waitMs, () => counts.open === 0),
+    async close(waitMs) {
+      admitted = asyncContext()
+      await runPhase('closing', waitMs, () => counts.open + counts.waiting + counts.closing === 0)
+      admitted.disable()
+      admitted = undefined
+    },
+  }
+}
