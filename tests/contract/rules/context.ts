@@ -1,0 +1,49 @@
+/**
+ * Rule 1. A callback sees the async context of the call that it serves, or none. Never that of another request.
+ */
+import { check, names, pause, watch } from '../harness/checks.ts'
+import type { Rule } from '../harness/plan.ts'
+import { request, type Scene } from '../harness/scene.ts'
+
+function checkContexts({ contexts, probe }: Scene) {
+  const foreign = contexts.filter(({ id, seen }) => seen !== undefined && seen !== id)
+  check(
+    foreign.length === 0,
+    `${foreign.length} of ${contexts.length} callbacks saw another context: ${JSON.stringify(foreign[0])}`,
+  )
+  const isLost = probe.callback === 'caller' && contexts.some(({ isMain, seen }) => isMain && !seen)
+  check(!isLost, 'a callback lost the context of its caller')
+}
+
+export const context: Rule = {
+  name: 'context',
+  otherwise: 'It runs none of your code.',
+  cases: {
+    load: {
+      applies: (probe) => probe.callback,
+      async run(scene) {
+        const { callers = 40, keys } = scene.probe
+        const own = await request.run('the first request', () => scene.start())
+        scene.behave = async ({ id }) => {
+          // As a handler does that takes its tenant from the payload.
+          request.enterWith(id)
+          await pause(20)
+          if (id === 'retried' && scene.callsOf(id).length === 1) throw new Error('a first attempt')
+        }
+        for (const round of ['cold', 'skewed']) {
+          const keyOf = (id, at) => (keys && round === 'skewed' && at % 4 === 0 ? 'hot' : id)
+          await Promise.all(
+            names(round, callers).map((id, at) =>
+              request.run(id, () => own.complete(keyOf(id, at), id)),
+            ),
+          )
+        }
+        watch(request.run('retried', () => own.run('retried')))
+        await scene.entered('retried')
+        await request.run('last', () => own.complete('last'))
+        await request.run('the stopping request', () => own.node.stop())
+        checkContexts(scene)
+      },
+    },
+  },
+}
