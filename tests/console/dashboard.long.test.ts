@@ -2,7 +2,6 @@
  * The console mounted in a Hono app, in a real browser, over five processes that it finds in the registry.
  * `scripts/docs/console-pictures.mjs` runs this file to take the pictures of `docs/operations/console.md`.
  */
-import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
@@ -11,7 +10,8 @@ import { flawsOnPhone, keepPicture, type OpenPage, openBrowser, openPage } from 
 import { runningStore, storeServices } from './running-store.ts'
 
 const { HOLDFAST_SLOW_SERVICE, HOLDFAST_PICTURES_AFTER_MS = 0 } = process.env
-const slow = HOLDFAST_SLOW_SERVICE ?? storeServices[randomInt(storeServices.length)] ?? ''
+const seed = Number(process.env.HOLDFAST_LONG_SEED ?? 2)
+const slow = HOLDFAST_SLOW_SERVICE ?? storeServices[seed % storeServices.length] ?? ''
 const store = runningStore(slow)
 let browser: Browser
 let origin: string

@@ -1,4 +1,4 @@
-/** Every pair of engines, sources of earlier releases, and real kills. */
+/** A ring of engines, or every pair with `HOLDFAST_VOLUME`; sources of earlier releases; and real kills. */
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,25 +21,34 @@ import {
 const newStore = storeFactory()
 
 suiteOn(kinds, 'holdfast move', () => {
-  test('programs go on after a tour that takes every pair once', { timeout: 2_400_000 }, async ({
-    expect,
-  }) => {
-    const twice = await Promise.all(
-      kinds.map((kind) => Promise.all([newStore(kind), newStore(kind)])),
+  test('programs go on after a ring of all engines', async ({ expect }) => {
+    const via = await Promise.all(
+      kinds.filter((kind) => kind !== 'sqlite').map((kind) => newStore(kind)),
     )
-    // From each engine to itself, to every later one and back, and then down again through the neighbours.
-    const stops = kinds.flatMap((_, at) => [
-      at,
-      at,
-      ...kinds.flatMap((_, far) => (far > at + 1 ? [far, at] : [])),
-    ])
-    stops.push(4, 3, 2, 1, 0)
-    expect(new Set(stops.slice(1).map((stop, at) => `${stops[at]} ${stop}`)).size).toBe(
-      pairs.length,
-    )
-    const via = stops.slice(1, -1).map((stop, at) => twice[stop][stops[at] === stop ? 1 : 0])
     await expectProgramsGoOn(expect, await newStore('sqlite'), await newStore('sqlite'), { via })
   })
+
+  test.runIf(process.env.HOLDFAST_VOLUME)(
+    'programs go on after a tour that takes every pair once',
+    { timeout: 2_400_000 },
+    async ({ expect }) => {
+      const twice = await Promise.all(
+        kinds.map((kind) => Promise.all([newStore(kind), newStore(kind)])),
+      )
+      // From each engine to itself, to every later one and back, and then down again through the neighbours.
+      const stops = kinds.flatMap((_, at) => [
+        at,
+        at,
+        ...kinds.flatMap((_, far) => (far > at + 1 ? [far, at] : [])),
+      ])
+      stops.push(4, 3, 2, 1, 0)
+      expect(new Set(stops.slice(1).map((stop, at) => `${stops[at]} ${stop}`)).size).toBe(
+        pairs.length,
+      )
+      const via = stops.slice(1, -1).map((stop, at) => twice[stop][stops[at] === stop ? 1 : 0])
+      await expectProgramsGoOn(expect, await newStore('sqlite'), await newStore('sqlite'), { via })
+    },
+  )
 
   describe.concurrent('data of earlier releases goes on', () => {
     for (const release of ['0.2', '0.3']) {

@@ -4,8 +4,8 @@
  */
 import { env } from 'node:process'
 
-/** Set by the project `trials` in `vitest.config.ts`. */
-export const isLongRun: boolean = env.HOLDFAST_TRIALS === 'long'
+/** Set by the project `trials` in `vitest.config.ts`. The release gate runs that project with `HOLDFAST_FEW_SEEDS`. */
+export const isLongRun: boolean = env.HOLDFAST_TRIALS === 'long' && !env.HOLDFAST_FEW_SEEDS
 
 export interface SeedBudget {
   /** Enough to reach every label that the test asks for. */

@@ -55,13 +55,16 @@ function realProcesses(firstBuild: string) {
   return { sleep, address: freeAddress, start }
 }
 
-describe.each(['this release', 'release 0.2'])('a rolling deploy from %s', (from) => {
-  // A process of 0.2 does not see another of its name.
-  const all = Object.keys(features).filter(
-    (feature) => from === 'this release' || features[feature].names !== 'overlap',
-  )
-  it.each(all)('loses nothing: %s', async (feature) => {
-    const build = from === 'this release' ? project : await builtRelease(releases['0.2'])
-    await rollingDeploy(realProcesses(build), feature)
-  })
-})
+describe.each(['this release', Object.keys(releases).at(-1), '0.2'])(
+  'a rolling deploy from %s',
+  (from) => {
+    // A process of 0.2 does not see another of its name.
+    const all = Object.keys(features).filter(
+      (feature) => from !== '0.2' || features[feature].names !== 'overlap',
+    )
+    it.each(all)('loses nothing: %s', async (feature) => {
+      const build = from === 'this release' ? project : await builtRelease(releases[from])
+      await rollingDeploy(realProcesses(build), feature)
+    })
+  },
+)

@@ -1,4 +1,4 @@
-/** MapReduce over four real processes with small heaps and no combiner. Under `--all`, SQLite gets 1 GB. */
+/** MapReduce over four real processes with small heaps and no combiner. With `HOLDFAST_VOLUME`, SQLite gets 1 GB. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -70,7 +70,11 @@ async function survivesKills(broker: string, sizeBytes: number, url?: string): P
 
 const title = 'MR-1, MR-5: the answer is exact though the coordinator and another worker are killed'
 
-it(`${title}, on SQLite`, () => survivesKills('sqlite', isFull ? 1e9 : 4e6), 900_000)
+it(
+  `${title}, on SQLite`,
+  () => survivesKills('sqlite', process.env.HOLDFAST_VOLUME ? 1e9 : 4e6),
+  900_000,
+)
 
 const more = isFull ? (['mariadb', 'rabbitmq', 'nats'] as const) : []
 for (const engine of ['redis', 'postgres', ...more] as const) {

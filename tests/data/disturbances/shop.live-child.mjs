@@ -1,4 +1,4 @@
-// One process of a sharded shop. On 0.4 it uses `shard(key)` and `query()`, and after the upgrade Kysely on `pool()`.
+// One process of a sharded shop. On the previous release it uses `shard(key)` and `query()`, and after the upgrade Kysely on `pool()`.
 import { Kysely, MysqlDialect, PostgresDialect } from 'kysely'
 import { load, messagesOf, node, serve, settings } from '../../jobs/disturbances/process-kit.mjs'
 

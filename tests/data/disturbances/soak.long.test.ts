@@ -1,5 +1,5 @@
 /**
- * A sharded shop begins on the real build of 0.4, is upgraded process by process to Kysely on `pool()`, and reshards
+ * A sharded shop begins on the real build of the previous release, is upgraded process by process to Kysely on `pool()`, and reshards
  * again and again under kills. Every read, and the databases after each resharding, must agree with the oracle.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -141,7 +141,7 @@ async function soak({ engine, databases, server }: Fixture, deployed: Deployment
     await members[0]?.call('open', { user_id: userId, client, revision: 0 })
   await reshard(1, () => replace('SIGKILL', 'old'))
   await oracle.underLoad(1, () => replace('SIGTERM').then(() => sleep(15_000)))
-  // The last process of 0.4 leaves a resharding in flight.
+  // The last process of the previous release leaves a resharding in flight.
   await reshard(1, () => replace('SIGKILL'))
   const endMs = Date.now() + minutes * 60_000
   while (Date.now() < endMs) {

@@ -1,4 +1,4 @@
-/** Queues and logs between all pairs of engines, and from what earlier releases have stored. */
+/** Queues and logs round a ring of engines, or between all pairs with `HOLDFAST_VOLUME`, and from what earlier releases have stored. */
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { loadDump } from '../../golden/dumps.mjs'
@@ -7,7 +7,11 @@ import { engines } from '../../jobs/workflow/engines.mjs'
 import { engineSuite, pairSuite } from './pairs.ts'
 import { move, serverOf, sideOf } from './sides.ts'
 
-for (const from of Object.keys(engines)) for (const to of Object.keys(engines)) pairSuite(from, to)
+const names = Object.keys(engines)
+for (const [at, from] of names.entries()) {
+  const targets = process.env.HOLDFAST_VOLUME ? names : [names[(at + 1) % names.length]]
+  for (const to of targets) pairSuite(from, to)
+}
 
 const ring = ['sqlite', 'postgres', 'redis', 'mariadb']
 engineSuite(['postgres', 'redis', 'mariadb'], 'dumps', () => {

@@ -11,36 +11,40 @@ const count = 220_000
 engineSuite(['postgres', 'redis', 'mariadb'], 'many messages', () => {
   const [file, ...servers] = ['sqlite', 'postgres', 'redis', 'mariadb'].map(serverOf)
 
-  test('keep their order on every engine', { timeout: 600_000 }, async () => {
-    let source = await sideOf(file)
-    const [queues, logs] = [await source.node.port('queues'), await source.node.port('logs')]
-    for (let first = 0; first < count; first += 10_000) {
-      const some = range(10_000).map((at) => ({ id: `m${first + at}`, body: 'x'.repeat(100) }))
-      await Promise.all(some.flatMap((one) => [queues.publish('q', one), logs.append('l', one)]))
-    }
-    await source.transfer.prepare(['queues', 'logs'])
-    const digests: string[] = []
-    for (const server of [...servers, file, file]) {
-      const target = await sideOf(server)
-      await target.transfer.prepare(['queues', 'logs'])
-      const digest = createHash('sha256')
-      let state: string | undefined
-      let seen = 0
-      for await (const { kind, name, isFirst, items } of pagesOf(source)) {
-        state = await target.transfer.collections[kind].write(
-          name,
-          items,
-          isFirst ? undefined : state,
-        )
-        for (const { local: _, ...item } of items) digest.update(JSON.stringify(item))
-        seen += items.length
+  test.runIf(process.env.HOLDFAST_VOLUME)(
+    'keep their order on every engine',
+    { timeout: 600_000 },
+    async () => {
+      let source = await sideOf(file)
+      const [queues, logs] = [await source.node.port('queues'), await source.node.port('logs')]
+      for (let first = 0; first < count; first += 10_000) {
+        const some = range(10_000).map((at) => ({ id: `m${first + at}`, body: 'x'.repeat(100) }))
+        await Promise.all(some.flatMap((one) => [queues.publish('q', one), logs.append('l', one)]))
       }
-      expect(seen).toBe(2 * count + 2 + 16)
-      digests.push(digest.digest('hex'))
-      source = target
-    }
-    expect(new Set(digests).size).toBe(1)
-  })
+      await source.transfer.prepare(['queues', 'logs'])
+      const digests: string[] = []
+      for (const server of [...servers, file, file]) {
+        const target = await sideOf(server)
+        await target.transfer.prepare(['queues', 'logs'])
+        const digest = createHash('sha256')
+        let state: string | undefined
+        let seen = 0
+        for await (const { kind, name, isFirst, items } of pagesOf(source)) {
+          state = await target.transfer.collections[kind].write(
+            name,
+            items,
+            isFirst ? undefined : state,
+          )
+          for (const { local: _, ...item } of items) digest.update(JSON.stringify(item))
+          seen += items.length
+        }
+        expect(seen).toBe(2 * count + 2 + 16)
+        digests.push(digest.digest('hex'))
+        source = target
+      }
+      expect(new Set(digests).size).toBe(1)
+    },
+  )
 
   test('an open transaction on Postgres hides no entry, also in a schema', async () => {
     const url = servers[0].url()

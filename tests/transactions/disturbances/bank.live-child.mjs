@@ -114,7 +114,7 @@ let senders
 if (role === 'east' || role === 'west') defined = defineBranches()
 else {
   const west = await openWest()
-  // Version 1 is what release 0.4 runs.
+  // Version 1 is what the previous release runs in the soak.
   const options = { version: 1, ttlMs }
   defined = defineWithLocalSteps(node, { east: database, west }, options, checkpoint)
   for (let version = 2; version <= settings.version; version++)
@@ -124,7 +124,7 @@ else {
 
 const server = createServer((request, response) => {
   const target = defined[request.url.split(/[/?]/)[2]]
-  // A request to join can reach a coordinator of 0.4, which has no such route.
+  // A request to join can reach a coordinator of version 1, which has no such route.
   if (target?.handle === undefined) return response.writeHead(404).end()
   return target.handle(request, response)
 })

@@ -1,4 +1,4 @@
-/** The bank begins on the real build of 0.4, is upgraded under kills, and then meets all disturbances in rounds. */
+/** The bank begins on the real build of the previous release, is upgraded under kills, and then meets all disturbances in rounds. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { it } from 'vitest'
 import { build } from '../../jobs/disturbances/run.ts'
@@ -33,7 +33,7 @@ async function upgrade(system: System, random: Random): Promise<void> {
   Object.assign(controls, { build, version })
   await Promise.all([start('east'), start('west')])
   await replace(first, protocolsOfOldBuild)
-  // Transactions between services begin, and lose their coordinator while only 0.4 is left.
+  // Transactions between services begin, and lose their coordinator while only the previous release is left.
   controls.coordinator = -1
   await replace(system.inRole('coordinator')[1] as Member, protocols)
   controls.coordinator = 0

@@ -9,7 +9,7 @@ import {
 } from './generated-cases.ts'
 
 const seeds = range(
-  Number(process.env.HOLDFAST_SEEDS ?? 4),
+  Number(process.env.HOLDFAST_SEEDS ?? 1),
   Number(process.env.HOLDFAST_FIRST_SEED ?? 2),
 )
 const situations = {

@@ -1,11 +1,12 @@
 /**
- * Three real members in network namespaces, each with its own file system. They begin on release 0.4, are upgraded one by one, and
+ * Three real members in network namespaces, each with its own file system. They begin on the previous release, are upgraded one by one, and
  * meet partitions, pauses, kills, and full and frozen disks. `HOLDFAST_SOAK_MINUTES` repeats the faults for that long.
  */
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { builtRelease, project, releases } from '../../../golden/stores.mjs'
+import { project } from '../../../golden/stores.mjs'
+import { oldBuild } from '../../../jobs/disturbances/soak/suite.ts'
 import { partitionedNetwork } from '../../../protocols/partitions/network.ts'
 import { seededRandom } from '../chaos/clients.mjs'
 import { loopDisk } from './disk.ts'
@@ -52,7 +53,7 @@ function faultsOf(network, disks) {
 }
 
 it(
-  'RF-1, RF-5, RF-10: a majority keeps working, and all stays linearizable, under faults and an upgrade from 0.4',
+  'RF-1, RF-5, RF-10: a majority keeps working, and all stays linearizable, under faults and an upgrade from the previous release',
   async (context) => {
     const disks = {}
     for (const name of names) {
@@ -62,7 +63,7 @@ it(
     }
     const random = seededRandom(seed)
     const pick = (values) => values[Math.floor(random() * values.length)]
-    const builds = Object.fromEntries(names.map((name) => [name, builtRelease(releases[0.4])]))
+    const builds = Object.fromEntries(names.map((name) => [name, oldBuild()]))
     const network = await partitionedNetwork(context, program, names, (name) => ({
       BUILD: builds[name],
       FOLDER: disks[name].folder,

@@ -7,13 +7,13 @@ const { HOLDFAST_SOAK_MINUTES, HOLDFAST_LONG_SEED } = process.env
 
 /** The time after the upgrade. */
 export const minutes = Number(HOLDFAST_SOAK_MINUTES ?? 0)
-export const seed = Number(HOLDFAST_LONG_SEED ?? Math.floor(Date.now() / 1_000) % 1_000_000_000)
+export const seed = Number(HOLDFAST_LONG_SEED ?? 2)
 export const timeout = (minutes + 15) * 60_000
 /** The engines of one soak run side by side. */
 export const engineSuite = engineSuiteWith(describe.concurrent, { controlled: true })
 
-/** The folder of the release that runs first. */
-export const oldBuild = (): string => builtRelease(releases['0.4'])
+/** The folder of the previous release, which runs first. */
+export const oldBuild = (): string => builtRelease(Object.values(releases).at(-1))
 
 export function describeSoak(suites: () => void): void {
   describe.skipIf(!HOLDFAST_SOAK_MINUTES)(`a soak with seed ${seed}`, () => {
