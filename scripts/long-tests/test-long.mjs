@@ -1,165 +1,85 @@
 /**
- * `npm run test:long [-- PART…]`: what is too slow or too random for CI. Without a part it runs them all, which takes hours.
- * It records the result of each step, and the same command resumes.
+ * `npm run test:long [-- PART… PATH…]`: the release gate, which runs what CI omits, with fixed seeds. It stores each step's
+ * result under a digest of its inputs, so the same command resumes, and after a change runs only the affected steps.
  *
+ *   --plan          lists the steps with their committed times, and runs nothing
+ *   --summary       prints the results so far, and runs nothing
+ *   --write-times   copies the measured times to `times.json`, and runs nothing
  *   --rerun-failed  also runs the steps that failed
- *   --summary       prints the recorded results, and runs nothing
+ *   --shard 1/4     runs one of four shares of the steps
+ *   --all-engines   also runs the rarer engines whose code has not changed since the previous release
  */
 import { execFileSync } from 'node:child_process'
-import { dirname, relative } from 'node:path'
+import { readFileSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { needsIdleMachine, root } from '../sources.mjs'
-import { dropExtraCertificates, node, npmRun } from '../steps.mjs'
+import { root } from '../sources.mjs'
+import { allEngines } from './plan/engines.mjs'
+import { prepareRun, readProject, seedsPath, timesPath } from './plan/project.mjs'
+import { longestFirst, select, shardOf } from './plan/selection.mjs'
+import { gateParts } from './plan/steps.mjs'
+import { describePlan, updatedTimes } from './plan/times.mjs'
+import { interruption } from './resumable/attempt.mjs'
 import { openRecord } from './resumable/record.mjs'
-import { reporterFlags, resume } from './resumable/resume.mjs'
+import { dueSteps, resume } from './resumable/resume.mjs'
 import { summarize } from './resumable/summary.mjs'
 
-const { values: options, positionals: asked } = parseArgs({
-  options: { 'rerun-failed': { type: 'boolean' }, summary: { type: 'boolean' } },
+const flag = { type: 'boolean' }
+const { values: options, positionals: words } = parseArgs({
+  options: {
+    plan: flag,
+    summary: flag,
+    'write-times': flag,
+    'rerun-failed': flag,
+    shard: { type: 'string', default: '1/1' },
+    'all-engines': flag,
+  },
   allowPositionals: true,
 })
-const record = openRecord(root, process.env.HOLDFAST_LONG_SEED)
-const { seed } = record
+const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'))
+const countOf = (some) => some.flatMap(({ steps }) => steps).length
 
-const seedsOf = {
-  cluster: 12,
-  decision: 40,
-  idempotency: 40,
-  ids: 20,
-  lease: 40,
-  lock: 40,
-  outbox: 20,
-  paxos: 40,
-  queue: 40,
-  raft: 60,
-  rpc: 40,
-  saga: 40,
-  sqlite: 20,
-  topic: 20,
-  shop: 15,
-}
-
-const chaos = (flags) => node('build/shop/load/chaos.js', ...flags.split(' '))
-
-const vitest = (...parameters) => node('node_modules/vitest/vitest.mjs', ...parameters)
-
-/**
- * One step for each test file or group of them, so that an interruption loses little. The steps share Vitest's cache of
- * transformed sources.
- */
-function stepsFor(projects, command, groupOf = (path) => path) {
-  const [file, ...list] = vitest(
-    'list',
-    '--filesOnly',
-    '--json',
-    ...projects.map((name) => `--project=${name}`),
-  )
-  const paths = JSON.parse(execFileSync(file, list, { cwd: root, encoding: 'utf8' }))
-    .map((test) => relative(root, test.file))
-    .sort()
-  return [...new Set(paths.map((path) => groupOf(path)))].map((group) => [
-    group,
-    [
-      ...command,
-      ...reporterFlags,
-      '--experimental.fsModuleCache=true',
-      ...paths.filter((path) => groupOf(path) === group),
-    ],
-  ])
-}
-
-const live = (...parameters) => node('scripts/tests/test-live.mjs', ...parameters)
-const liveSteps = () => stepsFor(['live', 'long'], live('--all'))
-
-const soakMinutes = process.env.HOLDFAST_SOAK_MINUTES ?? '60'
-const soaks = {
-  'jobs, workflows and schedules': ['--all', 'tests/jobs/disturbances/soak.long.test.ts'],
-  'transactions between services': ['--all', 'tests/transactions/disturbances/soak.long.test.ts'],
-  'a sharded application': ['--all', 'tests/data/disturbances/soak.long.test.ts'],
-  'a cluster in network namespaces': [
-    '--long',
-    'tests/drivers/cluster/namespaces/faults.long.test.ts',
-  ],
-}
-// Otherwise the part `disturbances` would run the soaks too.
+/** The check for leaks in the soak of jobs needs 30. */
+const soakMinutes = process.env.HOLDFAST_SOAK_MINUTES ?? '30'
+// Otherwise it would be part of every step's key.
 delete process.env.HOLDFAST_SOAK_MINUTES
 
-const stepsOf = {
-  simulations: () =>
-    // Unlike `--maxWorkers`, the variable overrides a project's own value.
-    stepsFor(['trials'], vitest('run', '--project=trials'), dirname).map((step) => [
-      ...step,
-      { VITEST_MAX_WORKERS: '1' },
-    ]),
-  seeds: () => [
-    ...Object.entries(seedsOf).map(([name, seeds]) => [
-      `${name} from seed ${seed}`,
-      node('dist/cli/main.js', 'simulate', name, '--seeds', String(seeds), '--seed', seed),
-    ]),
-    [
-      'property tests',
-      [...npmRun('test'), '--', ...reporterFlags],
-      { HOLDFAST_PROPERTY_SEED: seed },
-    ],
-  ],
-  mutants: () => [
-    ['mutants', node('scripts/long-tests/mutate.mjs', '--fast', '--seeds', '60', '--no-clean')],
-  ],
-  chaos: () => [
-    ['shop under kills', chaos('--kills 25 --shop-kills 1 --pauses 1 --rate 15')],
-    [
-      'shop under kills, on Redis and Postgres',
-      chaos('--servers --kills 9 --shop-kills 1 --pauses 0'),
-    ],
-    [
-      'shop with a mutant',
-      chaos('--kills 12 --shop-kills 0 --pauses 0 --rate 15 --expect-broken'),
-      { HOLDFAST_SHOP_BUG: 'lost-compensation' },
-    ],
-  ],
-  disturbances: () => liveSteps().filter(([path]) => needsIdleMachine(path)),
-  slow: () => stepsFor(['long'], live('--long')),
-  engines: () => liveSteps().filter(([path]) => !needsIdleMachine(path)),
-  soak: () =>
-    Object.entries(soaks).map(([name, parameters]) => [
-      `${name} for ${soakMinutes} minutes`,
-      live(...parameters, ...reporterFlags),
-      { HOLDFAST_SOAK_MINUTES: soakMinutes },
-    ]),
+const project = await readProject({
+  hasAllEngines: options['all-engines'] || options['write-times'],
+})
+const { engines, usable, release } = project
+const record = openRecord(root, 'test-long', project)
+const times = readJson(timesPath)
+const gate = gateParts(project, readJson(seedsPath), soakMinutes)
+const parts = longestFirst(shardOf(select(gate, words), options.shard, times), times)
+
+function printScope() {
+  const list = (all, some) => all.filter((one) => !some.includes(one)).join(' ') || 'none'
+  console.log(`Selected: ${countOf(parts)} of the gate's ${countOf(gate)} steps`)
+  console.log(
+    `Engines whose code is as in ${release}, and which are omitted: ${list(allEngines, engines)}`,
+  )
+  console.log(`Engines that are needed, but not installed: ${list(engines, usable)}`)
+  console.log(`Results and logs: ${record.folder}\n`)
 }
 
-/** Many live tests mostly wait, and the soaks are paced. What needs only processor time fills the gaps. */
-const schedulingOf = {
-  simulations: { isBackground: true, concurrency: 2 },
-  seeds: { isBackground: true },
-  mutants: { isBackground: true },
-  slow: { concurrency: 2, concurrencyMax: 4 },
-  engines: { concurrency: 2, concurrencyMax: 4 },
-  soak: { concurrency: Object.keys(soaks).length },
+if (options['write-times']) {
+  const updated = updatedTimes(times, gate, record.attempts)
+  writeFileSync(timesPath, JSON.stringify(updated))
+  execFileSync('npx', ['--no-install', 'biome', 'format', '--write', timesPath], { cwd: root })
+  console.log(`${timesPath} has the times of ${Object.keys(updated).length} steps`)
+} else if (options.plan) {
+  printScope()
+  console.log(describePlan(record, parts, times, engines))
+} else {
+  printScope()
+  const rerunFailed = options['rerun-failed']
+  if (!options.summary && parts.some((part) => dueSteps(record, part, rerunFailed).length > 0)) {
+    prepareRun(project)
+    await resume(record, parts, { rerunFailed, signal: interruption() })
+  }
+  const { text, hasPassed } = summarize(record, parts, engines)
+  console.log(`\n${text}`)
+  if (/^FAILED/m.test(text)) console.log('--rerun-failed runs the failed steps again.')
+  process.exitCode = hasPassed ? 0 : 1
 }
-
-const unknown = asked.find((name) => !Object.hasOwn(stepsOf, name))
-if (unknown !== undefined) {
-  console.error(`"${unknown}" is not a part; expected some of: ${Object.keys(stepsOf).join(', ')}`)
-  process.exit(2)
-}
-// `disturbances` and `engines` include `slow`.
-const chosen =
-  asked.length > 0 ? [...new Set(asked)] : Object.keys(stepsOf).filter((name) => name !== 'slow')
-const parts = chosen.map((name) => ({
-  name,
-  steps: stepsOf[name](),
-  ...schedulingOf[name],
-}))
-
-console.log(`The seed is ${seed}. Results and logs are in ${record.folder}`)
-if (!options.summary) {
-  dropExtraCertificates()
-  execFileSync(process.execPath, ['scripts/build/build.mjs'], { cwd: root, stdio: 'inherit' })
-  Object.assign(process.env, { HOLDFAST_BUILT_CHECKOUT: root, HOLDFAST_LONG_SEED: seed })
-  await resume(record, parts, { rerunFailed: options['rerun-failed'] })
-}
-const { text, hasPassed } = summarize(record, parts)
-console.log(`\n${text}`)
-process.exitCode = hasPassed ? 0 : 1

@@ -15,6 +15,12 @@ const mocked = /^protocol-hosts.wal/
 /** The Spark client imports these too, and compares their exports with what the test passes. */
 const importedByBuild = /sql-engines\/(functions|sums)\.mjs$/
 
+/** The release gate selects suites by their engines, with this wrapper of the test kit. */
+const engineSuites = join(root, 'scripts/long-tests/plan/engine-suites.mjs')
+const isWrapped = (path: string): boolean =>
+  process.env.HOLDFAST_OMITTED_ENGINES !== undefined &&
+  /^testing.engines.(index|engine-suite)\.ts$/.test(path)
+
 export function builtModules(): Plugin {
   return {
     name: 'built-modules',
@@ -26,6 +32,7 @@ export function builtModules(): Plugin {
       if (importer === undefined || !specifier.endsWith('.ts')) return undefined
       const path = relative(join(root, 'src'), resolve(dirname(importer), specifier))
       if (path.startsWith('..') || mocked.test(path)) return undefined
+      if (isWrapped(path) && importer !== engineSuites) return engineSuites
       const built = join(root, 'dist', path.replace(/ts$/, 'js'))
       // Pages are built only as bundles.
       return existsSync(built) ? built : undefined

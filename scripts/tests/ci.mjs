@@ -7,6 +7,7 @@ import process from 'node:process'
 import { build, checks } from '../checks/checks.mjs'
 import { needsIdleMachine, root, sourceFiles } from '../sources.mjs'
 import { dropExtraCertificates, node, npmRun, report, step } from '../steps.mjs'
+import { baseEngines, extraEngines } from './ci-engines.mjs'
 
 const timesPath = 'out/test-times.tsv'
 const timesFile = join(root, timesPath)
@@ -30,10 +31,10 @@ async function runLiveTests(name, files, workers) {
   const { engineAvailable } = await import('../../dist/testing/engines/index.js')
   await step([
     name,
-    [...npmRun('test:live'), '--', '--engines=redis,postgres,pgbouncer', ...files],
+    [...npmRun('test:live'), '--', `--engines=${baseEngines}`, ...files],
     {
       VITEST_MAX_WORKERS: String(workers),
-      HOLDFAST_EXTRA_ENGINES: engineAvailable('mysql').available ? 'mariadb,mysql' : 'mariadb',
+      HOLDFAST_EXTRA_ENGINES: engineAvailable('mysql').available ? extraEngines.join() : 'mariadb',
     },
   ])
 }

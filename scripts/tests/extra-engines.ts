@@ -4,17 +4,10 @@
  */
 import { relative } from 'node:path'
 import { expect } from 'vitest'
-
-const onExtraEngines =
-  /job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
-
-/** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on both. */
-const onOneExtraEngine =
-  /guarantees\/stores\/|jobs-counts|jobs\/(attachments|unique-keys)|move\/jobs\/|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
+import { extraEnginesOf } from './ci-engines.mjs'
 
 const path = relative('.', expect.getState().testPath ?? '')
 const { HOLDFAST_TEST_ENGINES: engines, HOLDFAST_EXTRA_ENGINES: extra } = process.env
-if (engines && extra && onExtraEngines.test(path)) {
-  const added = onOneExtraEngine.test(path) ? extra.split(',').at(-1) : extra
-  process.env.HOLDFAST_TEST_ENGINES = `${engines},${added}`
+if (engines && extra) {
+  process.env.HOLDFAST_TEST_ENGINES = [engines, ...extraEnginesOf(path, extra.split(','))].join()
 }

@@ -1,5 +1,5 @@
 /**
- * Property tests draw the same values in every run. `npm run test:long` sets `HOLDFAST_PROPERTY_SEED` to a new seed.
+ * Property tests draw the same values in every run. `npm run test:search` sets `HOLDFAST_PROPERTY_SEED` to a new seed.
  */
 import { env } from 'node:process'
 import { configureGlobal } from 'fast-check'

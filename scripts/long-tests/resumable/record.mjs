@@ -1,57 +1,59 @@
 /**
- * The stored results of the long tests, in one folder for each state of the working tree.
+ * The stored results of steps. A result counts for as long as the step's command, environment and input files are the
+ * same. Each attempt is one file, so copying a folder into another merges the results of two machines.
  */
-import { execFileSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import process from 'node:process'
+import { digestOf, readTree } from '../plan/tree.mjs'
 
-/** The commit, followed by a digest of the uncommitted changes if there are any. */
-function identify(checkout) {
-  const git = (...parameters) =>
-    execFileSync('git', parameters, { cwd: checkout, encoding: 'utf8', maxBuffer: Infinity })
-  const commit = git('rev-parse', '--short=12', 'HEAD').trim()
-  const diff = git('diff', '--binary', '--no-ext-diff', 'HEAD')
-  const untracked = git('ls-files', '-z', '--others', '--exclude-standard').split('\0').slice(0, -1)
-  if (diff === '' && untracked.length === 0) return commit
-  const hash = createHash('sha256').update(diff)
-  for (const name of untracked) {
-    const path = join(checkout, name)
-    hash.update(`\0${name}\0`)
-    if (statSync(path, { throwIfNoEntry: false })?.isFile()) hash.update(readFileSync(path))
-  }
-  return `${commit}-dirty-${hash.digest('hex').slice(0, 8)}`
+export const titleOf = (part, step) => `${part.name}: ${step.name}`
+
+export function outcomeOf(attempt) {
+  if (attempt === undefined) return 'not run'
+  if (attempt.failed > 0) return 'FAILED'
+  return attempt.passed > 0 ? 'ok' : 'skipped'
 }
 
-/** Opens or starts the record of the checkout as it is now. A record keeps its first seed. */
-export function openRecord(checkout, askedSeed) {
-  const tree = identify(checkout)
-  const folder = join(checkout, 'out/test-long', tree)
-  const path = join(folder, 'results.json')
-  const stored = existsSync(path)
-    ? JSON.parse(readFileSync(path, 'utf8'))
-    : { seed: askedSeed ?? String(Math.floor(Date.now() / 1_000) % 1_000_000_000), attempts: {} }
-  if (askedSeed !== undefined && askedSeed !== stored.seed) {
-    throw new Error(
-      `This run has the seed ${stored.seed}. To use ${askedSeed}, move or delete ${folder}.`,
-    )
+/** `usable` are the engines that can run now. A pass without one of them no longer counts. */
+export function openRecord(checkout, name, { tree = readTree(checkout), usable = [] } = {}) {
+  const folder = join(checkout, 'out', name)
+  mkdirSync(folder, { recursive: true })
+  const attempts = readdirSync(folder)
+    .filter((file) => file.endsWith('.json'))
+    .map((file) => JSON.parse(readFileSync(join(folder, file), 'utf8')))
+    .sort((one, other) => one.startedAtMs - other.startedAtMs)
+  // Such a variable can narrow a test, or point it at another build.
+  const inherited = Object.entries(process.env)
+    .filter(([key]) => key.startsWith('HOLDFAST_'))
+    .sort()
+
+  function keyIn({ digests }, { command, environment, isInput }) {
+    const call = JSON.stringify([process.version, inherited, command, environment])
+    const portable = call.replaceAll(process.execPath, 'node').replaceAll(checkout, '.')
+    return digestOf([portable, ...[...digests].filter(([path]) => isInput(path))].join('\n'))
   }
-  function save() {
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(`${path}.new`, JSON.stringify(stored, undefined, 1), { flush: true })
-    renameSync(`${path}.new`, path)
+  const keys = new WeakMap()
+  function keyOf(step) {
+    if (!keys.has(step)) keys.set(step, keyIn(tree, step))
+    return keys.get(step)
   }
-  const attemptsOf = (name) => stored.attempts[name] ?? []
+  const counts = ({ failed, omitted }) => failed > 0 || !omitted.some((one) => usable.includes(one))
+
   return {
-    tree,
     folder,
-    seed: stored.seed,
-    attemptsOf,
-    save,
-    isCurrent: () => identify(checkout) === tree,
-    add(name, attempt) {
-      stored.attempts[name] = [...attemptsOf(name), attempt]
-      save()
+    attempts,
+    attemptsOf: (step) => attempts.filter((one) => one.key === keyOf(step) && counts(one)),
+    /** Whether the inputs of the steps are still as they were when the record was opened. */
+    isCurrent(steps) {
+      const now = readTree(checkout)
+      return steps.every((step) => keyIn(now, step) === keyOf(step))
+    },
+    add(step, attempt) {
+      attempts.push({ ...attempt, key: keyOf(step) })
+      const path = join(folder, `${attempt.log}.json`)
+      writeFileSync(`${path}.new`, JSON.stringify(attempts.at(-1), undefined, 1), { flush: true })
+      renameSync(`${path}.new`, path)
     },
   }
 }

@@ -4,6 +4,10 @@
  */
 import { writeFileSync } from 'node:fs'
 import { env } from 'node:process'
+import { notInCi } from '../plan/suite-titles.mjs'
+
+/** A test that the gate leaves to CI is not reported as skipped. */
+const isSelected = (title) => env.HOLDFAST_CI_ENGINES === undefined || title.includes(notInCi)
 
 /** A suite that is skipped as a whole gets one line. `engineSuite` puts the reason in its title. */
 function skipsIn(parent) {
@@ -23,12 +27,14 @@ function skipsIn(parent) {
 export default class StepReporter {
   onTestRunEnd(modules) {
     const count = (state) =>
-      modules.flatMap((module) => [...module.children.allTests(state)]).length
+      modules
+        .flatMap((module) => [...module.children.allTests(state)])
+        .filter(({ fullName }) => isSelected(fullName)).length
     const report = {
       passed: count('passed'),
       failed: count('failed'),
       skipped: count('skipped'),
-      skips: modules.flatMap(skipsIn),
+      skips: modules.flatMap(skipsIn).filter(isSelected),
     }
     writeFileSync(env.HOLDFAST_STEP_REPORT, JSON.stringify(report))
   }

@@ -1,0 +1,1 @@
+export function extraEnginesOf(path: string, engines?: readonly string[]): readonly string[]

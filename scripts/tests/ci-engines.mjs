@@ -1,0 +1,19 @@
+/**
+ * The engines on which CI runs each live test. The release gate runs the rest.
+ */
+export const baseEngines = ['redis', 'postgres', 'pgbouncer']
+
+/** CI has no time to run every test on these. */
+export const extraEngines = ['mariadb', 'mysql']
+
+const onExtraEngines =
+  /job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
+
+/** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on the other. */
+const onOneExtraEngine =
+  /guarantees\/stores\/|jobs-counts|jobs\/(attachments|unique-keys)|move\/jobs\/|migrations\/sql\.|workflow\/kills|job\/(stores|kills)|sharding\/tables|sharding\/pool/
+
+export function extraEnginesOf(path, engines = extraEngines) {
+  if (!onExtraEngines.test(path)) return []
+  return onOneExtraEngine.test(path) ? engines.slice(-1) : engines
+}
