@@ -2,9 +2,8 @@
  * Tracks the work that a graceful shutdown must wait for, such as the callback under a lock. The node keeps its other features
  * open while such work runs, because user code calls them.
  */
-import type { Observer } from '../../../observability/observer.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
 import { subscribers } from '../../notifier.ts'
-import type { Runtime } from '../../runtime.ts'
 import { settledWithin } from '../../sleep.ts'
 
 export interface RunningCalls {
@@ -29,7 +28,7 @@ export interface RunningCalls {
 
 /** @param subject for messages: `the lock "invoice"`. */
 export function trackCalls(
-  { runtime, observer }: { readonly runtime: Runtime; readonly observer: Observer },
+  { runtime, observer }: Pick<HoldfastNode, 'runtime' | 'observer'>,
   subject: string,
 ): RunningCalls {
   const { callGate, timers } = runtime
