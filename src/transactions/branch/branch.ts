@@ -31,7 +31,7 @@ import type { AsJson } from '../../ports/values/codec.ts'
 import { isShardView, shardAccess } from '../../primitives/join/shard-access.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type { BranchProtocol, BranchResponse } from '../../primitives/remote-branch/types.ts'
-import { trackInFlight } from '../../resilience/in-flight.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { requireSynchronous } from '../../runtime/sqlite/synchronous-work.ts'
@@ -187,14 +187,14 @@ function createBranch(
     runtime: { timers },
   } = node
   const subject = `branch "${name}"`
-  const inFlight = trackInFlight(timers)
+  const calls = trackCalls(node, subject)
   const deadlines = new Set<AbortController>()
   const {
     running,
     stopping,
     signal: stopped,
   } = createLifecycle(subject, {
-    drain: inFlight.drained,
+    drain: calls.drain,
     close(reason) {
       for (const deadline of deadlines) deadline.abort(reason)
     },
@@ -262,7 +262,7 @@ function createBranch(
     requireCall(call, protocols)
     stopping.throwIfAborted()
     const span = { ...trace, attributes: { 'holdfast.branch.gid': call.gid } }
-    return inFlight.run(() =>
+    return calls.run(() =>
       observer.span(`${name} ${call.operation}`, span, () => execute(call, ownUrl)),
     )
   }
