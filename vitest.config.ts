@@ -27,7 +27,7 @@ const simulations = [
   'tests/jobs/schedules/{deploys,overlap}.test.ts',
   'tests/{compat,console,drivers/{cluster,kafka},jobs/guarantees,protocol-hosts,testing/simulator}/**/*.test.ts',
   'tests/services/{balancing,dns,hashing,service}/**/*.test.ts',
-  'tests/{failures/*-callbacks,package/loaded-modules}.test.ts',
+  'tests/{api/compiler-messages,failures/*-callbacks,package/loaded-modules}.test.ts',
 ]
 
 /** The slowest searches and experimental features, for which CI has no time. */

@@ -45,7 +45,13 @@ export function ofQueues(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     ]),
     'queue().consume': row(
       (...values: Parameters<typeof orders.consume>) => orders.consume(...values).stop(),
-      () => [only(work), options({ concurrency: optional(only(1)), ...consuming })],
+      () => [
+        only(work),
+        {
+          ...options({ concurrency: optional(only(1)), ...consuming }),
+          legal: ['undefined', 'an object'],
+        },
+      ],
     ),
     'queue().consumeAll': row(
       (...values: Parameters<typeof orders.consumeAll>) => orders.consumeAll(...values).stop(),

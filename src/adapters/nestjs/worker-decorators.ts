@@ -49,6 +49,13 @@ export function Consume<Provider = never, Input = unknown>(
   name: string,
   options?: ProvidedOptions<Provider, Input>,
 ): MethodDecorator
+/** Takes a queue, a job or a name. The compiler reports mistakes against this last signature. */
+export function Consume<Source>(
+  source: Source extends { consume(handler: never, options: never): Running } ? Source : string,
+  options?: Source extends { consume(handler: never, options: infer Options): Running }
+    ? Options & ProcessorMark['options']
+    : ProvidedOptions<never, unknown>,
+): MethodDecorator
 export function Consume(
   source: string | { consume(handler: never, options: never): Running },
   options?: ProcessorMark['options'],

@@ -4,7 +4,7 @@
  */
 
 import { requireInteger, requireList, requireNumber } from '../../ports/arguments.ts'
-import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import { createSummary, jsonInput, numberInput, type Summary } from './summary.ts'
 
 const countersMax = 10_000
@@ -43,7 +43,8 @@ function createCounters<Item>(sizeMax: number) {
  * @param count 1 to 100. A value has at most 500 characters of JSON.
  */
 export function top<Value>(
-  count: IfJsonChanges<Value, number>,
+  count: number,
+  ...none: OnlyIfJsonChanges<Value>
 ): Summary<Value, readonly AsJson<Value>[]>
 export function top<Value>(count: number): Summary<Value, readonly Value[]>
 export function top<Value>(count: number): Summary<Value, readonly Value[]> {

@@ -17,7 +17,7 @@ import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import {
   requireVersioned,
   type StoredValue,
@@ -104,11 +104,12 @@ export function seenValuesOf(part: object): readonly SeenValue[] {
  */
 export function configuration<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<NoInfer<Value>, string>,
+  name: string,
   options: ConfigurationOptions<Value> & {
     readonly schema?: undefined
     readonly codec?: undefined
   },
+  ...none: OnlyIfJsonChanges<NoInfer<Value>>
 ): Configuration<Value | AsJson<Value>>
 /**
  * Defines a shared configuration, such as settings or feature flags, which every process reads from memory.

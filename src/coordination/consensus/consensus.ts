@@ -14,7 +14,7 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Versioned } from '../../ports/schema.ts'
-import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned, versionedValues } from '../../ports/versioned.ts'
 import { type Decisions, decide, fitsHeap, keysMax, sizeMax } from './decisions.ts'
 import { createGroup, type Group } from './group.ts'
@@ -51,8 +51,9 @@ export interface Consensus<Value, Input = Value> extends Group {
  */
 export function consensus<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<NoInfer<Value>, string>,
+  name: string,
   options: ConsensusOptions<Value> & { readonly schema?: undefined },
+  ...none: OnlyIfJsonChanges<NoInfer<Value>>
 ): Consensus<AsJson<Value>, Value>
 /**
  * Defines a consensus group that chooses one value for each key, permanently. All proposers of a key get the same

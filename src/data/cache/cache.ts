@@ -15,6 +15,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import type { LastResort } from '../../ports/options/last-overload.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { SchemaOption } from '../../ports/schema.ts'
@@ -105,6 +106,10 @@ type JsonOptions<Value> = OptionsFor<NoInfer<AsJson<Value>>, Value> & {
   readonly schema?: undefined
   readonly codec?: undefined
 }
+interface AllOptions<Value, Input> extends Omit<CacheOptions<Value>, 'schema'> {
+  readonly schema?: SchemaOption<Value, Input>
+  readonly load?: Load<NoInfer<Input>>
+}
 
 const warmNames = optionNames<WarmOptions>({ count: true, everyMs: true, signal: true })
 
@@ -150,6 +155,12 @@ export function cache<Value>(
   name: string,
   options: CacheOptions<Value>,
 ): Cache<Value, undefined>
+/** Defines a distributed cache with any of its options. The compiler reports mistakes against this last signature. */
+export function cache<Value, Input = Value>(
+  node: LastResort<HoldfastNode>,
+  name: string,
+  options: AllOptions<Value, Input>,
+): Cache<Value, undefined, Input>
 export function cache(
   node: HoldfastNode,
   name: string,

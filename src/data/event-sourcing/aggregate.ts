@@ -18,7 +18,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -89,8 +89,9 @@ const runNames = optionNames<NonNullable<Parameters<Aggregate<unknown, unknown>[
  */
 export function aggregate<State, Event>(
   node: HoldfastNode,
-  name: IfJsonChanges<Event, string>,
+  name: string,
   options: AggregateOptions<State, Event> & PlainJson,
+  ...none: OnlyIfJsonChanges<Event>
 ): Aggregate<State, AsJson<Event>>
 export function aggregate<State, Event>(
   node: HoldfastNode,

@@ -18,7 +18,7 @@ import {
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
-import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -72,8 +72,9 @@ const dhtNames = optionNames<DhtOptions<unknown>>(
  */
 export function dht<Value = unknown>(
   node: HoldfastNode,
-  name: IfJsonChanges<Value, string>,
+  name: string,
   options: DhtOptions<Value> & PlainJson,
+  ...none: OnlyIfJsonChanges<Value>
 ): Dht<AsJson<Value>, Value>
 export function dht<Value = unknown, Input = Value>(
   node: HoldfastNode,

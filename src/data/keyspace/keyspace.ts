@@ -21,7 +21,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import type { CallResult, Consistency } from '../../protocols/keyspace/types.ts'
 import { isVector, type Vector } from '../../protocols/keyspace/vector.ts'
@@ -133,8 +133,9 @@ const callNames = optionNames<KeyspaceCallOptions>(
  */
 export function keyspace<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<Value, string>,
+  name: string,
   options: KeyspaceOptions<AsJson<Value>> & PlainJson,
+  ...none: OnlyIfJsonChanges<Value>
 ): Keyspace<AsJson<Value>, Value>
 export function keyspace<Value, Input = Value>(
   node: HoldfastNode,

@@ -18,7 +18,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import {
   requireVersioned,
   type VersionedOptions,
@@ -187,8 +187,9 @@ const findNames = optionNames<FindOptions<unknown>>(
  */
 export function searchIndex<Document = Record<string, unknown>>(
   node: HoldfastNode,
-  name: IfJsonChanges<Document, string>,
+  name: string,
   options: SearchIndexOptions<Document> & PlainJson,
+  ...none: OnlyIfJsonChanges<Document>
 ): SearchIndex<AsJson<Document>, Document>
 export function searchIndex<Document = Record<string, unknown>, Input = Document>(
   node: HoldfastNode,

@@ -16,7 +16,7 @@ import {
 import type { HoldfastNode } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { AsJson, IfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { central } from './session-store.ts'
 import { createSessionsPart } from './sessions-part.ts'
@@ -55,8 +55,9 @@ const sessionsNames = optionNames<SessionsOptions<unknown>>(
  */
 export function sessions<Data>(
   node: HoldfastNode,
-  name: IfJsonChanges<Data, string>,
+  name: string,
   options: SessionsOptions<Data> & PlainJson,
+  ...none: OnlyIfJsonChanges<Data>
 ): Sessions<AsJson<Data>, Data>
 export function sessions<Data, Input = Data>(
   node: HoldfastNode,

@@ -17,7 +17,7 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { SchemaOption } from '../../ports/schema.ts'
-import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import type { AsJson, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import { createLifecycle, type Lifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -72,11 +72,12 @@ export function store<Value, Input = Value>(
 ): Store<Value, Input>
 export function store<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<Value, string>,
+  name: string,
   options?: StoreOptions<NoInfer<AsJson<Value>>> & {
     readonly schema?: never
     readonly codec?: undefined
   },
+  ...none: OnlyIfJsonChanges<Value>
 ): Store<AsJson<Value>, Value>
 export function store<Value>(
   node: HoldfastNode,

@@ -55,6 +55,11 @@ type ServerDriver = Driver<
 export function redis(client: string | RedisClient, options?: RedisOptions): ServerDriver
 /** Creates a driver for a Redis Cluster. It serves the same ports, and spreads their data over the primaries. */
 export function redis(client: RedisClusterClient, options?: MigrateOption): ServerDriver
+/** Takes a URL or any client. The compiler reports mistakes against this last signature. */
+export function redis<Client>(
+  client: Client extends string | RedisClient ? Client : RedisClusterClient,
+  options?: Client extends string | RedisClient ? RedisOptions : MigrateOption,
+): ServerDriver
 export function redis(
   client: string | RedisClient | RedisClusterClient,
   options: RedisOptions = {},

@@ -50,6 +50,11 @@ const names = optionNames<S3Options>({ bucket: true, timeoutMs: true, transferTi
 export function s3(url: string, options?: Partial<S3Options>): S3Driver
 /** Creates the driver over your `new S3(…)` of `@aws-sdk/client-s3`, which stays open when the node stops. */
 export function s3(client: S3Client, options: S3Options): S3Driver
+/** Takes a URL or a client. The compiler reports mistakes against this last signature. */
+export function s3<Source>(
+  source: Source extends string ? Source : S3Client,
+  options: Source extends string ? Partial<S3Options> : S3Options,
+): S3Driver
 export function s3(server: string | S3Client, options?: Partial<S3Options>): S3Driver {
   const source = typeof server === 'string' ? urlSource(server) : borrowClient(server, options)
   requireOptions('options of s3()', options)

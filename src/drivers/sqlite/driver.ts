@@ -56,6 +56,14 @@ export function sqlite(
   connection: SyncSqlite,
   options?: MigrateOption,
 ): Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> & BackupSource
+/** Takes a path or a connection. The compiler reports mistakes against this last signature. */
+export function sqlite<Source>(
+  // The first condition leaves an argument of the type `any` to the first signature.
+  source: 0 extends 1 & Source ? never : Source extends string ? Source : SyncSqlite,
+  options?: Source extends string ? SqliteOptions : MigrateOption,
+): Source extends string
+  ? Driver<SqlitePort> & BackupSource
+  : Driver<'database'> & BranchDatabase<SyncSqlite> & Database<SyncSqlite> & BackupSource
 export function sqlite(
   file: string | SyncSqlite,
   options: SqliteOptions & MigrateOption = {},

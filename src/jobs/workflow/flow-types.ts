@@ -311,4 +311,6 @@ export interface Flow<Signals = AnySignals, Requests = AnySignals, Input = unkno
     input: Given & (unknown extends Given ? unknown : never),
     options?: ContinueOptions,
   ): Promise<never>
+  /** Repeats the first signature, because the compiler may report mistakes only against the last. */
+  continueAsNew(input: Input, options?: ContinueOptions): Promise<never>
 }

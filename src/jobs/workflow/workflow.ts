@@ -13,6 +13,7 @@ import {
   requireText,
 } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { LastResort } from '../../ports/options/last-overload.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
   requireSchema,
@@ -162,6 +163,22 @@ export function workflow<
   node: HoldfastNode,
   name: string,
   options: Common<RequestSchemas> & { readonly schema?: never; readonly signals?: never },
+  run: (input: Input, flow: Flow<Signals, Requests, NoInfer<Input>>) => Returned,
+): Workflow<Input, StepResult<Returned>, Signals, SentRequests<RequestSchemas, Requests>>
+/** Defines a durable workflow with any of its options. The compiler reports mistakes against this last signature. */
+export function workflow<
+  Input,
+  Returned,
+  Signals = AnySignals,
+  RequestSchemas extends SignalSchemas = SignalSchemas,
+  Requests = ReceivedSignals<RequestSchemas>,
+>(
+  node: LastResort<HoldfastNode>,
+  name: string,
+  options: Common<RequestSchemas> & {
+    readonly schema?: Schema<Input>
+    readonly signals?: { readonly [Name in keyof Signals]: Schema<Signals[Name]> }
+  },
   run: (input: Input, flow: Flow<Signals, Requests, NoInfer<Input>>) => Returned,
 ): Workflow<Input, StepResult<Returned>, Signals, SentRequests<RequestSchemas, Requests>>
 export function workflow(

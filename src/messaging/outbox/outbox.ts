@@ -80,6 +80,13 @@ export interface Outbox {
     payload: Payload,
     options?: SentLater<Options>,
   ): Joined<Tx, void>
+  /** Takes either kind of destination. The compiler reports mistakes against this last signature. */
+  send<Tx extends Transaction, Payload, Options extends EntryOptions = never>(
+    tx: Tx,
+    to: Destination<Payload, Options> | RemoteBranch<Payload>,
+    payload: NoInfer<Payload>,
+    options?: [Options] extends [never] ? RemoteSendOptions : NoInfer<SentLater<Options>>,
+  ): Joined<Tx, void>
   /** Runs the statements and writes a message for the service in one atomic batch. */
   sendWith<Payload>(
     statements: readonly SqlStatement[],
@@ -96,6 +103,13 @@ export interface Outbox {
     to: Destination<Payload, Options>,
     payload: Payload,
     options?: SentLater<Options>,
+  ): Promise<SqlOutcome>
+  /** Takes either kind of destination. The compiler reports mistakes against this last signature. */
+  sendWith<Payload, Options extends EntryOptions = never>(
+    statements: readonly SqlStatement[],
+    to: Destination<Payload, Options> | RemoteBranch<Payload>,
+    payload: NoInfer<Payload>,
+    options?: [Options] extends [never] ? RemoteSendOptions : NoInfer<SentLater<Options>>,
   ): Promise<SqlOutcome>
   /** Lists messages that their destination rejected permanently, for example because of its schema. */
   deadLetters(page?: Page): AsyncIterable<OutboxDeadLetter>

@@ -12,7 +12,7 @@ import type { QueueMessage } from '../../ports/queue-store.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
 import { type ByteCodec, isByteCodec } from '../../ports/values/byte-codec.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
-import type { IfJsonChanges } from '../../ports/values/codec.ts'
+import type { IfJsonChanges, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -51,6 +51,9 @@ export const Body: typeof StoredBody = processWide('payloads.Body', () => Stored
 export type NameIfChanged<Payload> = unknown extends Payload
   ? never
   : IfJsonChanges<Payload, string>
+
+/** The same as a rest parameter: see `OnlyIfJsonChanges`. */
+export type OnlyIfChanged<Payload> = unknown extends Payload ? [never] : OnlyIfJsonChanges<Payload>
 
 type EncodedMessage = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 

@@ -24,7 +24,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
-import { createPayloads, type NameIfChanged, type Payloads } from '../queue/payloads.ts'
+import { createPayloads, type OnlyIfChanged, type Payloads } from '../queue/payloads.ts'
 import { checkGroup, createGroup, type Group } from './group.ts'
 import { isAmbiguous } from './group-label.ts'
 import { createLazyLog, type LazyLog } from './lazy-log.ts'
@@ -118,11 +118,12 @@ const topicNames = optionNames<TopicOptions<unknown>>(
  */
 export function topic<Payload = unknown>(
   node: HoldfastNode,
-  name: NameIfChanged<NoInfer<Payload>>,
+  name: string,
   options?: TopicOptions<NoInfer<Payload>> & {
     readonly schema?: undefined
     readonly codec?: undefined
   },
+  ...none: OnlyIfChanged<NoInfer<Payload>>
 ): Topic<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
 /**
  * Defines a publish/subscribe topic. It connects when it is first used.

@@ -59,11 +59,17 @@ export type Arrived<Value, Chosen> = [Chosen] extends [Codec] ? Value : AsJson<V
  * `Then` if JSON is known to change `Value`. As the type of a parameter, it selects an overload that returns `AsJson<Value>`.
  * Plain types and the type parameters of generic wrappers fall through to the next overload, and so stay as they are.
  */
-export type IfJsonChanges<Value, Then> = unknown extends Value
+export type IfJsonChanges<Value, Then, Else = never> = unknown extends Value
   ? Then
   : [AsJson<Value>] extends [Value]
-    ? never
+    ? Else
     : Then
+
+/**
+ * `IfJsonChanges` as the type of a rest parameter that takes no arguments. An overload that does not apply then has the wrong
+ * number of parameters, so the compiler leaves it out of its messages, and does not blame a correct argument.
+ */
+export type OnlyIfJsonChanges<Value> = IfJsonChanges<Value, [], [never]>
 
 /** Options without a schema or a codec, with which readers get plain JSON. */
 export interface PlainJson {

@@ -179,9 +179,9 @@ type IfChanged<Value, Parameters extends unknown[]> = [Value, OverJson<Value>] e
   OverJson<Value>,
   Value,
 ]
-  ? [never]
+  ? [never, never]
   : Parameters
-type IfAnyUnchecked<P> = [Extract<P[keyof P], Unchecked>] extends [never] ? never : unknown
+type IfAnyUnchecked<P> = [Extract<P[keyof P], Unchecked>] extends [never] ? [never] : []
 
 type ProceduresOverJson<P extends Procedures> = {
   readonly [Name in keyof P]: P[Name] extends Unchecked
@@ -201,8 +201,9 @@ const reserved: ReadonlySet<string> = new Set(['close', 'then', 'constructor', '
 
 /** Defines a service over JSON, which changes the types of some procedures: a `Date` arrives as a string. */
 export function service<P extends Procedures>(
-  name: string & IfAnyUnchecked<NoInfer<P>>,
+  name: string,
   options: Omit<ServiceOptions<P>, 'codec'> & { readonly codec?: undefined },
+  ...none: IfAnyUnchecked<NoInfer<P>>
 ): Service<ProceduresOverJson<P>>
 /**
  * Defines a service, which both its clients and its servers import.

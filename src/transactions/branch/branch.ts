@@ -112,6 +112,12 @@ export function branch<Input, Sent = Input>(
   name: string,
   options: BatchBranchOptions<Input> & Accepting<Sent>,
 ): LocalBranch<Sent, undefined>
+/** Repeats the first signature, because the compiler may report mistakes only against the last. */
+export function branch<Input, Result, Tx, Sent = Input>(
+  node: HoldfastNode,
+  name: string,
+  options: BranchOptions<Input, Result, Tx> & Accepting<Sent>,
+): LocalBranch<Sent, AsJson<Result>>
 export function branch(node: HoldfastNode, name: string, definition: object): LocalBranch {
   const options = definition as AnyOptions
   requireNode(node)

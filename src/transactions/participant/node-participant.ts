@@ -15,6 +15,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type { LastResort } from '../../ports/options/last-overload.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type {
@@ -60,7 +61,28 @@ export interface SyncTransaction {
 }
 
 /** In a transaction of yours, or on a `sqliteDatabase`: the first argument decides. */
-export type Participant = AsyncParticipant & SyncParticipant & DatabaseParticipant
+export type Participant = AsyncParticipant & SyncParticipant & DatabaseParticipant & AnyParticipant
+
+/** Takes every kind of transaction. The compiler reports mistakes against these last signatures. */
+interface AnyParticipant {
+  apply<Tx extends AnyTransaction>(tx: Tx, id: LastResort<string>, work: WorkIn<Tx, []>): unknown
+  confirm<Tx extends AnyTransaction>(
+    tx: Tx,
+    id: LastResort<string>,
+    work: WorkIn<Tx, [result: never]>,
+  ): unknown
+  undo<Tx extends AnyTransaction>(
+    tx: Tx,
+    id: LastResort<string>,
+    work: WorkIn<Tx, [result: never]>,
+    options?: Tx extends SqlDatabase ? undefined : UndoOptions,
+  ): unknown
+}
+
+type AnyTransaction = AsyncTransaction | SyncTransaction | SqlDatabase
+type WorkIn<Tx, Values extends unknown[]> = Tx extends SqlDatabase
+  ? Parameters<DatabaseParticipant['apply']>[2]
+  : (...values: Values) => Tx extends AsyncTransaction ? Promise<unknown> : unknown
 
 /** A result is stored as JSON, and arrives as that the first time too. */
 export type EffectResult<Result> = Result extends Refusal ? Result : AsJson<Result>

@@ -31,6 +31,7 @@ import type {
 } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
+import type { LastResort } from '../../ports/options/last-overload.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
@@ -43,6 +44,7 @@ import type {
   SagaStep,
   StoredResult,
   With,
+  Without,
 } from '../steps/step.ts'
 import { requireIndependent } from '../steps/step-context.ts'
 import { type RetainedOptions, runOptionNames } from '../steps/transaction-options.ts'
@@ -89,14 +91,25 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
   /** Appends a step in another service. Its result is optional, because the response to a repeated request may lack it. */
   step<Name extends string, Sent, Result>(
     name: Name,
-    step: RemoteSagaStep<Seen, Results, Sent, Result> &
-      ([Seen] extends [NoInfer<Sent>] ? unknown : { readonly input: unknown }),
+    step: RemoteSagaStep<Seen, Results, Sent, Result> & InputIfNeeded<Seen, Sent>,
   ): Saga<Input, With<Results, Name, Result | undefined>, Seen, Chosen>
   /** Adds the steps of another saga. They are undone with this one, and their pivot is the pivot of this one. */
   step<Name extends string, Inner, Result>(
     name: Name,
     step: NestedSaga<Seen, Results, Inner, Result>,
   ): Saga<Input, With<Results, Name, Result>, Seen, Chosen>
+  /** Appends a step of any kind. The compiler reports mistakes against this last signature. */
+  step<Name extends string, Sent, Result>(
+    this: LastResort<object>,
+    name: Name,
+    step:
+      | (SagaStep<Seen, Results, Result> & Without<'remote' | 'saga' | 'input'>)
+      | (RemoteSagaStep<Seen, Results, Sent, Result> &
+          InputIfNeeded<Seen, Sent> &
+          Without<'run' | 'compensate' | 'saga'>)
+      | (NestedSaga<Seen, Results, Sent, Result> &
+          Without<'remote' | keyof SagaStep<never, never, never>>),
+  ): Saga<Input, With<Results, Name, Result | undefined>, Seen, Chosen>
   /** Appends a step that runs for each item of a list, and compensates them in reverse order. Its result is an array. */
   each<Name extends string, Item, Result>(
     name: Name,
@@ -106,7 +119,23 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
   /** Appends a step that sends each item of a list to another service. */
   each<Name extends string, Item, Result>(
     name: Name,
-    step: SagaItems<Seen, Results, NoInfer<Item>> & { readonly remote: RemoteBranch<Item, Result> },
+    step: SagaItems<Seen, Results, NoInfer<Item>> & RemoteItems<Item, Result>,
+  ): Saga<Input, With<Results, Name, (Result | undefined)[]>, Seen, Chosen>
+  /** Appends a step of either kind for each item. The compiler reports mistakes against this last signature. */
+  each<Name extends string, Item, Result>(
+    this: LastResort<object>,
+    name: Name,
+    step: SagaItems<Seen, Results, Item> &
+      (
+        | (SagaItemHandlers<
+            StoredResult<Item, Chosen>,
+            Results,
+            Result,
+            StoredResult<Result, Chosen>
+          > &
+            Without<'remote'>)
+        | RemoteItems<Item, Result>
+      ),
   ): Saga<Input, With<Results, Name, (Result | undefined)[]>, Seen, Chosen>
   /**
    * Appends 2 or more branches that run concurrently, each a step or a nested saga, without a pivot. The next step waits
@@ -121,6 +150,14 @@ export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
     Chosen
   >
 }
+
+type RemoteItems<Item, Result> = { readonly remote: RemoteBranch<Item, Result> } & Without<
+  'run' | 'compensate'
+>
+
+type InputIfNeeded<Seen, Sent> = [Seen] extends [NoInfer<Sent>]
+  ? unknown
+  : { readonly input: unknown }
 
 export interface NestedSaga<Input, Results, Inner, Result> {
   /** What `saga()` returns, without a `timeoutMs`. If its steps change, raise the `version` of the outer saga, too. */

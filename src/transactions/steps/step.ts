@@ -10,6 +10,9 @@ export type With<Results, Name extends string, Result> = Results & {
   readonly [Key in Name]: Result
 }
 
+/** Keeps the kinds of step in a union apart, so that a step cannot mix their options. */
+export type Without<Name extends string> = { readonly [Key in Name]?: undefined }
+
 export type Answer<Result> = Result | Refusal | Promise<Result | Refusal>
 
 /** A result as later steps get it. Without a codec it is JSON, and `undefined` is `null`. */

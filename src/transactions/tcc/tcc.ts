@@ -9,6 +9,7 @@ import { requireBoolean, requireHandler, requireInteger } from '../../ports/argu
 import type { DurableTransaction, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
+import type { LastResort } from '../../ports/options/last-overload.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
@@ -20,7 +21,7 @@ import { callMsDefault } from '../coordinator/round.ts'
 import type { ItemOptions, RemoteCommitStep, RemoteOptions } from '../coordinator/step-types.ts'
 import { type JoinOptions, withJoins } from '../joins/join-options.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
-import type { Answer, StepContext, StoredResult, With } from '../steps/step.ts'
+import type { Answer, StepContext, StoredResult, With, Without } from '../steps/step.ts'
 import { type RetainedOptions, retainedOptionNames } from '../steps/transaction-options.ts'
 import { type TccHandlers, tccParticipants } from './tcc-participants.ts'
 
@@ -47,26 +48,49 @@ export interface Tcc<Input, Results, Seen = Input, Chosen = undefined>
     name: Name,
     step: TccStep<Seen, Results, Result, Parallel>,
   ): Tcc<Input, With<Results, Name, Result>, Seen, Chosen>
+  /** Adds a step of either kind. The compiler reports mistakes against this last signature. */
+  step<Name extends string, Sent, Result, Parallel extends boolean = false>(
+    this: LastResort<object>,
+    name: Name,
+    step:
+      | (TccStep<Seen, Results, Result, Parallel> & Without<'remote' | 'input'>)
+      | (RemoteCommitStep<Seen, Earlier<Results, Parallel>, Sent, Result> & NoHandlers<Parallel>),
+  ): Tcc<Input, With<Results, Name, Result | undefined>, Seen, Chosen>
   /** Adds a step with a remote branch for each item. Its result is an array. */
   each<Name extends string, Item, Result, Parallel extends boolean = false>(
     name: Name,
     step: ItemOptions<Seen, Earlier<Results, Parallel>, NoInfer<Item>> &
-      RemoteOptions<Item, Result> & { readonly parallel?: Parallel },
+      RemoteOptions<Item, Result> &
+      NoHandlers<Parallel>,
   ): Tcc<Input, With<Results, Name, (Result | undefined)[]>, Seen, Chosen>
   /** Adds a step with a branch for each item. The handlers get the item, and its `index` in the context. */
   each<Name extends string, Item, Result, Parallel extends boolean = false>(
     name: Name,
     step: ItemOptions<Seen, Earlier<Results, Parallel>, Item> &
-      TccStep<
-        StoredResult<Item, Chosen>,
-        Results,
-        Result,
-        Parallel,
-        StoredResult<Result, Chosen>,
-        { readonly index: number }
-      >,
+      ItemStep<Item, Results, Result, Parallel, Chosen>,
   ): Tcc<Input, With<Results, Name, StoredResult<Result, Chosen>[]>, Seen, Chosen>
+  /** Adds a step of either kind for each item. The compiler reports mistakes against this last signature. */
+  each<Name extends string, Item, Result, Parallel extends boolean = false>(
+    this: LastResort<object>,
+    name: Name,
+    step: ItemOptions<Seen, Earlier<Results, Parallel>, Item> &
+      (
+        | (ItemStep<Item, Results, Result, Parallel, Chosen> & Without<'remote'>)
+        | (RemoteOptions<Item, Result> & NoHandlers<Parallel>)
+      ),
+  ): Tcc<Input, With<Results, Name, (Result | undefined)[]>, Seen, Chosen>
 }
+
+type ItemStep<Item, Results, Result, Parallel extends boolean, Chosen> = TccStep<
+  StoredResult<Item, Chosen>,
+  Results,
+  Result,
+  Parallel,
+  StoredResult<Result, Chosen>,
+  { readonly index: number }
+>
+
+type NoHandlers<Parallel> = Without<'try' | 'confirm' | 'cancel'> & { readonly parallel?: Parallel }
 
 type Earlier<Results, Parallel> = Parallel extends true ? unknown : Results
 

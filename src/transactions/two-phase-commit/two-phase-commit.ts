@@ -10,6 +10,7 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { DurableTransaction, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
+import type { LastResort } from '../../ports/options/last-overload.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
@@ -19,7 +20,7 @@ import { callMsDefault } from '../coordinator/round.ts'
 import type { ItemOptions, RemoteCommitStep, RemoteOptions } from '../coordinator/step-types.ts'
 import { type JoinOptions, withJoins } from '../joins/join-options.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
-import type { StoredResult, With } from '../steps/step.ts'
+import type { StoredResult, With, Without } from '../steps/step.ts'
 import { type TransactionOptions, transactionOptionNames } from '../steps/transaction-options.ts'
 import { adoptedParticipants } from './adopted-branches.ts'
 import { branchParticipants } from './branches.ts'
@@ -64,6 +65,14 @@ export interface TwoPhaseCommit<Input, Results, Seen = Input>
     name: Name,
     step: AtomicStep<Seen, Results, Result, Tx>,
   ): TwoPhaseCommit<Input, With<Results, Name, Result>, Seen>
+  /** Adds a step of either kind. The compiler reports mistakes against this last signature. */
+  step<Name extends string, Sent, Result, Tx>(
+    this: LastResort<object>,
+    name: Name,
+    step:
+      | (AtomicStep<Seen, Results, Result, Tx> & Without<'remote' | 'input' | 'timeoutMs'>)
+      | (RemoteCommitStep<Seen, Results, Sent, Result> & Without<'database' | 'run'>),
+  ): TwoPhaseCommit<Input, With<Results, Name, Result | undefined>, Seen>
   /** Adds a remote branch for each item. Each is its own database transaction, so two items must not lock the same row. */
   each<Name extends string, Item, Result>(
     name: Name,
