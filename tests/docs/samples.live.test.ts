@@ -10,6 +10,7 @@ import { promisify } from 'node:util'
 import ts from 'typescript'
 import { afterAll, expect, it } from 'vitest'
 import { engineAvailable, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
+import { freePort } from '../../src/testing/engines/ports.ts'
 import { examples, root, samples, shown } from './samples.ts'
 import { typeErrors } from './types-of-samples.ts'
 
@@ -44,7 +45,11 @@ it.for(blocks.filter(({ isProgram }) => isProgram))('$place runs', async (sample
   }
   const cwd = mkdtempSync(join(folder, 'program-'))
   // Some programs stop on a timer, which a busy machine can miss.
-  const code = sample.code.replace(/(?<=^setTimeout\(\(\) => node\.stop\(\), )[\d_]+/m, '5_000')
+  let code = sample.code.replace(/(?<=^setTimeout\(\(\) => node\.stop\(\), )[\d_]+/m, '5_000')
+  // The ports that a reader would use may be taken here.
+  for (const port of new Set(code.match(/\b808\d\b/g))) {
+    code = code.replace(new RegExp(`\\b${port}\\b`, 'g'), String(await freePort()))
+  }
   const target = ts.ScriptTarget.ES2022
   const compilerOptions = { target, module: ts.ModuleKind.ESNext, verbatimModuleSyntax: true }
   writeFileSync(join(cwd, 'program.mjs'), ts.transpileModule(code, { compilerOptions }).outputText)

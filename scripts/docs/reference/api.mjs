@@ -148,7 +148,16 @@ export function readApi(program, root, entries) {
     )
     type.isUnion = declared.isUnion()
     type.members = membersOf(declared)
-    type.signatures = definitions.map(sourceText)
+    // A list of strings is spelled out, because its definition can be `keyof typeof table`.
+    const isList = type.isUnion && declared.types.every((one) => one.isStringLiteral())
+    type.signatures = isList
+      ? [
+          declared.types
+            .map(({ value }) => `'${value}'`)
+            .sort()
+            .join(' | '),
+        ]
+      : definitions.map(sourceText)
     type.uses = [
       ...definitions.flatMap((one) => usesIn(one)),
       ...type.members.flatMap(({ uses }) => uses),
