@@ -7,7 +7,7 @@ export const baseEngines = ['redis', 'postgres', 'pgbouncer']
 export const extraEngines = ['mariadb', 'mysql']
 
 const onExtraEngines =
-  /job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
+  /contract\/|job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
 
 /** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on the other. */
 const onOneExtraEngine =

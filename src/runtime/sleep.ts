@@ -2,7 +2,7 @@
  * Abortable waits that leave no timer behind.
  */
 import { CancelledError } from '../errors.ts'
-import type { Timers } from './clock.ts'
+import type { Timer, TimerOptions, Timers } from './clock.ts'
 
 /**
  * Resolves after `delayMs`.
@@ -43,6 +43,28 @@ export async function settledWithin(
   await Promise.allSettled([Promise.race([work, timeout])])
   finished.abort()
   await Promise.allSettled([timeout])
+}
+
+const timeoutSteps = 4
+
+/**
+ * A timeout for another party's response. A blocked event loop runs its timers before it reads its sockets, so a plain timer
+ * would blame a healthy server. This one counts in steps, and a stall of any length uses up only one.
+ */
+export function scheduleTimeout(
+  timers: Pick<Timers, 'schedule'>,
+  timeoutMs: number,
+  onTimeout: () => void,
+  options?: TimerOptions,
+): Timer {
+  let stepsLeft = timeoutSteps
+  let timer = timers.schedule(timeoutMs / timeoutSteps, step, options)
+  function step(): void {
+    stepsLeft -= 1
+    if (stepsLeft === 0) onTimeout()
+    else timer = timers.schedule(timeoutMs / timeoutSteps, step, options)
+  }
+  return { cancel: () => timer.cancel() }
 }
 
 function cancelled(signal: AbortSignal | undefined): CancelledError {

@@ -7,6 +7,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { requireValid, watchServerCertificate } from '../../runtime/nodejs/tls/certificates.ts'
+import { scheduleTimeout } from '../../runtime/sleep.ts'
 import { type ClientTls, loadTls } from '../../runtime/tls/credentials.ts'
 import type { Stream } from './session.ts'
 
@@ -30,7 +31,7 @@ export function tlsStream(
         new UnavailableError(`no TLS connection to memcached at ${address}: ${why}`, { cause }),
       )
     }
-    const timer = timers.schedule(timeoutMs, () => {
+    const timer = scheduleTimeout(timers, timeoutMs, () => {
       isLate = true
       fail(`no answer within ${timeoutMs} ms; check that the server has TLS on`)
     })

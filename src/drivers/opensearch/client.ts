@@ -4,6 +4,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { DeadlineExceededError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { scheduleTimeout } from '../../runtime/sleep.ts'
 import { noResponseError, responseError } from './errors.ts'
 
 /** The part of the client used here. */
@@ -65,7 +66,7 @@ export function opensearchRequests(client: OpensearchClient, timers: Timers): Se
     }
 
     return new Promise<Reply>((resolve, reject) => {
-      const timer = timers.schedule(timeoutMs, () => {
+      const timer = scheduleTimeout(timers, timeoutMs, () => {
         const message = `OpenSearch did not answer within ${timeoutMs} ms`
         reject(new DeadlineExceededError(isWrite ? 'unknown' : 'not-applied', message))
         call?.abort?.()

@@ -5,7 +5,7 @@
 import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { unref } from '../../runtime/lifecycle/process-hold.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
+import { scheduleTimeout, settledWithin } from '../../runtime/sleep.ts'
 import { amqpError } from './errors.ts'
 
 export type AmqpTable = Readonly<Record<string, unknown>>
@@ -84,7 +84,7 @@ export function withTimeout<Value>(
       onTimeout?.()
       reject(new UnavailableError(`RabbitMQ did not answer within ${responseTimeoutMs} ms`))
     }
-    const timer = timers.schedule(responseTimeoutMs, abort, { background: true })
+    const timer = scheduleTimeout(timers, responseTimeoutMs, abort, { background: true })
     void call.then(resolve, reject).finally(() => timer.cancel())
   })
 }
@@ -231,7 +231,7 @@ function withConnectTimeout<Value extends Closable>(
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
     let isLate = false
-    const timer = timers.schedule(connectWithinMs, () => {
+    const timer = scheduleTimeout(timers, connectWithinMs, () => {
       isLate = true
       reject(new UnavailableError(`RabbitMQ did not answer within ${connectWithinMs} ms`))
     })

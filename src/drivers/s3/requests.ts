@@ -5,6 +5,7 @@
 import { clearTimeout, setTimeout } from 'node:timers'
 import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { scheduleTimeout } from '../../runtime/sleep.ts'
 import {
   describeFailure,
   isAbsent,
@@ -57,7 +58,7 @@ async function withDeadline<Reply>(
   const timeout = new AbortController()
   let timer: Timer | undefined
   const deadline = new Promise<never>((_, reject) => {
-    timer = timers.schedule(timeoutMs, () => {
+    timer = scheduleTimeout(timers, timeoutMs, () => {
       const message = describeFailure(request, `no answer within ${timeoutMs} ms`)
       reject(new DeadlineExceededError(outcome, message))
       timeout.abort()

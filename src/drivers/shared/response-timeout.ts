@@ -2,6 +2,7 @@
  * A timeout for an engine's response. A frozen server keeps its connections open, so only a timeout detects it.
  */
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { scheduleTimeout } from '../../runtime/sleep.ts'
 
 /** @param onTimeout should discard the connection, which is still busy with the request. */
 export async function awaitResponse<Value>(
@@ -16,7 +17,7 @@ export async function awaitResponse<Value>(
       onTimeout()
       reject(new Error(`no answer within ${timeoutMs} ms`))
     }
-    timer = timers.schedule(timeoutMs, expire, { background: true })
+    timer = scheduleTimeout(timers, timeoutMs, expire, { background: true })
   })
   try {
     return await Promise.race([response, timeout])

@@ -8,6 +8,7 @@ import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../..
 import type { Timers } from '../../../runtime/clock.ts'
 import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import { validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
+import { scheduleTimeout } from '../../../runtime/sleep.ts'
 import { loadTls } from '../../../runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { EtcdFailure } from './errors.ts'
@@ -44,7 +45,7 @@ export function gateway(timers: Timers, credentials: Credentials): Gateway {
     const { signal } = ended
     const attempt: Attempt = { signal, tls: undefined, hasLeft: false, problem: undefined }
     const abort = (): void => ended.abort(new Error(`no answer within ${timeoutMs} ms`))
-    return { attempt, ended, timer: timers.schedule(timeoutMs, abort, { background }) }
+    return { attempt, ended, timer: scheduleTimeout(timers, timeoutMs, abort, { background }) }
   }
 
   async function call(transport: Transport, request: EtcdRequest): Promise<Reply> {

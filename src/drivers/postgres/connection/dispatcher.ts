@@ -10,6 +10,7 @@ import { describeError } from '../../../errors/describe-error.ts'
 import { type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { scheduleTimeout } from '../../../runtime/sleep.ts'
 import { trackStatements } from '../../shared/connection/cancellation.ts'
 import {
   overflowAfterMs,
@@ -374,7 +375,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         void ended.then(() => end(connection, false))
       }
       // The timer also keeps the process alive, which the driver's own sockets do not.
-      const timer = timers.schedule(responseTimeoutMs, expire)
+      const timer = scheduleTimeout(timers, responseTimeoutMs, expire)
       const untrack = inFlight.add(expire)
       const dequeue = enqueue(kind, start)
     })

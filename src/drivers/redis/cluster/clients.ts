@@ -7,6 +7,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
+import { scheduleTimeout } from '../../../runtime/sleep.ts'
 import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
 import { toRedisError } from '../server/errors.ts'
 import { destroyNodeRedis } from '../server/link.ts'
@@ -69,7 +70,9 @@ export async function findSeedClient(
         })
       : cluster.duplicate({ minimizeConnections: true, clientSideCache: undefined })
   let fail: (error: unknown) => void = () => {}
-  const timer = timers.schedule(discoveryTimeoutMs, () => fail(new Error('no server answered')))
+  const timer = scheduleTimeout(timers, discoveryTimeoutMs, () =>
+    fail(new Error('no server answered')),
+  )
   for (const event of ['error', 'node error', 'node-error']) {
     // Waiting does not fix a configuration error, such as a wrong password.
     clone.on(event, (error) => toRedisError(error).outcome === 'invalid' && fail(error))

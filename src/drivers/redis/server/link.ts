@@ -9,6 +9,7 @@ import { type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
 import { unref } from '../../../runtime/lifecycle/process-hold.ts'
+import { scheduleTimeout } from '../../../runtime/sleep.ts'
 import type {
   IoredisClient,
   NodeRedisClient,
@@ -193,10 +194,14 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
           settle(error)
         }
         const waiter = { succeed: withCleanup(() => resolve()), fail: withCleanup(reject) }
-        const timer = timers.schedule(connectWithinMs, () => waiter.fail(unreachableError(failure)))
+        const timer = scheduleTimeout(timers, connectWithinMs, () =>
+          waiter.fail(unreachableError(failure)),
+        )
         waiters.add(waiter)
         if (stall)
-          stallTimer ??= timers.schedule(stall.withinMs, stall.onStall, { background: true })
+          stallTimer ??= scheduleTimeout(timers, stall.withinMs, stall.onStall, {
+            background: true,
+          })
       }),
     end() {
       closeWith(unreachableError(failure))

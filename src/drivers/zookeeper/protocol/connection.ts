@@ -8,6 +8,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { requireValid, watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
+import { scheduleTimeout } from '../../../runtime/sleep.ts'
 import type { Tls } from '../../shared/credentials.ts'
 import { frameSplitter } from './frames.ts'
 
@@ -49,7 +50,7 @@ export function openConnection(
     socket.setNoDelay(true)
     let failure: Error | undefined
     let isOpen = false
-    const timer = timers.schedule(timeoutMs, () => {
+    const timer = scheduleTimeout(timers, timeoutMs, () => {
       socket.destroy(new Error(`no connection within ${timeoutMs} ms`))
     })
     socket.on('error', (error) => {

@@ -21,7 +21,7 @@ import type { Timer } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { type ProcessHold, processHold } from '../../../runtime/lifecycle/process-hold.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { scheduleTimeout, sleep } from '../../../runtime/sleep.ts'
 import { loadTls } from '../../../runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { Ensemble } from './addresses.ts'
@@ -225,7 +225,7 @@ export class ZookeeperSession {
     this.lastSentMs = this.nowMs()
     const handshake = new JuteWriter().int(0).long(this.lastZxid).int(sessionMs).long(this.id)
     connection.send(handshake.bytes(this.password).bool(false).frame())
-    const timer = timers.schedule(timeoutMs, () => this.isGreeted || connection.end())
+    const timer = scheduleTimeout(timers, timeoutMs, () => this.isGreeted || connection.end())
     const cause = await isClosed
     timer.cancel()
     const wasConnected = this.isGreeted
