@@ -14,6 +14,7 @@ import { checkOptionNames } from '../ports/options/option-names.ts'
 import { keyring } from '../primitives/encryption/keyring.ts'
 import type { Runtime, Timer } from '../runtime/index.ts'
 import { lazyModule } from '../runtime/lazy-module.ts'
+import { withoutContext } from '../runtime/lifecycle/continuation.ts'
 import { sharedAbortController } from '../runtime/lifecycle/shared-signal.ts'
 import { isProduction } from '../runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
@@ -87,10 +88,13 @@ function createNode(options: HoldfastOptions): ProcessNode {
   async function stopAll(drainMs: number, isDefault: boolean): Promise<void> {
     forgetNode(own)
     reminder.cancel()
-    await shutDown({ runtime, observer, parts, callGate, tasks, ports }, drainMs, isDefault)
+    const context = { runtime, observer, parts, callGate, tasks, ports, onStopped, closeRuntime }
+    await withoutContext(runtime.timers, () => shutDown(context, drainMs, isDefault))
+  }
+
+  function onStopped(): void {
     alive.release()
     stopController.abort(new ClosedError('the node was stopped'))
-    await closeRuntime()
   }
 
   const node: HoldfastNode = {

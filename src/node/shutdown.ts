@@ -2,8 +2,11 @@
  * The order of a node's graceful shutdown: whatever running code may still need stops after that code has ended.
  */
 import { errorFields } from '../errors/describe-error.ts'
+import { DeadlineExceededError } from '../errors.ts'
 import type { Observer } from '../observability/observer.ts'
+import type { Part } from '../ports/node.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { scheduleTimeout } from '../runtime/sleep.ts'
 import type { BackgroundTasks } from './background-tasks.ts'
 import type { NodeCallGate } from './call-gate.ts'
 import type { PartRegistry, Role } from './parts.ts'
@@ -16,6 +19,8 @@ export interface ShutdownContext {
   readonly callGate: NodeCallGate
   readonly tasks: BackgroundTasks
   readonly ports: PortOpener
+  onStopped(): void
+  closeRuntime(): Promise<void>
 }
 
 /**
@@ -25,31 +30,54 @@ export interface ShutdownContext {
 const callShares = { workers: 0.5, tools: 0.9 } as const
 
 /**
- * Never rejects: failures are reported as events.
+ * How long after `drainMs` the parts may take for their last writes, and the drivers to close. Each step gets `stepMinMs` even if
+ * the one before it was late.
+ */
+const cleanup = { partsMs: 3_000, portsMs: 5_000, stepMinMs: 500 } as const
+
+/**
+ * Failures are reported as events. What does not stop in time, as with a silent server, goes on in the background.
  * @param isDefault the caller did not pass `drainMs`.
  */
 export async function shutDown(
-  { runtime, observer, parts, callGate, tasks, ports }: ShutdownContext,
+  { runtime, observer, parts, callGate, tasks, ports, onStopped, closeRuntime }: ShutdownContext,
   drainMs: number,
   isDefault: boolean,
 ): Promise<void> {
-  const endMs = runtime.clock.monotonicMs() + drainMs
-  const remainingMs = (): number => Math.max(0, Math.round(endMs - runtime.clock.monotonicMs()))
+  const { clock, timers } = runtime
+  let endMs = clock.monotonicMs() + drainMs
+  const remainingMs = (): number => Math.max(0, Math.round(endMs - clock.monotonicMs()))
   const report = (part: string, error: unknown): void =>
     observer.event('partStopFailed', { part, ...errorFields(error) })
 
-  async function stopParts(role: Role): Promise<void> {
-    const options = { drainMs: remainingMs() }
-    await Promise.all(
-      parts.withRole(role).map(async ([key, part]) => {
-        try {
-          await part.stop(isDefault && part.hasOwnDrainMs ? {} : options)
-        } catch (error) {
-          report(key, error)
-        }
-      }),
-    )
+  /** @returns whether the step ended in time. */
+  function awaitStep(part: string, step: Promise<unknown>, extraMs: number): Promise<boolean> {
+    const waitMs = Math.max(cleanup.stepMinMs, endMs + extraMs - clock.monotonicMs())
+    return new Promise((resolve) => {
+      const timer = scheduleTimeout(timers, waitMs, () => {
+        report(part, new DeadlineExceededError('unknown', 'it did not end after drainMs'))
+        resolve(false)
+      })
+      void step.then(() => {
+        timer.cancel()
+        resolve(true)
+      })
+    })
   }
+
+  async function stopPart(key: string, part: Part): Promise<void> {
+    const hasDeadline = !(isDefault && part.hasOwnDrainMs)
+    const stop = async (): Promise<void> => part.stop(hasDeadline ? { drainMs: remainingMs() } : {})
+    const stopped = stop().catch((error: unknown) => report(key, error))
+    if (hasDeadline) await awaitStep(key, stopped, cleanup.partsMs)
+    else {
+      await stopped
+      endMs = Math.max(endMs, clock.monotonicMs())
+    }
+  }
+
+  const stopParts = (role: Role): Promise<unknown> =>
+    Promise.all(parts.withRole(role).map(([key, part]) => stopPart(key, part)))
 
   parts.beginStop()
   await stopParts('source')
@@ -60,5 +88,12 @@ export async function shutDown(
   await stopParts('tool')
   parts.clear()
   await tasks.waitForIdle(remainingMs())
-  for (const error of await ports.close()) report('port', error)
+  const closing = ports.close().then((errors) => {
+    for (const error of errors) report('port', error)
+  })
+  const isClosed = await awaitStep('port', closing, cleanup.portsMs)
+  onStopped()
+  if (isClosed) await closeRuntime()
+  // The drivers still need their timers.
+  else runtime.tasks.spawn('closing the runtime', () => closing.then(closeRuntime))
 }

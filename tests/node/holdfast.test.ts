@@ -123,11 +123,11 @@ describe('a node', () => {
       await Promise.all([node.stop(), node.stop()])
       expect(log).toEqual([
         'stop source',
-        'stop worker',
-        'stop tool',
         expect.stringMatching(
           /^partStopFailed \{"part":"queue .+b.+"error":"Error: stuck","errorStack"/,
         ),
+        'stop worker',
+        'stop tool',
       ])
       await expect(node.start()).rejects.toMatchObject({ code: 'closed' })
     }),
