@@ -48,7 +48,7 @@ it(
     await node.stop({ drainMs: 10_000 })
     expect(workerMs).toBeGreaterThan(4_000)
     expect(monotonicMs() - startMs).toBeCloseTo(10_000, -2)
-    expect(events).toMatchObject([{ name: 'drainExpired', fields: { subject: 'the tool' } }])
+    expect(events).toMatchObject([{ name: 'drainExpired', subject: 'the tool' }])
   }),
 )
 
@@ -63,7 +63,7 @@ it(
     await node.stop({ drainMs: 1_000 })
     expect(tool.signal.aborted).toBe(true)
     expect(node.runtime.clock.monotonicMs() - startMs).toBeLessThan(6_000)
-    expect(events).toMatchObject([{ name: 'partStopFailed', fields: { part: 'source "a"' } }])
+    expect(events).toMatchObject([{ name: 'partStopFailed', part: 'source "a"' }])
   }),
 )
 
