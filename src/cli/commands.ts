@@ -8,6 +8,7 @@ import { check } from './check/command-line.ts'
 import { clusterCommands } from './cluster/command-line.ts'
 import { type Command, command } from './command-line/command.ts'
 import { completionScript } from './command-line/completion.ts'
+import type { CommandSection } from './command-line/help.ts'
 import { consoleCommand } from './console/command-line.ts'
 import { demo } from './demo/command-line.ts'
 import { dns } from './dns/command-line.ts'
@@ -36,25 +37,15 @@ const completion = command({
   },
 })
 
-export const commands: readonly Command[] = [
-  demo,
-  up,
-  consoleCommand,
-  doctor,
-  simulate,
-  check,
-  dns,
-  logs,
-  agent,
-  ...workCommands,
-  ...clusterCommands,
-  ...transactionCommands,
-  migrate,
-  move,
-  tables,
-  reencrypt,
-  policy,
-  example,
-  lab,
-  completion,
+export const sections: readonly CommandSection[] = [
+  { title: 'Get started', commands: [demo, example, lab, completion] },
+  {
+    title: 'Inspect and repair',
+    commands: [consoleCommand, ...workCommands, ...transactionCommands, logs],
+  },
+  { title: 'Manage stores', commands: [doctor, migrate, tables, move, reencrypt] },
+  { title: 'Run services', commands: [up, ...clusterCommands, agent, dns, policy] },
+  { title: 'Test', commands: [simulate, check] },
 ]
+
+export const commands: readonly Command[] = sections.flatMap((section) => section.commands)

@@ -9,7 +9,7 @@ import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import { exitCodeOf } from './command-line/exit-code.ts'
 import { formatHelp, formatOverview } from './command-line/help.ts'
-import { commands } from './commands.ts'
+import { commands, sections } from './commands.ts'
 
 // The command must keep running if the reader closes the pipe.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
@@ -35,9 +35,9 @@ async function run(args: readonly string[]): Promise<number> {
   const isGroup = commands.some(({ name }) => name.startsWith(`${first} `))
   const group = isGroup ? first : ''
   const word = isGroup ? second : first
-  if (word === '--help' || word === '-h') return print(formatOverview(commands, group))
+  if (word === '--help' || word === '-h') return print(formatOverview(sections, group))
   if (word !== '') throw unknownCommand(group, word)
-  process.stderr.write(`${formatOverview(commands, group)}\n`)
+  process.stderr.write(`${formatOverview(sections, group)}\n`)
   return 2
 }
 

@@ -29,7 +29,7 @@ describe('help', () => {
   it('lists all commands, or those of a group', () => {
     const [code, stdout] = holdfast('--help')
     expect(code).toBe(0)
-    for (const { name } of commands) expect(stdout).toContain(`  ${name} `)
+    for (const { name } of commands) expect(stdout).toContain(`  ${name.split(' ')[0]} `)
     expect(holdfast('cluster', '--help')[1]).not.toContain('simulate')
   })
 })

@@ -26,14 +26,47 @@ export function formatHelp(command: Command): string {
     .join('\n\n')
 }
 
+export interface CommandSection {
+  readonly title: string
+  readonly commands: readonly Command[]
+}
+
+/** What the commands that share a first word are for. */
+const groupSummaries: Readonly<Record<string, string>> = {
+  work: 'Lists and repairs jobs, workflows, schedules and queues.',
+  transactions: 'Lists and repairs sagas, TCC and atomic commits.',
+  cluster: 'Runs and changes the built-in Raft cluster.',
+}
+
+/** One row for each first word. That of a group names its commands. */
+export function overviewRows(commands: readonly Command[]): (readonly [string, string])[] {
+  const rows = new Map<string, string>()
+  for (const { name, about } of commands) {
+    const [first = '', second] = name.split(' ')
+    const before = rows.has(first)
+      ? `${rows.get(first)},`
+      : `${groupSummaries[first] ?? ''} Commands:`
+    rows.set(first, second === undefined ? about : `${before} ${second}`.trim())
+  }
+  return [...rows]
+}
+
 /** @param group '' for all commands. */
-export function formatOverview(commands: readonly Command[], group: string): string {
+export function formatOverview(sections: readonly CommandSection[], group: string): string {
   const prefix = group === '' ? '' : `${group} `
-  const listed = commands.filter(({ name }) => name.startsWith(prefix))
-  const rows = listed.map(({ name, about }) => [name, about] as const)
+  const listed = sections
+    .flatMap(({ commands }) => commands)
+    .filter(({ name }) => name.startsWith(prefix))
+  const nameWidth = longestName(overviewRows(listed))
+  const tables =
+    group === ''
+      ? sections.map(
+          ({ title, commands }) => `${title}:\n${formatColumns(overviewRows(commands), nameWidth)}`,
+        )
+      : [formatColumns(listed.map(({ name, about }) => [name, about]))]
   const usage = `usage: holdfast ${prefix}COMMAND [options]`
   const footer = `holdfast ${prefix}COMMAND --help describes a command; holdfast --version prints the version`
-  return [usage, formatColumns(rows), footer, exitCodeText].join('\n\n')
+  return [usage, ...tables, footer, exitCodeText].join('\n\n')
 }
 
 function formatOption(name: string, { kind }: Option<unknown>): string {
@@ -45,9 +78,16 @@ function formatDefault({ fallback, required }: Option<unknown>): string {
   return fallback === undefined ? '' : ` (default ${fallback})`
 }
 
+function longestName(rows: readonly (readonly [string, string])[]): number {
+  return Math.max(...rows.map(([name]) => name.length))
+}
+
 /** Formats two columns and wraps the right one. An overlong left cell gets its own line. */
-function formatColumns(rows: readonly (readonly [string, string])[]): string {
-  const left = Math.min(30, Math.max(...rows.map(([name]) => name.length))) + 2
+function formatColumns(
+  rows: readonly (readonly [string, string])[],
+  nameWidth: number = longestName(rows),
+): string {
+  const left = Math.min(30, nameWidth) + 2
   return rows
     .flatMap(([name, about]) => {
       const [first = '', ...rest] = wrap(about, width - left - 2)

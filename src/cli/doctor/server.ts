@@ -72,14 +72,29 @@ export function toFinding(finding: ServerFinding): Finding {
   return { verdict, ...fields, text: `${text}; ${finding.breaks}`, remedy: finding.change }
 }
 
-/** A server or client may quote a password without its URL, as Redis does with the arguments of an unknown command. */
+/**
+ * A server or client may quote a password without its URL, as Redis does with the arguments of an unknown command. A password
+ * such as "postgres" is also the name of a driver or a user. Hiding that name would garble the message and betray the password.
+ */
 function redactPassword(message: string, url: string): string {
   const passwords = [/:\/\/[^:@]*:(.+)@/, /[?&]password=([^&#]+)/].flatMap(
     (pattern) => pattern.exec(url)?.[1] ?? [],
   )
   return [...passwords, ...passwords.map(tryDecode)].reduce(
-    (text, password) => text.replaceAll(password, '***'),
+    (text, password) =>
+      text.replaceAll(password, (found, at: number) =>
+        isName(text.slice(0, at), found, text.slice(at + found.length)) ? found : '***',
+      ),
     redact(message),
+  )
+}
+
+/** Whether a plain word is part of a longer word or a path, or names a function, scheme, package, user or database. */
+function isName(before: string, word: string, after: string): boolean {
+  return (
+    /^[a-z]{1,10}$/.test(word) &&
+    (/([a-z/-]|npm install |(package|user|role|database) ["'])$/i.test(before) ||
+      /^([a-z]|\(\)|:\/\/)/i.test(after))
   )
 }
 
