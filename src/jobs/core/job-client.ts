@@ -62,7 +62,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
   const delivery = { node, name, open: openStore, signal: closed.signal }
   const sendWrite = withDeliveryWait(delivery, nameClient, () => openStore.current)
   const debounceOrder = createDebounceOrder(delivery)
-  const poller = createStatusPoller(node, name, subject, closed.signal)
+  const poller = createStatusPoller(node, kind, name, closed.signal)
   const localNotifications = subscribers<'added' | 'ready' | 'interrupted'>()
   const notifyParent = createParentNotifier(options, openStore, {
     values,

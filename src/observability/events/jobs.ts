@@ -46,6 +46,9 @@ export const jobs: Section = {
   jobHistoryLost: warn(
     'the history of jobs and runs may lack some counts of this process[: {error}]; the jobs themselves are not affected',
   ),
+  jobWorkerMissing: warn(
+    '{kind} {name}: a caller has waited {waitedMs} for {id}, and no live worker is known; check that a process defines a worker on this store and namespace, and has called node.start()',
+  ),
   jobWorkersNotAnnounced: warn(
     'the workers of this process could not be announced[: {error}], so workers() does not list them',
   ),

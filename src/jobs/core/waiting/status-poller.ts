@@ -3,6 +3,7 @@
  * a local change, and polls in case a notification is lost. Workers in this process publish their changes directly, so their
  * jobs need no read.
  */
+
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -11,6 +12,7 @@ import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { createPageSize, jobLengths } from '../store/page-size.ts'
+import { createMissingWorkerCheck } from './missing-worker.ts'
 
 export type JobSnapshot = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'> &
   Partial<Pick<StoredJob, 'createdAtMs' | 'input'>>
@@ -50,10 +52,12 @@ const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 
 export function createStatusPoller(
   node: HoldfastNode,
+  kind: string,
   name: string,
-  subject: string,
   signal: AbortSignal,
 ): StatusPoller {
+  const subject = `${kind} "${name}"`
+  const missingWorker = createMissingWorkerCheck(node, kind, name)
   const { runtime } = node
   const { timers, clock } = runtime
   const byId = new Map<string, Set<StatusListener>>()
@@ -88,6 +92,7 @@ export function createStatusPoller(
         toRead.push([id, new Set(stored)])
       else for (const { readFromMs = nowMs } of stored) dueAtMs = Math.min(dueAtMs, readFromMs)
     }
+    let waitingId: string | undefined
     while (toRead.length > 0) {
       const page = toRead.splice(0, size.current)
       const published = new Set<string>()
@@ -99,9 +104,11 @@ export function createStatusPoller(
       if (jobs.some(({ id, status }) => hasEnded(status) && !published.has(id)))
         wasEndedHere = false
       const jobsById = new Map(jobs.map((job) => [job.id, job]))
+      waitingId ??= ids.find((id) => jobsById.get(id)?.status === 'waiting')
       for (const [id, stored] of page)
         if (!leaseCounts.has(id) && !published.has(id)) deliver(id, jobsById.get(id), stored)
     }
+    return missingWorker.afterPoll(store, waitingId)
   }
 
   async function loop(store: JobStore): Promise<void> {
