@@ -1,10 +1,12 @@
 /**
  * Bridge to a logger: each event becomes a call of the method of its level, with the fields and a readable sentence.
  */
+
 import { InvalidArgumentError } from '../errors.ts'
 import { type EventLevel, levelOf } from './event-catalogue.ts'
 import { eventSentence } from './event-sentence.ts'
 import type { Observer } from './observer.ts'
+import { sharedOutages } from './shared-outages.ts'
 
 type Log = (fields: object, text: string) => void
 
@@ -20,7 +22,8 @@ export interface LoggerTarget {
 
 /**
  * An observer that writes each event to a pino-style logger or to `console`, with its fields and a message: `observe:
- * [logger(pino())]`.
+ * [logger(pino())]`. When several background tasks fail with the same error, the first warns and the others are written at
+ * the level `debug`.
  */
 export function logger(target: LoggerTarget | ConsoleTarget): Pick<Observer, 'event'> {
   if (typeof target?.info !== 'function') {
@@ -30,9 +33,11 @@ export function logger(target: LoggerTarget | ConsoleTarget): Pick<Observer, 'ev
     ? (level, fields, text) => target[level](text, fields)
     : (level, fields, text) =>
         target[level] === undefined ? target.info(fields, text) : target[level](fields, text)
+  const outages = sharedOutages()
   return {
     event(name, fields) {
-      const level = levelOf(name, fields)
+      const ownLevel = levelOf(name, fields)
+      const level = fields && outages.isDuplicate(name, ownLevel, fields) ? 'debug' : ownLevel
       if ('isLevelEnabled' in target && target.isLevelEnabled?.(level) === false) return
       write(level, { event: name, ...fields }, eventSentence(name, fields))
     },

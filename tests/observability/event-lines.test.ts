@@ -40,7 +40,7 @@ describe('lines for people', () => {
     const { line, takeSummaries } = lines()
     let written = 0
     for (let key = 0; key < 100_000; key++) {
-      if (line('leaseLost', { name: `invoice/${key}` }) !== undefined) written += 1
+      if (line('leaseEvicted', { name: `invoice/${key}` }) !== undefined) written += 1
     }
     expect(written).toBe(55)
     expect(takeSummaries()).toEqual([expect.stringContaining('… 99945 more of other kinds')])

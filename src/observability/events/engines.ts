@@ -10,7 +10,9 @@ export const engines: Section = {
   registrySessionFailed: warn(
     '{owner}: could not open a registry session[: {error}]; retrying, and other processes cannot discover it until then',
   ),
-  registrationFailed: warn('{entry} could not be registered[: {error}]; retrying'),
+  registrationFailed: warn(
+    'an entry[ ({entry})][ of {service}] could not be registered[: {error}]; retrying',
+  ),
   sqlThreadDied: error(
     '{path}: the SQLite worker thread crashed[: {error}]; writes in flight have an unknown outcome, and a new thread starts',
   ),

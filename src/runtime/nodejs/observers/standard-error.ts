@@ -32,7 +32,7 @@ export function eventWriter(stream: NodeJS.WritableStream): EventWriter {
   return {
     event(name: string, fields?: Fields) {
       const line = lines.line(name, fields)
-      if (timer === undefined && line !== undefined) {
+      if (timer === undefined && lines.hasEvents()) {
         timer = setTimeout(flushSummaries, intervalMs).unref()
         process.once('exit', flushSummaries)
       }
