@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { notInCi } from '../../scripts/long-tests/plan/suite-titles.mjs'
+import { readTree } from '../../scripts/long-tests/plan/tree.mjs'
 import { openRecord } from '../../scripts/long-tests/resumable/record.mjs'
 import { reporterFlags, resume } from '../../scripts/long-tests/resumable/resume.mjs'
 import { search } from '../../scripts/long-tests/resumable/search.mjs'
@@ -108,6 +109,14 @@ it('keeps a result across a release, but not across a new dependency, seed or de
   expect(await runsWith('0.6.0', '9', '2')).toBe(true)
   rmSync(join(checkout, 'source'))
   expect(await runsWith('0.6.0', '9', '2')).toBe(true)
+})
+
+it('finds changes to code since a commit, but not to comments', () => {
+  write('commented', '  /**\n   * One.\n   *\n   */\n// Two.\n')
+  write('source', 'two')
+  commit()
+  write('untracked', 'three')
+  expect(readTree(checkout).changedSince('HEAD~')).toEqual(['source', 'untracked'])
 })
 
 it('counts the CPU time of child processes', async () => {

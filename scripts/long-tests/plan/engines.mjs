@@ -35,6 +35,9 @@ const companions = { etcd: ['zookeeper'], zookeeper: ['etcd'] }
 const commonEngines = [...baseEngines, ...extraEngines]
 export const allEngines = [...commonEngines, ...Object.keys(rarerEngines)]
 
+/** The rest of `src/ports`, such as the checks of arguments, is the same on CI's engines. */
+const isPort = (path) => /^src\/ports\/.*(-store|registry|sql-database|transfer)\.ts$/.test(path)
+
 /** A driver's code includes the shared code of drivers that it uses, and the ports that either imports. */
 export function dueEngines(tree, graph, changedPaths) {
   const changed = changedPaths.filter((path) => !path.endsWith('.md'))
@@ -44,7 +47,7 @@ export function dueEngines(tree, graph, changedPaths) {
     if (!folder.startsWith('drivers/')) return false
     const own = [...tree.digests.keys()].filter(isIn('src'))
     const code = graph.reachedFrom(own, (path) => path.startsWith('src/drivers/shared/'))
-    const ports = [...code].flatMap(graph.targetsOf).filter((path) => path.startsWith('src/ports/'))
+    const ports = [...code].flatMap(graph.targetsOf).filter(isPort)
     return changed.some((path) => code.has(path) || ports.includes(path))
   }
   const due = Object.keys(rarerEngines).filter((engine) => rarerEngines[engine].some(hasChanged))

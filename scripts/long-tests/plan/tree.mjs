@@ -10,6 +10,9 @@ export const digestOf = (text) => createHash('sha256').update(text).digest('hex'
 
 const versioned = ['package.json', 'package-lock.json', 'bench/peers/package-lock.json']
 
+/** A line that is neither blank nor the start or continuation of a comment. */
+const lineOfCode = '^[[:space:]]*([^/*[:space:]]|/[^/*]|[*][^/[:space:]])'
+
 function withoutOwnVersion(text) {
   const replacer = (_, value) =>
     value?.name === 'holdfast' ? { ...value, version: undefined } : value
@@ -41,6 +44,10 @@ export function readTree(checkout) {
   return {
     digests: new Map([...digests.keys()].sort().map((path) => [path, digests.get(path)])),
     read,
-    changedSince: (commit) => [...list('diff', '--name-only', '--no-renames', commit), ...edited],
+    /** The files in which more than comments has changed. */
+    changedSince: (commit) => [
+      ...list('diff', '--name-only', '--no-renames', '--text', `-G${lineOfCode}`, commit),
+      ...list('ls-files', '--others', '--exclude-standard'),
+    ],
   }
 }
