@@ -8,7 +8,6 @@
  * authenticate first.
  */
 
-import { escapedError } from '../../errors/inner-outcome.ts'
 import { isHoldfastError, StoreBusyError } from '../../errors.ts'
 import { requireBigint, requireFunction, requireObject, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -101,7 +100,7 @@ export function httpFence(
       let hasBegun = false
       try {
         const records = await requireDurableRecords(node, title)
-        permit = await locks.tryAcquire(key, { waitMs: ttlMs })
+        permit = await locks.rights.tryAcquire(key, { waitMs: ttlMs })
         if (permit && !(await acceptToken(records, scopedKey(name, key), token))) {
           return problemResponse(
             412,
@@ -110,10 +109,12 @@ export function httpFence(
         }
         if (!permit?.isHeld())
           return problemResponse(503, 'another request for this key is in progress')
-        hasBegun = true
-        return await next({ token, signal: permit.signal })
+        return await locks.runUnder(permit, ({ signal }) => {
+          hasBegun = true
+          return next({ token, signal })
+        })
       } catch (error) {
-        if (hasBegun) throw escapedError(error)
+        if (hasBegun) throw error
         if (!isHoldfastError(error) || error.outcome === 'invalid') throw error
         return problemResponse(503, `the token could not be compared (${error.code})`)
       } finally {

@@ -19,11 +19,12 @@ export interface HeldTogether extends Permit {
 }
 
 /**
- * @throws the error of `acquire`, after releasing the earlier locks.
+ * @throws the error of `acquire` or `onAcquired`, after releasing the earlier locks.
  */
 export async function acquireTogether(
   keys: readonly string[],
   acquire: (key: string) => Promise<Held>,
+  onAcquired: () => void,
 ): Promise<HeldTogether> {
   const held = new Map<string, Held>()
   let isComplete = false
@@ -34,6 +35,7 @@ export async function acquireTogether(
       if (!lock.isHeld())
         throw new LeaseLostError(`the lock on "${lock.key}" expired before all keys were acquired`)
     }
+    onAcquired()
     isComplete = true
     return combineLocks(held)
   } finally {

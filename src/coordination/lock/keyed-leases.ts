@@ -4,7 +4,7 @@
  */
 
 import { escapedError } from '../../errors/inner-outcome.ts'
-import { CapabilityMissingError, type ClosedError } from '../../errors.ts'
+import { CapabilityMissingError, type ClosedError, StoreBusyError } from '../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
@@ -14,7 +14,7 @@ import {
   requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
+import type { LeaseCapabilities } from '../../ports/lease-store.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import {
   checkOptionNames,
@@ -26,9 +26,15 @@ import {
   type HeldLease,
   type LeaseHolder,
   leaseHolder,
+  type TryAcquireOptions,
 } from '../../primitives/lease/lease-holder.ts'
+import type { RenewableLease } from '../../primitives/lease/types.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { listHolders, type RightHolder, requireInspection } from './inspection.ts'
 import { escapedKeyPrefix, requireKey } from './key-path.ts'
+import { openWithin } from './wait-limit.ts'
 
 export const lockAliases = {
   duration: 'ttlMs',
@@ -90,18 +96,11 @@ export interface Permit extends AsyncDisposable {
 
 export interface WaitMs extends Waiting {
   /**
-   * How long to wait for the key. 0 tries once. 0 to 86_400_000.
-   * @defaultValue 0
+   * How long to wait for the key, also during an outage of the engine. 0 tries once. If the engine has not answered a
+   * second after this time, the call throws `deadline-exceeded`. 0 to 86_400_000.
+   * @defaultValue one try for `tryAcquire`, and no limit for `run` and `acquireAll`
    */
   readonly waitMs?: number
-}
-
-export interface RightHolder {
-  readonly key: string
-  /** The holder's machine and process. */
-  readonly holder: string
-  /** The time until the lease expires. Absent on engines that tie leases to a session. */
-  readonly remainingMs?: number
 }
 
 /** The methods that locks, semaphores and read-write locks share. Keys have 1 to 200 characters. */
@@ -116,11 +115,12 @@ export interface Rights<Right extends Permit> {
   /**
    * Acquires the key, runs `work`, and releases the key even if `work` throws. A Holdfast error that escapes from
    * `work` keeps its code and gets the outcome `unknown`. A refusal is passed on unchanged.
+   * @throws `busy` if the key stayed taken for `waitMs`.
    */
   run<Result>(
     key: string,
     work: (permit: Right) => Result | Promise<Result>,
-    options?: Waiting,
+    options?: WaitMs,
   ): Promise<Result>
   /**
    * Lists the holders, in no order. A key whose holder changes meanwhile can appear twice.
@@ -143,17 +143,36 @@ export interface LeaseDefinition {
   readonly options: LockOptions
   readonly capacity?: number
   readonly shared?: boolean
+  /** Holdfast's own background work holds the keys until it is stopped, so a stop must not wait for them. */
+  readonly isBackground?: boolean
 }
 
-export interface KeyedLeases<Right extends Permit> extends Rights<Right> {
+export interface KeyedLeases<Right extends Permit> {
+  readonly rights: Rights<Right>
+  /** Validates the options of a call that takes `waitMs`. */
+  checkWait(method: 'run' | 'acquireAll', options: WaitMs | undefined): void
+  /**
+   * Acquires a lease that a stop does not wait for yet.
+   * @throws {StoreBusyError} the key stayed taken for `waitMs`.
+   */
+  take(key: string, options: TryAcquireOptions | undefined): Promise<HeldLease>
+  /**
+   * Makes a stop wait until the lease has ended.
+   * @throws {ClosedError} the node takes no new calls, and the lease is being released.
+   */
+  keep(lease: HeldLease): HeldLease
+  /** Runs user code, for which a stop waits, and releases the permit. */
+  runUnder<Result>(
+    permit: Right,
+    work: (permit: Right) => Result | Promise<Result>,
+  ): Promise<Result>
+  /** Admits no further holder, and waits for the current ones. */
+  drain(drainMs: number, reason: ClosedError): Promise<void>
   /** Opens the port and checks its capabilities. */
   start(): Promise<void>
   /** Ends waits, and releases what is held. */
   stop(reason: ClosedError): Promise<void>
 }
-
-/** The number of concurrent reads in `list`. */
-const readsAtOnce = 50
 
 /**
  * Validates the arguments that all these features share.
@@ -195,8 +214,17 @@ export function createKeyedLeases<Right extends Permit>(
     acquire: `acquire() of ${subject}`,
     tryAcquire: `tryAcquire() of ${subject}`,
     run: `run() of ${subject}`,
+    acquireAll: `acquireAll() of ${subject}`,
   }
   const opened = openOnce(open)
+  const task = `opening ${subject}`
+  const opening = {
+    subject: task,
+    open: opened,
+    outage: trackOutage(node, { task, signal: node.signal }),
+  }
+  const calls = definition.isBackground ? undefined : trackCalls(node, subject)
+  const { callGate } = node.runtime
   let stopped: ClosedError | undefined
 
   async function open(): Promise<LeaseHolder> {
@@ -223,93 +251,112 @@ export function createKeyedLeases<Right extends Permit>(
     })
   }
 
-  async function acquire(
-    key: string,
-    waitOptions: Waiting | undefined,
-    call: string,
-  ): Promise<Right> {
-    const path = leaseName(key)
-    requireOptions('options', waitOptions)
-    checkSignalOption(node, call, waitOptions)
-    return wrapLease(key, await (opened.current ?? (await opened())).acquire(path, waitOptions))
+  function checkWait(method: 'run' | 'acquireAll', wait: WaitMs | undefined): void {
+    if (wait === undefined) return
+    requireOptions('options', wait)
+    if (wait.waitMs !== undefined) requireInteger('waitMs', wait.waitMs, 0, 86_400_000)
+    checkSignalOption(node, subjects[method], wait, tryNames)
   }
 
-  async function requireInspection(): Promise<
-    LeaseStore & Required<Pick<LeaseStore, 'inspection'>>
-  > {
-    const store = await node.port('leases')
-    const { inspection } = store
-    if (inspection !== undefined) return { ...store, inspection }
-    throw new CapabilityMissingError(
-      `the ${kind} "${name}" cannot be listed or evicted: this engine cannot list its leases (inspection); use the engine's own tools`,
+  function request(
+    method: 'acquire' | 'tryAcquire',
+    path: string,
+    wait: TryAcquireOptions | undefined,
+  ): Promise<HeldLease | undefined> {
+    return (
+      opened.current?.[method](path, wait) ??
+      openWithin(node, opening, wait).then((remaining) => request(method, path, remaining))
     )
   }
 
-  return {
-    acquire: (key, waitOptions) => acquire(key, waitOptions, subjects.acquire),
-    async tryAcquire(key, waitOptions) {
+  function take(key: string, wait: TryAcquireOptions | undefined): Promise<HeldLease> {
+    const path = leaseName(key)
+    if (wait?.waitMs === undefined) return request('acquire', path, wait) as Promise<HeldLease>
+    return request('tryAcquire', path, wait).then((lease) => {
+      if (lease !== undefined) return lease
+      throw new StoreBusyError(`the key "${key}" of ${subject} was not free within waitMs`)
+    })
+  }
+
+  /** Counts a holder, but not its release, which `stop` awaits. The next local waiter is then refused. */
+  function admit(holder: AsyncDisposable): (() => void) | undefined {
+    try {
+      if (stopped !== undefined) throw stopped
+      return calls?.begin()
+    } catch (error) {
+      void holder[Symbol.asyncDispose]()
+      throw error
+    }
+  }
+
+  function keep(lease: HeldLease): HeldLease {
+    const managed = lease as RenewableLease
+    managed.onEnd = admit(lease)
+    return lease
+  }
+
+  const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work) => {
+    const end = admit(permit)
+    try {
+      return await (callGate === undefined ? work(permit) : callGate.within(() => work(permit)))
+    } catch (error) {
+      throw escapedError(error)
+    } finally {
+      end?.()
+      await permit[Symbol.asyncDispose]()
+    }
+  }
+
+  const workSubject = `work under ${subject}`
+  const rights: Rights<Right> = {
+    async acquire(key, wait) {
+      requireOptions('options', wait)
+      checkSignalOption(node, subjects.acquire, wait)
+      return wrapLease(key, keep(await take(key, wait && { signal: wait.signal })))
+    },
+    async tryAcquire(key, wait) {
       const path = leaseName(key)
-      requireOptions('options', waitOptions)
-      const { waitMs = 0, signal } = waitOptions ?? {}
-      requireInteger('waitMs', waitMs, 0, 86_400_000)
-      checkCallOptions(node, subjects.tryAcquire, waitOptions, tryNames)
-      const holder = opened.current ?? (await opened())
-      const lease = await holder.tryAcquire(path, { waitMs, signal })
-      return lease === undefined ? undefined : wrapLease(key, lease)
+      requireOptions('options', wait)
+      if (wait?.waitMs !== undefined) requireInteger('waitMs', wait.waitMs, 0, 86_400_000)
+      checkCallOptions(node, subjects.tryAcquire, wait, tryNames)
+      const lease = await request('tryAcquire', path, wait)
+      return lease && wrapLease(key, keep(lease))
     },
-    async run(key, work, waitOptions) {
-      requireFunction(`work under the ${kind} "${name}"`, work)
-      const permit = await acquire(key, waitOptions, subjects.run)
-      try {
-        return await work(permit)
-      } catch (error) {
-        throw escapedError(error)
-      } finally {
-        await permit[Symbol.asyncDispose]()
-      }
+    async run(key, work, wait) {
+      requireFunction(workSubject, work)
+      checkWait('run', wait)
+      return await runUnder(wrapLease(key, await take(key, wait)), work)
     },
-    async *list() {
-      const store = await requireInspection()
-      let page: { readonly after?: string } | undefined = {}
-      while (page !== undefined) {
-        const { names, next } = await store.inspection.list(prefix, page)
-        for (let from = 0; from < names.length; from += readsAtOnce) {
-          yield* await readHolders(store, names.slice(from, from + readsAtOnce), prefix)
-        }
-        page = next === undefined ? undefined : { after: next }
-      }
-    },
+    list: () => listHolders(node, subject, prefix),
     async evict(key) {
       const path = leaseName(key)
-      const wasHeld = await (await requireInspection()).inspection.evict(path)
+      const wasHeld = await (await requireInspection(node, subject)).inspection.evict(path)
       if (wasHeld) node.observer.event('leaseEvicted', { name: path })
       // If this process is the holder, local waiters need not wait for its next renewal.
       opened.current?.recheck(path)
       return wasHeld
+    },
+  }
+
+  return {
+    rights,
+    checkWait,
+    take,
+    keep,
+    runUnder,
+    async drain(drainMs, reason) {
+      stopped ??= reason
+      await calls?.drain(drainMs)
     },
     async start() {
       await opened()
     },
     async stop(reason) {
       stopped ??= reason
-      // If opening failed, there is nothing to close.
-      await (await opened.settled())?.close(reason)
+      // An opening that is still running fails by itself.
+      await opened.current?.close(reason)
     },
   }
-}
-
-async function readHolders(
-  store: LeaseStore,
-  names: readonly string[],
-  prefix: string,
-): Promise<readonly RightHolder[]> {
-  const results = await Promise.all(names.map((name) => store.read(name)))
-  return results.flatMap((holders, index) =>
-    holders.map(({ holder, remainingMs }) => {
-      const key = names[index]?.slice(prefix.length) ?? ''
-      return remainingMs === undefined ? { key, holder } : { key, holder, remainingMs }
-    }),
-  )
 }
 
 /** @throws {CapabilityMissingError} names the feature, the engine's property and what to do. */

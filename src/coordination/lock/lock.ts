@@ -8,9 +8,10 @@
  */
 
 import type { ClosedError } from '../../errors.ts'
-import { requireList, requireOptions } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import { requireList } from '../../ports/arguments.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
+import type { HeldLease } from '../../primitives/lease/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Held, toHeldLock } from './held.ts'
 import { acquireTogether, type HeldTogether } from './held-together.ts'
@@ -18,18 +19,24 @@ import { requireKey } from './key-path.ts'
 import {
   createKeyedLeases,
   type KeyedLeases,
+  type LeaseDefinition,
   type LockOptions,
   type Permit,
   type Rights,
   requireLeaseOptions,
   toPermit,
   ttlMsDefault,
+  type WaitMs,
 } from './keyed-leases.ts'
+import { startWait } from './wait-limit.ts'
 
 /** A distributed lock with fencing tokens. Each key is locked separately. */
 export interface Lock extends Rights<Held> {
-  /** Acquires 1 to 100 keys, all or none. Keys are taken in sorted order, so two such calls cannot deadlock. */
-  acquireAll(keys: readonly string[], options?: Waiting): Promise<HeldTogether>
+  /**
+   * Acquires 1 to 100 keys, all or none. Keys are taken in sorted order, so two such calls cannot deadlock.
+   * @throws `busy` if they were not all free within `waitMs`.
+   */
+  acquireAll(keys: readonly string[], options?: WaitMs): Promise<HeldTogether>
 }
 
 /**
@@ -71,27 +78,54 @@ export function lock(
   requireLeaseOptions('lock', node, name, options)
   return node.part('lock', name, options, (): (Lock | Rights<Permit>) & Part => {
     const definition = { kind: 'lock', name, options } as const
-    if (options.fence === false) {
-      const permits = createKeyedLeases(node, definition, toPermit)
-      return { ...permits, ...createLeasePart(`lock "${name}"`, [permits]) }
-    }
+    if (options.fence === false) return createPermitPart(node, definition)
     const leases = createKeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
     return {
-      ...leases,
+      ...leases.rights,
       async acquireAll(keys, waitOptions) {
         requireList(`keys of "${name}"`, keys, 100)
-        requireOptions('options', waitOptions)
+        leases.checkWait('acquireAll', waitOptions)
         for (const key of keys) requireKey(name, key)
-        return acquireTogether(keys, (key) => leases.acquire(key, waitOptions))
+        const remaining = startWait(node, waitOptions)
+        const taken: HeldLease[] = []
+        async function acquire(key: string): Promise<Held> {
+          const lease = await leases.take(key, remaining())
+          taken.push(lease)
+          return toHeldLock(node, key, lease)
+        }
+        // Until it has all keys, the caller only waits, and must not delay a stop.
+        return acquireTogether(keys, acquire, () => taken.forEach(leases.keep))
       },
       ...createLeasePart(`lock "${name}"`, [leases]),
     }
   })
 }
 
+/** An unfenced lock that Holdfast's own background work holds until it is stopped. A stop does not wait for it. */
+export function backgroundLock(node: HoldfastNode, name: string, ttlMs: number): Rights<Permit> {
+  const options = { ttlMs, fence: false }
+  requireLeaseOptions('lock', node, name, options)
+  return node.part('lock', name, options, () =>
+    createPermitPart(node, { kind: 'lock', name, options, isBackground: true }),
+  )
+}
+
+export function createPermitPart(
+  node: HoldfastNode,
+  definition: LeaseDefinition,
+): Rights<Permit> & Part {
+  const leases = createKeyedLeases(node, definition, toPermit)
+  return {
+    ...leases.rights,
+    ...createLeasePart(`${definition.kind} "${definition.name}"`, [leases]),
+  }
+}
+
 /** Creates a part that starts and stops these leases with the node. */
 export function createLeasePart(subject: string, all: readonly KeyedLeases<Permit>[]): Part {
   const { running } = createLifecycle(`the ${subject}`, {
+    drain: (drainMs, reason) =>
+      Promise.all(all.map((leases) => leases.drain(drainMs, reason as ClosedError))),
     close: (reason) => Promise.all(all.map((leases) => leases.stop(reason as ClosedError))),
   })
   return {

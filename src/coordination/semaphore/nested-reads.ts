@@ -2,12 +2,11 @@
  * Reentrant read locks. A second read lock would queue behind a waiting writer, which waits for the first. So a read lock
  * that is taken inside `read.run` of the same key shares the lease of that call, which lasts until all have released it.
  */
-import { escapedError } from '../../errors/inner-outcome.ts'
 import { CancelledError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { asyncContext } from '../../runtime/lifecycle/async-context.ts'
-import type { KeyedLeases, Permit } from '../lock/keyed-leases.ts'
+import { type KeyedLeases, type Permit, type Rights, toPermit } from '../lock/keyed-leases.ts'
 
 interface SharedRead {
   readonly leases: object
@@ -19,10 +18,8 @@ interface SharedRead {
 const context = asyncContext<readonly SharedRead[]>()
 let running = 0
 
-export function withReentrantReads(
-  subject: string,
-  leases: KeyedLeases<Permit>,
-): KeyedLeases<Permit> {
+export function withReentrantReads(subject: string, leases: KeyedLeases<Permit>): Rights<Permit> {
+  const { rights } = leases
   function findOuterRead(key: string, waitOptions: Waiting | undefined): SharedRead | undefined {
     const outer = context
       .getStore()
@@ -40,20 +37,21 @@ export function withReentrantReads(
   }
 
   return {
-    ...leases,
+    ...rights,
     async acquire(key, waitOptions) {
       const shared = findOuterRead(key, waitOptions)
-      return shared === undefined ? leases.acquire(key, waitOptions) : sharePermit(shared)
+      return shared === undefined ? rights.acquire(key, waitOptions) : sharePermit(shared)
     },
     async tryAcquire(key, waitOptions) {
       const shared = findOuterRead(key, waitOptions)
-      return shared === undefined ? leases.tryAcquire(key, waitOptions) : sharePermit(shared)
+      return shared === undefined ? rights.tryAcquire(key, waitOptions) : sharePermit(shared)
     },
     async run(key, work, waitOptions) {
       requireFunction(`work under ${subject}`, work)
+      leases.checkWait('run', waitOptions)
       const shared = findOuterRead(key, waitOptions) ?? {
         leases,
-        permit: await leases.acquire(key, waitOptions),
+        permit: toPermit(key, leases.keep(await leases.take(key, waitOptions))),
         holders: 0,
       }
       const permit = sharePermit(shared)
@@ -63,13 +61,10 @@ export function withReentrantReads(
       ]
       running += 1
       try {
-        return await context.run(inside, () => work(permit), inside)
-      } catch (error) {
-        throw escapedError(error)
+        return await leases.runUnder(permit, () => context.run(inside, () => work(permit), inside))
       } finally {
         running -= 1
         if (running === 0) context.disable()
-        await permit[Symbol.asyncDispose]()
       }
     },
   }

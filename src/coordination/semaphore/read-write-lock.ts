@@ -46,13 +46,14 @@ export function readWriteLock(
   return node.part('read-write lock', name, options, (): ReadWriteLock & Part => {
     const definition = { kind: 'read-write', name, options } as const
     const unfenced = { ...definition, options: { ...options, fence: false }, shared: true }
-    const read = withReentrantReads(
-      `the read-write "${name}"`,
-      createKeyedLeases(node, unfenced, toPermit),
-    )
+    const read = createKeyedLeases(node, unfenced, toPermit)
     const write = createKeyedLeases(node, { ...definition, shared: false }, (key, lease) =>
       toHeldLock(node, key, lease),
     )
-    return { read, write, ...createLeasePart(`read-write lock "${name}"`, [read, write]) }
+    return {
+      read: withReentrantReads(`the read-write "${name}"`, read),
+      write: write.rights,
+      ...createLeasePart(`read-write lock "${name}"`, [read, write]),
+    }
   })
 }

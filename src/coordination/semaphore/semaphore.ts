@@ -12,16 +12,14 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { type Optional, withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import {
-  createKeyedLeases,
   type LockOptions,
   lockAliases,
   type Permit,
   type Rights,
   requireLeaseOptions,
-  toPermit,
   ttlMsDefault,
 } from '../lock/keyed-leases.ts'
-import { createLeasePart } from '../lock/lock.ts'
+import { createPermitPart } from '../lock/lock.ts'
 
 const names = optionNames<SemaphoreOptions>(
   { ttlMs: true, holdMaxMs: true, fair: true, permits: true },
@@ -54,7 +52,6 @@ export function semaphore(
   return node.part('semaphore', name, options, () => {
     const unfenced = { ...options, fence: false }
     const definition = { kind: 'semaphore', name, options: unfenced, capacity: permits } as const
-    const leases = createKeyedLeases(node, definition, toPermit)
-    return { ...leases, ...createLeasePart(`semaphore "${name}"`, [leases]) }
+    return createPermitPart(node, definition)
   })
 }

@@ -7,7 +7,7 @@
  * consistent point.
  */
 
-import { lock } from '../../coordination/lock/lock.ts'
+import { backgroundLock } from '../../coordination/lock/lock.ts'
 import { CancelledError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import {
   requireNode,
@@ -133,7 +133,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
   const { clock, timers, tasks } = node.runtime
   const status = createBackupStatus(node, settings)
   // Two holders cannot mix their logs: the archive never replaces an object.
-  const lease = lock(node, `backup-${name}`, { ttlMs, fence: false })
+  const lease = backgroundLock(node, `backup-${name}`, ttlMs)
   const subject = `the backup "${name}"`
   const lifecycle = createLifecycle(subject, {
     close: (_reason, drainMs) => running && settledWithin(timers, drainMs, running),

@@ -2,7 +2,7 @@
  * A database that follows its primary, as a part of the node.
  */
 
-import { lock } from '../../coordination/lock/lock.ts'
+import { backgroundLock } from '../../coordination/lock/lock.ts'
 import { requireFunction, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -45,7 +45,7 @@ export function createReplicatedDatabase<Tx>(
 ): Replication<Tx> & Part {
   const { runtime, observer } = node
   const { name, ttlMs } = group
-  const lease = lock(node, `replication:${name}`, { ttlMs, fence: false })
+  const lease = backgroundLock(node, `replication:${name}`, ttlMs)
   const monitor = new PrimaryMonitor(node, group, lease)
   const subject = `the replication "${name}"`
   const callSubject = `transaction() of ${subject}`

@@ -15,10 +15,11 @@ export function checkSignalOption(
   context: MisuseContext,
   subject: string,
   options: Waiting | undefined,
+  known: OptionNames = names,
 ): void {
   const isContext =
     options?.signal !== undefined && !('waitMs' in options || 'timeoutMs' in options)
-  if (!isContext) checkOptionNames(context, subject, options, names)
+  if (!isContext) checkOptionNames(context, subject, options, known)
 }
 
 /** `checkOptionNames` for a call that has more options, and that may also be given a handler's context for them. */

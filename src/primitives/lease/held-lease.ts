@@ -29,6 +29,7 @@ export class ManagedLease implements RenewableLease {
   readonly context: HolderContext
   before: RenewableLease | undefined
   after: RenewableLease | undefined
+  onEnd: (() => void) | undefined
   private readonly queue: Grantor
   readonly acquiredAtMs: number
   /** The fields of events, errors and snapshots. */
@@ -192,6 +193,7 @@ export class ManagedLease implements RenewableLease {
   private end(endReason: 'released' | LeaseLostError): void {
     this.endReason = endReason
     this.controller?.abort(this.reason())
+    this.onEnd?.()
   }
 
   private reason(): LeaseLostError | ClosedError {

@@ -80,9 +80,10 @@ export interface LeaseHolder {
    */
   acquire(name: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<HeldLease>
   /**
-   * Like `acquire`, with a time limit.
+   * Like `acquire`, with a time limit, which also replaces the 10 seconds for an outage.
    * @param options `waitMs` is the longest wait. The default, 0, tries once.
    * @returns `undefined` if the name stayed taken.
+   * @throws {DeadlineExceededError} `waitMs` was given, and the store has not answered a second after it.
    */
   tryAcquire(name: string, options?: TryAcquireOptions): Promise<HeldLease | undefined>
   /** Renews the leases of this name now, to detect an eviction before the next regular renewal. */
@@ -100,6 +101,7 @@ export interface TryAcquireOptions {
 
 /** Calls of one holder that may wait at the same time, over all names. */
 const waitersMax = 10_000
+const noLimit = Number.POSITIVE_INFINITY
 
 /**
  * Acquires, renews and releases leases in a store. It is the primitive below locks, semaphores and elections.
@@ -149,10 +151,12 @@ export function leaseHolder(
   const heldLeases = (): readonly RenewableLease[] =>
     context.renewals.all().filter((lease) => lease.context === context)
 
+  /** @param triesOnce the store's first answer settles the call, also before `waitMs`. */
   function enqueue(
     name: string,
     waitMs: number,
     signal: AbortSignal | undefined,
+    triesOnce: boolean,
   ): Promise<HeldLease | undefined> {
     return new Promise((resolve, reject) => {
       requireText('name', name, 512)
@@ -165,11 +169,13 @@ export function leaseHolder(
       }
       waiting += 1
       const waiter = new LeaseWaiter(resolve, reject, onSettled)
-      const queue = getQueue(name, waitMs === 0)
-      if (waitMs === 0) waiter.isTimedOut = true
-      else if (waitMs !== Number.POSITIVE_INFINITY) {
+      const queue = getQueue(name, triesOnce)
+      waiter.isTimedOut = triesOnce
+      if (waitMs === 0) queue.limitResponse(waiter)
+      else if (waitMs !== noLimit) {
+        waiter.hasTimeLeft = true
         waiter.timer = timers.schedule(waitMs, () => queue.onTimeout(waiter))
-      } else longWaitMonitor?.watch()
+      } else if (!triesOnce) longWaitMonitor?.watch()
       if (signal !== undefined) {
         waiter.listen(signal, () => queue.leave(waiter, cancelledError(name, signal)))
       }
@@ -185,16 +191,18 @@ export function leaseHolder(
     name: string,
     waitMs: number,
     signal: AbortSignal | undefined,
+    triesOnce: boolean,
   ): Promise<HeldLease | undefined> {
-    if (queues.get(name)?.isQueuedInStore) return enqueue(name, waitMs, signal)
+    if (triesOnce || queues.get(name)?.isQueuedInStore)
+      return enqueue(name, waitMs, signal, triesOnce)
     const endMs = clock.monotonicMs() + waitMs
     try {
-      const lease = await enqueue(name, 0, signal)
-      if (lease !== undefined || waitMs === 0) return lease
+      const lease = await enqueue(name, waitMs, signal, true)
+      if (lease !== undefined || clock.monotonicMs() >= endMs) return lease
     } catch (error) {
-      if (waitMs === 0 || !isTransient(error)) throw error
+      if (waitMs !== noLimit || !isTransient(error)) throw error
     }
-    return enqueue(name, Math.max(0, endMs - clock.monotonicMs()), signal)
+    return enqueue(name, Math.max(1, endMs - clock.monotonicMs()), signal, false)
   }
 
   const isShared = context.sharing?.capacity !== undefined || context.sharing?.shared === true
@@ -202,11 +210,11 @@ export function leaseHolder(
 
   return {
     // Without a time limit, the result is never `undefined`.
-    acquire: (name, { signal } = {}) =>
-      acquire(name, Number.POSITIVE_INFINITY, signal) as Promise<HeldLease>,
-    async tryAcquire(name, { waitMs = 0, signal } = {}) {
+    acquire: (name, { signal } = {}) => acquire(name, noLimit, signal, false) as Promise<HeldLease>,
+    async tryAcquire(name, { waitMs, signal } = {}) {
+      if (waitMs === undefined) return acquire(name, noLimit, signal, true)
       requireNumber('waitMs', waitMs, 0, Number.POSITIVE_INFINITY)
-      return acquire(name, waitMs, signal)
+      return acquire(name, waitMs, signal, waitMs === 0)
     },
     recheck(name) {
       for (const lease of heldLeases()) if (lease.name === name && lease.isHeld()) lease.recheck()

@@ -8,6 +8,8 @@ import type { HeldLease } from './types.ts'
 export class LeaseWaiter {
   /** The wait has timed out, so the store's next response settles it. */
   isTimedOut = false
+  /** Its `waitMs` is still running, so an outage does not end it. */
+  hasTimeLeft = false
   timer: Timer | undefined
   private readonly resolve: (lease: HeldLease | undefined) => void
   private readonly reject: (error: unknown) => void

@@ -78,6 +78,8 @@ export interface RenewableLease extends HeldLease {
   /** Neighbours in the list of `LeaseRenewals`. */
   before: RenewableLease | undefined
   after: RenewableLease | undefined
+  /** Called once, when the lease is lost or its release begins. */
+  onEnd: (() => void) | undefined
   /** Renews if a renewal is due. @returns when to call again; `Infinity` once the lease has ended. */
   renewIfDue(nowMs: number): number
   /** Renews at once, to find out whether the lease was evicted. */

@@ -6,9 +6,10 @@
  * The order is FIFO within the process. The store decides the order between processes.
  */
 
-import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { DeadlineExceededError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Lease, LeaseAnswer, LeaseRequest } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { scheduleTimeout } from '../../runtime/sleep.ts'
 import { ManagedLease } from './held-lease.ts'
 import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
@@ -20,7 +21,9 @@ const handoverMsMax = 100
 const yieldMs = 5
 /** How long a timed-out waiter keeps trying to resolve an unknown outcome. */
 const resolveMsMax = 5_000
-/** After the store has failed for this long, all waiters get the error, even those without a time limit. */
+/** How long after `waitMs` a request in flight may still be answered, so that a short limit gets its one try. */
+export const responseGraceMs = 1_000
+/** After the store has failed for this long, the waiters without a time limit get the error. */
 const outageMsMax = 10_000
 const retryBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
@@ -36,6 +39,8 @@ export class LeaseWaitQueue {
   private handoverSinceMs = 0
   /** The start of the current run of store failures. */
   private failingSinceMs: number | undefined
+  /** A waiter has timed out since the last grant. It saves a scan of the waiters at each handover. */
+  private hasTimeouts = false
 
   /** @param onEmpty called when the queue has no holder and no waiter left. */
   constructor(context: HolderContext, name: string, onEmpty: (queue: LeaseWaitQueue) => void) {
@@ -67,13 +72,26 @@ export class LeaseWaitQueue {
     this.cleanUpIfEmpty()
   }
 
-  /** Handles a waiter's timeout. If its request is in flight or the store is failing, the next response settles it. */
+  /** Handles a waiter's timeout. If a request is in flight or the store is failing, the next response settles it. */
   onTimeout(waiter: LeaseWaiter): void {
-    const isRequesting = this.attempt?.pending !== undefined && this.waiters[0] === waiter
+    const isRequesting = this.attempt?.pending !== undefined
     waiter.isTimedOut = true
-    if (isRequesting) return
-    if (this.failingSinceMs === undefined) this.settle(isTimedOut, refuse)
-    else this.attempt?.wake()
+    waiter.hasTimeLeft = false
+    if (!isRequesting && this.failingSinceMs === undefined) {
+      this.settle(isTimedOut, refuse)
+      return
+    }
+    this.hasTimeouts = true
+    this.limitResponse(waiter)
+    if (!isRequesting) this.attempt?.wake()
+  }
+
+  /** Fails a waiter that is unanswered after the grace period. A late grant is withdrawn. */
+  limitResponse(waiter: LeaseWaiter): void {
+    waiter.timer = scheduleTimeout(this.context.runtime.timers, responseGraceMs, () => {
+      const message = `the lease store did not answer the request for "${this.name}" within waitMs`
+      this.leave(waiter, new DeadlineExceededError('not-applied', message))
+    })
   }
 
   close(reason: unknown): void {
@@ -197,6 +215,9 @@ export class LeaseWaitQueue {
       this.waiters.shift()?.complete(new ManagedLease(this.context, this, lease, nowMs))
     }
     this.acquireIfNeeded()
+    if (!this.hasTimeouts || this.attempt !== undefined) return
+    this.hasTimeouts = false
+    this.settle(isTimedOut, refuse)
   }
 
   /** @returns how long to pause. */
@@ -210,10 +231,12 @@ export class LeaseWaitQueue {
     if (isTransient(error)) this.context.outage.failed(error)
     const fail = (waiter: LeaseWaiter): void => waiter.fail(toCallerError(attempt, error))
     const { unknownSinceMs = Number.NEGATIVE_INFINITY } = attempt
-    if (!isTransient(error) || nowMs - this.failingSinceMs >= outageMsMax) {
+    if (!isTransient(error)) {
       this.settle(everyWaiter, fail)
+    } else if (nowMs - this.failingSinceMs >= outageMsMax) {
+      this.settle((waiter) => !waiter.hasTimeLeft, fail)
     } else if (nowMs - unknownSinceMs >= Math.min(ttlMs, resolveMsMax)) {
-      this.settle(isTimedOut, fail)
+      this.settle((waiter) => waiter.isTimedOut && !waiter.hasTimeLeft, fail)
     }
     return backoffMs(retryBackoff, runtime.random, 'lease-retry', attempt.failures)
   }

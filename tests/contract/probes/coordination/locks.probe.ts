@@ -1,27 +1,78 @@
-import { lock } from '../../../../src/coordination/index.ts'
+import {
+  fenceHeaders,
+  httpFence,
+  lock,
+  readWriteLock,
+  semaphore,
+} from '../../../../src/coordination/index.ts'
+import { check } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 
 const release = async (acquiring) => (await acquiring)?.release()
+const ttl = (version) => ({ ttlMs: 90_000 * version })
+const failing = { 'isolation/starvation': 'A process near the server can starve a distant one.' }
+
+const rights = {
+  callback: 'caller',
+  run: (locks, { key, id }, { callback }) => locks.run(key, (held) => callback(id, held.signal)),
+  waits: {
+    'acquire: signal': (locks, key, limit) => release(locks.acquire(key, limit)),
+    'tryAcquire: signal': (locks, key, limit) => release(locks.tryAcquire(key, limit)),
+    async 'tryAcquire: waitMs'(locks, key, limit) {
+      check(await release(locks.tryAcquire(key, limit)), 'a free key was called taken')
+    },
+    'run: signal': (locks, key, limit) => locks.run(key, () => {}, limit),
+    'run: waitMs': (locks, key, limit) => locks.run(key, () => {}, limit),
+  },
+  reads: { list: (locks) => locks.list()[Symbol.asyncIterator]().next() },
+} as const
 
 export const probes = [
   probe({
+    ...rights,
     name: 'locks',
     covers: ['lock'],
+    keys: 'exclusive',
+    define: ({ node, version }) => lock(node, 'account', ttl(version)),
+    waits: {
+      ...rights.waits,
+      'acquireAll: signal': (locks, key, limit) => release(locks.acquireAll([key, 'b'], limit)),
+      'acquireAll: waitMs': (locks, key, limit) => release(locks.acquireAll([key, 'b'], limit)),
+    },
+    failing,
+  }),
+  ...['read', 'write'].map((side) =>
+    probe({
+      ...rights,
+      name: 'locks',
+      variant: side,
+      covers: ['readWriteLock'],
+      engines: ['redis'],
+      keys: side === 'read' ? 'repeatable' : 'exclusive',
+      define: ({ node, version }) => readWriteLock(node, 'prices', ttl(version))[side],
+    }),
+  ),
+  probe({
+    ...rights,
+    name: 'semaphores',
+    covers: ['semaphore'],
+    engines: ['redis', 'postgres', 'mysql'],
+    keys: 'repeatable',
+    define: ({ node, version }) =>
+      semaphore(node, 'bank', { ...ttl(version), permits: 1 + version }),
+  }),
+  probe({
+    name: 'fencing',
+    covers: ['httpFence'],
+    engines: ['postgres'],
     callback: 'caller',
     keys: 'exclusive',
-    define: ({ node, version }) => lock(node, 'account', { ttlMs: 60_000 * version }),
-    run: (locks, { key, id }, { callback }) => locks.run(key, (held) => callback(id, held.signal)),
-    waits: {
-      'acquire: signal': (locks, key, limit) => release(locks.acquire(key, limit)),
-      'tryAcquire: waitMs': (locks, key, limit) => release(locks.tryAcquire(key, limit)),
+    define: ({ node, version }) => httpFence(node, 'report', ttl(version)),
+    async run(fence, { key, id }, { callback }) {
+      const request = { headers: fenceHeaders({ token: 7n }) }
+      const refusal = await fence.handle(key, request, ({ signal }) => callback(id, signal))
+      if (refusal) throw Object.assign(new Error(await refusal.text()), { outcome: 'not-applied' })
     },
-    failing: {
-      'shutdown/drain': 'A stop frees the key under running code.',
-      'shutdown/busy': 'A stop frees the key under running code.',
-      'deadlines/silent': '`waitMs` waits for a silent server.',
-      'deadlines/long limit': 'An outage of ten seconds ends a longer `waitMs`.',
-      'isolation/starvation': 'A process near the server can starve a distant one.',
-    },
-    reads: { list: (locks) => locks.list()[Symbol.asyncIterator]().next() },
+    failing,
   }),
 ]

@@ -1,0 +1,59 @@
+/**
+ * Reads the holders of a lock's keys from the store.
+ */
+import { CapabilityMissingError } from '../../errors.ts'
+import type { LeaseStore } from '../../ports/lease-store.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+
+export interface RightHolder {
+  readonly key: string
+  /** The holder's machine and process. */
+  readonly holder: string
+  /** The time until the lease expires. Absent on engines that tie leases to a session. */
+  readonly remainingMs?: number
+}
+
+/** The number of concurrent reads in `list`. */
+const readsAtOnce = 50
+
+export async function requireInspection(
+  node: HoldfastNode,
+  subject: string,
+): Promise<LeaseStore & Required<Pick<LeaseStore, 'inspection'>>> {
+  const store = await node.port('leases')
+  const { inspection } = store
+  if (inspection !== undefined) return { ...store, inspection }
+  throw new CapabilityMissingError(
+    `${subject} cannot be listed or evicted: this engine cannot list its leases (inspection); use the engine's own tools`,
+  )
+}
+
+export async function* listHolders(
+  node: HoldfastNode,
+  subject: string,
+  prefix: string,
+): AsyncIterable<RightHolder> {
+  const store = await requireInspection(node, subject)
+  let page: { readonly after?: string } | undefined = {}
+  while (page !== undefined) {
+    const { names, next } = await store.inspection.list(prefix, page)
+    for (let from = 0; from < names.length; from += readsAtOnce) {
+      yield* await readHolders(store, names.slice(from, from + readsAtOnce), prefix)
+    }
+    page = next === undefined ? undefined : { after: next }
+  }
+}
+
+async function readHolders(
+  store: LeaseStore,
+  names: readonly string[],
+  prefix: string,
+): Promise<readonly RightHolder[]> {
+  const results = await Promise.all(names.map((name) => store.read(name)))
+  return results.flatMap((holders, index) =>
+    holders.map(({ holder, remainingMs }) => {
+      const key = names[index]?.slice(prefix.length) ?? ''
+      return remainingMs === undefined ? { key, holder } : { key, holder, remainingMs }
+    }),
+  )
+}
