@@ -107,7 +107,9 @@ type JsonOptions<Value> = OptionsFor<NoInfer<AsJson<Value>>, Value> & {
   readonly codec?: undefined
 }
 interface AllOptions<Value, Input> extends Omit<CacheOptions<Value>, 'schema'> {
+  /** Validates values, and gives them their type. */
   readonly schema?: SchemaOption<Value, Input>
+  /** Reads the value from its source on a miss. */
   readonly load?: Load<NoInfer<Input>>
 }
 

@@ -135,13 +135,13 @@ export interface ChildOptions<Result> extends FlowCallOptions, CompensationOptio
    * @defaultValue false
    */
   readonly detached?: boolean
-  /** As in `begin`. */
+  /** The priority of the child, as in `begin`. */
   readonly priority?: number
-  /** As in `begin`. */
+  /** The group of the child, such as a tenant, as in `begin`. */
   readonly group?: string
-  /** As in `begin`. */
+  /** The delay before the child starts, as in `begin`. */
   readonly delayMs?: number
-  /** As in `begin`. */
+  /** The search labels of the child, as in `begin`. */
   readonly tags?: JobTags
 }
 

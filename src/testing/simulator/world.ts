@@ -161,7 +161,7 @@ export interface SimulateOptions {
   readonly faultsMax?: number
   /** A run fails if it has not ended this long after healing. Default 600_000. */
   readonly livenessMs?: number
-  /** Runs every failing seed, and one in `twiceEvery` (default 50) passing ones, twice. */
+  /** Runs every failing seed, and one in `twiceEvery` passing ones, twice. Default 50. */
   readonly twiceEvery?: number
   /** Stop after this many failing seeds. Default 1. */
   readonly failuresMax?: number
