@@ -21,6 +21,7 @@ function anchorsOf(page: string): string[] {
 }
 
 it('links lead to files and headings that exist', () => {
+  const anchors = new Map<string, string[]>()
   const broken = pages().flatMap((page) =>
     [
       ...prose(page)
@@ -30,7 +31,9 @@ it('links lead to files and headings that exist', () => {
       .filter(([, link, anchor]) => {
         const target = link === '' ? page : join(dirname(page), link)
         if (!existsSync(join(root, target))) return true
-        return anchor !== undefined && target.endsWith('.md') && !anchorsOf(target).includes(anchor)
+        if (anchor === undefined || !target.endsWith('.md')) return false
+        if (!anchors.has(target)) anchors.set(target, anchorsOf(target))
+        return !anchors.get(target).includes(anchor)
       })
       .map(([link]) => `${page}: ${link}`),
   )
