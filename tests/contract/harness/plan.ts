@@ -24,8 +24,12 @@ const selected = new RegExp(process.env.HOLDFAST_PROBES ?? '')
 const files = Object.entries(import.meta.glob('../probes/**/*.probe.ts')).filter(([path]) =>
   selected.test(path),
 )
-export const probes: Probe[] = (await Promise.all(files.map(([, load]) => load()))).flatMap(
-  (file) => file.probes,
+const loaded = await Promise.all(files.map(([, load]) => load()))
+export const probes: Probe[] = loaded.flatMap((file) => file.probes)
+/** The functions that need no probe, with the reason. */
+export const unprobed: Record<string, string> = Object.assign(
+  {},
+  ...loaded.map((file) => file.unprobed),
 )
 
 export const titleOf = ({ name, variant }: Probe) => (variant ? `${name} (${variant})` : name)
