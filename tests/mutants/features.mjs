@@ -465,9 +465,9 @@ export const features = [
   mutant(
     'node-closes-ports-first',
     'node',
-    'src/node/holdfast.ts',
-    'const failures = [...(await parts.stop(',
-    'await ports.close()\n    const failures = [...(await parts.stop(',
+    'src/node/shutdown.ts',
+    'parts.beginStop()',
+    'await ports.close()\n  parts.beginStop()',
     'a node that stops closes its engines before its locks are released',
   ),
   mutant(
@@ -481,7 +481,7 @@ export const features = [
   mutant(
     'node-leaves-tasks-behind',
     'node',
-    'src/node/holdfast.ts',
+    'src/node/shutdown.ts',
     'await tasks.waitForIdle(',
     'void tasks.waitForIdle(',
     'engines are closed while a lock that gave up waiting still stands in line',
