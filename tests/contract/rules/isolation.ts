@@ -1,7 +1,7 @@
 /**
  * Rule 4. A failure of one key, server, destination or callback does not stop the others, and no caller starves.
  */
-import { check, eventually, names, pause, watch } from '../harness/checks.ts'
+import { check, eventually, names, pause, watch, within } from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 
 const completeOthers = (own) =>
@@ -54,8 +54,18 @@ export const isolation: Rule = {
         const near = await scene.warm()
         const far = await scene.start()
         await far.complete('far')
-        far.link.delay(100)
-        scene.behave = () => pause(100)
+        // The distant process loses every race for a free key. With a fixed latency, it would win some by luck.
+        scene.behave = async ({ process }) => {
+          far.link.heal()
+          if (process === far) return
+          await pause(40)
+          far.link.hold('requests')
+          await pause(60)
+          const turn = scene.calls.length
+          void within(300, () => scene.calls.length > turn).then(
+            (isTaken) => isTaken || far.link.heal(),
+          )
+        }
         const repeat = async (own, name, times) => {
           for (const id of names(name, times)) await own.run('hot', id)
         }

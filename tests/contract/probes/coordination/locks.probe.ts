@@ -5,7 +5,7 @@ import {
   readWriteLock,
   semaphore,
 } from '../../../../src/coordination/index.ts'
-import { check } from '../../harness/checks.ts'
+import { check, names, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 
 const release = async (acquiring) => (await acquiring)?.release()
@@ -60,6 +60,18 @@ export const probes = [
     keys: 'repeatable',
     define: ({ node, version }) =>
       semaphore(node, 'bank', { ...ttl(version), permits: 1 + version }),
+    cases: {
+      async 'isolation/crowded key'(scene) {
+        const { node } = await scene.start()
+        const seats = semaphore(node, 'seats', { permits: 1, ttlMs: 60_000 })
+        await seats.acquire('hot')
+        for (const _ of names('waiter', 10_000)) watch(seats.acquire('hot'))
+        await succeeds(seats.tryAcquire('free'), 'a call for a free key')
+      },
+    },
+    failing: {
+      'isolation/crowded key': '10,000 waiters for one key make it refuse all other keys.',
+    },
   }),
   probe({
     name: 'fencing',

@@ -1,0 +1,69 @@
+import { barrier, latch } from '../../../../src/coordination/index.ts'
+import { check, pause, succeeds, watch } from '../../harness/checks.ts'
+import { probe } from '../../probe.ts'
+import { endsOnTime } from './shared.ts'
+
+const meeting = ({ node }) => barrier(node, 'meeting', { parties: 3, ttlMs: 60_000 })
+
+export const probes = [
+  probe({
+    name: 'barriers',
+    covers: ['barrier'],
+    engines: ['redis'],
+    callers: 10,
+    define: ({ node, version }) =>
+      barrier(node, 'stocktake', { parties: 2, ttlMs: 60_000 * version }),
+    run: (rounds, { key }) => Promise.all([rounds.enter(key), rounds.enter(key)]),
+    waits: { 'enter: signal': (rounds, key, limit) => rounds.enter(key, limit) },
+    cases: {
+      async 'shutdown/waiting party'(scene) {
+        const [leaving, staying] = [await scene.warm(), await scene.warm()]
+        const left = watch(meeting(leaving).enter('key'))
+        await pause(300)
+        const waiting = meeting(staying).enter('key')
+        watch(waiting)
+        await pause(300)
+        leaving.link.delay(50)
+        await succeeds(leaving.node.stop({ drainMs: 120_000 }), 'stop()')
+        await succeeds(
+          Promise.all([waiting, meeting(staying).enter('key'), meeting(staying).enter('key')]),
+          'the round',
+        )
+        check(left.error?.code === 'closed', `the party ended with: ${left.error?.message}`)
+      },
+      async 'deadlines/waiting party'(scene) {
+        const own = await scene.warm()
+        const patience = new AbortController()
+        const enter = meeting(own).enter('key', { signal: patience.signal })
+        await pause(300)
+        own.link.hold()
+        patience.abort()
+        await endsOnTime({ enter })
+      },
+    },
+  }),
+  probe({
+    name: 'barriers',
+    variant: 'latch',
+    covers: ['latch'],
+    engines: ['redis'],
+    define: ({ node, version }) =>
+      latch(node, 'imported', { parties: 2, retainMs: 600_000 * version }),
+    async run(imported, { key }) {
+      for (const id of ['products', 'prices']) await imported.countDown(key, { id })
+      await imported.wait(key)
+    },
+    waits: { 'wait: signal': (imported, key, limit) => imported.wait(key, limit) },
+    cases: {
+      async 'shutdown/sent count'(scene) {
+        const { feature, link, node } = await scene.warm()
+        link.delay(100)
+        watch(feature.wait('never'))
+        await succeeds(
+          Promise.all([feature.countDown('late', { id: 'a' }), node.stop({ drainMs: 120_000 })]),
+          'a count before stop()',
+        )
+      },
+    },
+  }),
+]

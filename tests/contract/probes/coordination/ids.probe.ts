@@ -1,0 +1,62 @@
+import { counter, hybridClock, sequence, snowflake } from '../../../../src/coordination/index.ts'
+import { check, succeeds } from '../../harness/checks.ts'
+import { probe } from '../../probe.ts'
+
+function checkUnique(scene, value) {
+  const issued = scene.once('issued', () => new Set())
+  check(!issued.has(value), `${value} was issued twice`)
+  issued.add(value)
+}
+const name = 'ids and counters'
+const next = async (ids, _, { scene }) => checkUnique(scene, await ids.next())
+
+export const probes = [
+  probe({
+    name,
+    covers: ['counter'],
+    keys: 'repeatable',
+    define: ({ node, version }) => counter(node, 'stock', { retainMs: 600_000 * version }),
+    run: async (stock, { key, id }, { scene }) =>
+      checkUnique(scene, `${key} ${await stock.add(key, 1, { id })}`),
+    reads: { get: (stock, key) => stock.get(key) },
+    cases: {
+      async 'shutdown/sent change'(scene) {
+        const own = await scene.warm()
+        own.link.delay(100)
+        await succeeds(
+          Promise.all([own.run('late'), own.node.stop({ drainMs: 120_000 })]),
+          'a change before stop()',
+        )
+      },
+    },
+  }),
+  probe({
+    name,
+    variant: 'sequence',
+    covers: ['sequence'],
+    engines: ['postgres'],
+    define: ({ node, version }) => sequence(node, 'customer', { step: version === 1 ? 1 : 10 }),
+    run: next,
+  }),
+  probe({
+    name,
+    variant: 'snowflake',
+    covers: ['snowflake'],
+    engines: ['postgres'],
+    define: ({ node }) => snowflake(node, 'order'),
+    run: next,
+  }),
+  probe({
+    name: 'logical clocks',
+    covers: ['hybridClock'],
+    isExperimental: true,
+    engines: ['redis'],
+    define: ({ node }) => hybridClock(node, 'orders'),
+    run: async (clock) => check((await clock.now()) < (await clock.now()), 'the clock stood still'),
+  }),
+]
+
+export const unprobed = {
+  gaplessSequence:
+    "It updates one row in the caller's own transaction, and has no callback, limit or background work.",
+}
