@@ -18,14 +18,21 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { type Optional, withDefault } from '../../ports/options/defaults.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
-import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
+import {
+  type HeldLease,
+  type LeaseHolder,
+  leaseHolder,
+} from '../../primitives/lease/lease-holder.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { anySignal, onAbort } from '../../runtime/lifecycle/shared-signal.ts'
+import { scheduleTimeout, settledWithin } from '../../runtime/sleep.ts'
 import { scopedKey } from '../ids/tool-part.ts'
 import { ttlMsDefault } from '../lock/keyed-leases.ts'
 import { type BarrierRecord, breakRound, joinRound, leaveRound, roundState } from './rounds.ts'
-import { awaitRecord, changeRecord } from './shared-record.ts'
+import { abortError, awaitRecord, changeRecord } from './shared-record.ts'
 
 const names = optionNames<BarrierOptions>({ parties: true, ttlMs: true }, { count: 'parties' })
 
@@ -46,12 +53,15 @@ export interface Barrier {
    * Resolves when all parties have entered. Aborting `signal` before then withdraws this party, and the others keep waiting.
    * @param key 1 to 200 characters.
    * @throws {LeaseLostError} a waiting party crashed, or this one was paused for longer than `ttlMs`.
+   * @throws {OutcomeUnknownError} `signal` aborted, and the engine did not confirm the withdrawal within a second.
    */
   enter(key: string, options?: Waiting): Promise<void>
 }
 
 const space = 'barrier'
 const retainMs = 604_800_000
+/** How long an aborted party waits to learn whether it has withdrawn or passed. */
+const withdrawMs = 1_000
 
 /**
  * Defines a distributed barrier: each caller of `enter` waits until `parties` callers have entered the same key.
@@ -85,15 +95,19 @@ function createBarrier(
 ): Barrier & Part {
   const { runtime, observer } = node
   const subject = `the barrier "${name}"`
-  const part = createLifecycle(subject, {
+  const call = `enter() of ${subject}`
+  const entries = new Set<Promise<void>>()
+  const { running: part, stopping } = createLifecycle(subject, {
+    // Waiting parties withdraw before their leases end, or the others would take the stop for a crash.
+    drain: (drainMs) => settledWithin(runtime.timers, drainMs, Promise.allSettled(entries)),
     close: (reason) => holder?.close(reason as ClosedError),
-  }).running
+  })
   const pollOutage = trackOutage(node, { task: `the wait for ${subject}`, signal: part.signal })
   let holder: LeaseHolder | undefined
 
   async function open(): Promise<LeaseHolder> {
     const store = await node.port('leases')
-    part.signal.throwIfAborted()
+    stopping.throwIfAborted()
     holder ??= leaseHolder(runtime, store, { ttlMs, observer, subject })
     return holder
   }
@@ -102,10 +116,16 @@ function createBarrier(
     const address = { space, key: scopedKey(name, key) }
     const [records, leases] = [await node.port('records'), await node.port('leases')]
     const change = (next: (record: BarrierRecord) => BarrierRecord | undefined) =>
-      changeRecord<BarrierRecord>(runtime, records, address, (before) => {
-        const value = next(before ?? { rounds: [] })
-        return value && { value, expiresInMs: retainMs, wakes: value.rounds[0]?.state !== 'open' }
-      })
+      changeRecord<BarrierRecord>(
+        runtime,
+        records,
+        address,
+        (before) => {
+          const value = next(before ?? { rounds: [] })
+          return value && { value, expiresInMs: retainMs, wakes: value.rounds[0]?.state !== 'open' }
+        },
+        part.signal,
+      )
     async function breakIfCrashed(waiting: string | undefined): Promise<void> {
       if (waiting === undefined || waiting === party) return
       if ((await leases.read(`barrier/${waiting}`)).length > 0) return
@@ -114,6 +134,7 @@ function createBarrier(
     // If all waiting parties have crashed, none was left to notice it, and they must not count towards this round.
     const [latest] = (await change(() => undefined))?.rounds ?? []
     if (latest?.state === 'open') await breakIfCrashed(latest.here[0])
+    if (signal.aborted) throw abortError(signal)
     const newId = (): string => runtime.random.id('barrier-round').slice(0, 16)
     const joined = await change((record) => joinRound(record, party, parties, newId))
     let round = joined?.rounds.find(({ here }) => here.includes(party))
@@ -155,22 +176,61 @@ function createBarrier(
     )
   }
 
+  async function takePart(
+    key: string,
+    party: string,
+    lease: HeldLease,
+    signals: readonly AbortSignal[],
+  ): Promise<void> {
+    try {
+      await arriveAndWait(key, party, anySignal([stopping, lease.signal, ...signals]))
+    } catch (error) {
+      lease.assertHeld()
+      throw error
+    } finally {
+      await lease[Symbol.asyncDispose]()
+    }
+  }
+
+  /** Lets the caller leave `withdrawMs` after its signal has aborted. The withdrawal goes on. */
+  async function limitWithdrawal(entry: Promise<void>, signal: AbortSignal): Promise<void> {
+    const overdue = new AbortController()
+    let timer: Timer | undefined
+    function startTimer(): void {
+      timer = scheduleTimeout(runtime.timers, withdrawMs, () => overdue.abort(signal.reason))
+    }
+    const unlisten = onAbort(signal, startTimer)
+    if (signal.aborted) startTimer()
+    try {
+      await limitCall(
+        runtime,
+        { subject: call, signal: overdue.signal, outcome: 'unknown' },
+        () => entry,
+      )
+    } finally {
+      unlisten()
+      timer?.cancel()
+    }
+  }
+
   return {
     async enter(key, waitOptions) {
       requireText(`key of the barrier "${name}"`, key, 200)
       requireOptions('options', waitOptions)
-      checkSignalOption(node, `enter() of ${subject}`, waitOptions)
-      const signals = waitOptions?.signal ? [waitOptions.signal] : []
+      checkSignalOption(node, call, waitOptions)
+      const signal = waitOptions?.signal
       const party = runtime.random.id('barrier-party').slice(0, 16)
-      const lease = await (await open()).acquire(`barrier/${party}`, { signal: signals[0] })
-      try {
-        await arriveAndWait(key, party, anySignal([part.signal, lease.signal, ...signals]))
-      } catch (error) {
-        lease.assertHeld()
-        throw error
-      } finally {
-        await lease[Symbol.asyncDispose]()
-      }
+      const leases = await limitCall(
+        runtime,
+        { subject: call, signal, outcome: 'not-applied' },
+        open,
+      )
+      const lease = await leases.acquire(`barrier/${party}`, { signal })
+      const entry = takePart(key, party, lease, signal ? [signal] : []).finally(() =>
+        entries.delete(entry),
+      )
+      entries.add(entry)
+      await (signal ? limitWithdrawal(entry, signal) : entry)
     },
     ...part,
     async start() {

@@ -13,11 +13,13 @@ import {
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { scopedKey } from '../ids/tool-part.ts'
-import { createLeasePart } from '../lock/lock.ts'
-import { awaitRecord, changeRecord } from './shared-record.ts'
+import { awaitRecord, type Change, changeRecord } from './shared-record.ts'
 
 const names = optionNames<LatchOptions>(
   { parties: true, retainMs: true },
@@ -81,7 +83,8 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
     return scopedKey(name, key)
   }
   return node.part('latch', name, options, () => {
-    const part = createLeasePart(`latch "${name}"`, [])
+    const calls = trackCalls(node, subject)
+    const part = createLifecycle(subject, { drain: calls.drain }).running
     const pollOutage = trackOutage(node, {
       task: `the wait for ${subject}`,
       responseTimeoutMs: 3_000,
@@ -95,22 +98,29 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
         const { id } = countOptions
         requireText('id', id, 100)
         part.signal.throwIfAborted()
-        const records = await node.port('records')
-        await changeRecord<LatchRecord>(node.runtime, records, { space, key: path }, (before) => {
+        function addParty(before: LatchRecord | undefined): Change<LatchRecord> | undefined {
           const { ids = [], isOpen = false } = before ?? {}
           const count = new Set([...ids, id]).size
           const isLast = count >= parties
           if (isOpen || (ids.includes(id) && !isLast)) return undefined
           const value = isLast ? { ids: [], isOpen: true, count } : { ids: [...ids, id], isOpen }
           return { value, expiresInMs: retainMs, wakes: isLast }
-        })
+        }
+        await calls.run(async () =>
+          changeRecord(
+            node.runtime,
+            await node.port('records'),
+            { space, key: path },
+            addParty,
+            part.signal,
+          ),
+        )
       },
       async wait(key: string, waitOptions?: Waiting) {
         const path = recordKey(key)
         requireOptions('options', waitOptions)
         checkSignalOption(node, `wait() of ${subject}`, waitOptions)
         const signals = waitOptions?.signal ? [part.signal, waitOptions.signal] : [part.signal]
-        const records = await node.port('records')
         let arrived = 0
         function isOpen(record: LatchRecord | undefined): boolean {
           const other = record?.count ?? parties
@@ -122,7 +132,20 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
         const waitsLong = (): void =>
           node.observer.event('partiesMissing', { name, key, parties, arrived })
         const options = { pollMs, outage: pollOutage, signal: anySignal(signals), waitsLong }
-        await awaitRecord(node.runtime, records, { space, key: path }, isOpen, options)
+        const limit = {
+          subject: `wait() of ${subject}`,
+          signal: waitOptions?.signal,
+          outcome: 'not-applied',
+        } as const
+        await limitCall(node.runtime, limit, async () =>
+          awaitRecord(
+            node.runtime,
+            await node.port('records'),
+            { space, key: path },
+            isOpen,
+            options,
+          ),
+        )
       },
       ...part,
     }

@@ -38,6 +38,7 @@ const failuresMax = 14
 /**
  * @param change returns the next value, or `undefined` if nothing is left to do. It must be idempotent, because it is called
  * again after an unknown outcome.
+ * @param stopped ends the retries.
  * @returns the current value.
  */
 export async function changeRecord<Value extends object>(
@@ -45,11 +46,13 @@ export async function changeRecord<Value extends object>(
   records: RecordStore,
   address: RecordAddress,
   change: (before: Value | undefined) => Change<Value> | undefined,
+  stopped?: AbortSignal,
 ): Promise<Value | undefined> {
   /** A later error must not say that nothing happened. */
   let unknownError: unknown
   for (let tries = 1, failures = 0; ; tries += 1) {
     try {
+      stopped?.throwIfAborted()
       const record = await records.get(address.space, address.key)
       const before = record && parseRecord<Value>(address, record.value)
       const next = change(before)
@@ -66,7 +69,8 @@ export async function changeRecord<Value extends object>(
       if (failures >= failuresMax) throw unknownError ?? error
     }
     // Back off after a conflict or a store failure.
-    await sleep(runtime.timers, backoffMs(backoff, runtime.random, 'meeting-retry', tries))
+    const pauseMs = backoffMs(backoff, runtime.random, 'meeting-retry', tries)
+    await sleep(runtime.timers, pauseMs, { signal: stopped }).catch(() => {})
   }
 }
 
@@ -125,7 +129,7 @@ function isTransient(error: unknown): boolean {
   return error.code === 'unavailable' || error.code === 'busy' || error.outcome === 'unknown'
 }
 
-function abortError({ reason }: AbortSignal): unknown {
+export function abortError({ reason }: AbortSignal): unknown {
   if (isHoldfastError(reason) && reason.code === 'closed') return reason
   return new CancelledError('the wait was aborted', { cause: reason })
 }

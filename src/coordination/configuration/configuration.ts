@@ -26,11 +26,14 @@ import {
   versionedValues,
 } from '../../ports/versioned.ts'
 import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
+import { orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 import {
@@ -60,7 +63,7 @@ export interface Configuration<Value> extends Observed<Value> {
   /**
    * Changes the value by compare-and-set. `change` gets a copy, must be synchronous, and is called again after a
    * conflict. With a schema, only the fields that it changes are rewritten, as the schema's input. A function without a
-   * parameter also replaces a stored value that fails the schema.
+   * parameter also replaces a stored value that fails the schema. One process's updates apply in the order of the calls.
    * @returns the stored value.
    */
   update(change: (present: Value) => Value): Promise<Value>
@@ -154,7 +157,9 @@ function createConfiguration<Value>(
   const subject = `the configuration "${name}"`
   const values = versionedValues(node, subject, options)
   const inputs = versionedValues(node, subject, { ...options, schema: undefined as never })
-  const lifecycle = createLifecycle(subject, { close: () => removeSnapshot() })
+  const calls = trackCalls(node, subject)
+  const inOrder = orderByKey()
+  const lifecycle = createLifecycle(subject, { drain: calls.drain, close: () => removeSnapshot() })
   const watchers = subscribers()
   const initial = deepCopy(options.initial)
   let current = initial
@@ -238,8 +243,13 @@ function createConfiguration<Value>(
   }
 
   async function update(change: (present: Value) => Value): Promise<Value> {
-    lifecycle.signal.throwIfAborted()
+    lifecycle.stopping.throwIfAborted()
     requireFunction(`change of the configuration "${name}"`, change)
+    return calls.run(() => inOrder(name, () => compareAndSet(change)))
+  }
+
+  async function compareAndSet(change: (present: Value) => Value): Promise<Value> {
+    lifecycle.signal.throwIfAborted()
     const records = await node.port('records')
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = await readConfiguration(records, name)
@@ -271,7 +281,9 @@ function createConfiguration<Value>(
       const stopSignal =
         signal === undefined ? lifecycle.signal : anySignal([signal, lifecycle.signal])
       if (stopSignal.aborted) return
-      await start()
+      await untilAborted(start(), stopSignal).catch((error: unknown) => {
+        if (!stopSignal.aborted) throw error
+      })
       const changes = notifier(runtime.timers)
       const stopListening = watchers.add(changes.notify)
       try {

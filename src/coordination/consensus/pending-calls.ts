@@ -14,6 +14,7 @@ import {
   type CancellableWait,
   cancellableWait,
 } from '../../protocol-hosts/raft/cancellable-wait.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
@@ -74,7 +75,7 @@ export class PendingCalls<Item, Result> {
     )
     const entry: PendingCall<Item, Result> = { call, wait, unknownAttempts: 0 }
     this.pending.add(entry)
-    if (!this.isSending) void this.sendAll()
+    if (!this.isSending) void withoutContext(this.runtime.timers, () => this.sendAll())
     return wait.promise
   }
 

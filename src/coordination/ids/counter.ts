@@ -10,6 +10,7 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import type { Addition, RecordStore } from '../../ports/record-store.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { recordAmount } from './counter-amounts.ts'
 import { createToolPart, scopedKey } from './tool-part.ts'
 
@@ -84,6 +85,7 @@ export function counter(node: HoldfastNode, name: string, options: CounterOption
 }
 
 function createCounter(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
+  const calls = trackCalls(node, `the counter "${name}"`)
   const rejections = new Set<string>()
   const subjects = {
     add: `add() of the counter "${name}"`,
@@ -110,41 +112,53 @@ function createCounter(node: HoldfastNode, name: string, retainMs: number): Coun
     if (id !== undefined) requireText('id', id, 200)
     const bounds = { ...(min === undefined ? {} : { min }), ...(max === undefined ? {} : { max }) }
     const once = id === undefined ? {} : { id, retainMs }
-    const records = await node.port('records')
-    const addition = { by, ...bounds, ...once }
-    if (id === undefined) return addWithRetries(records, recordKey, addition)
-    const onRejected = await recordAmount(
-      { records, timers: node.runtime.timers, signal, rejections },
-      `the key "${key}" of the counter "${name}"`,
-      { space, key: recordKey, by, id, retainMs },
-    )
-    const number = await addWithRetries(records, recordKey, addition)
-    if (number === undefined) onRejected()
-    return number
+    const end = calls.begin()
+    try {
+      const records = await node.port('records')
+      const addition = { by, ...bounds, ...once }
+      if (id === undefined) return await addWithRetries(records, recordKey, addition)
+      const onRejected = await recordAmount(
+        { records, timers: node.runtime.timers, signal, rejections },
+        `the key "${key}" of the counter "${name}"`,
+        { space, key: recordKey, by, id, retainMs },
+      )
+      const number = await addWithRetries(records, recordKey, addition)
+      if (number === undefined) onRejected()
+      return number
+    } finally {
+      end()
+    }
   }
 
-  return createToolPart(`counter "${name}"`, (requireOpen, closed) => ({
-    async add(key, by, options) {
-      requireOpen()
-      requireOptions('options', options)
-      checkCallOptions(node, subjects.add, options, tryAddNames)
-      const number = await tryAdd(closed, key, by, options)
-      if (number !== undefined) return number
-      const limit = (options?.min ?? options?.max) === undefined ? '2^63' : 'its min or max'
-      throw new LimitExceededError(`the counter "${name}" would pass ${limit} at "${key}"`)
-    },
-    async tryAdd(key, by, options) {
-      requireOpen()
-      checkCallOptions(node, subjects.tryAdd, options, tryAddNames)
-      return tryAdd(closed, key, by, options)
-    },
-    async get(key) {
-      requireOpen()
-      const recordKey = path(key)
-      const record = await (await node.port('records')).get(space, recordKey)
-      return BigInt(record?.value ?? 0)
-    },
-  }))
+  return createToolPart(
+    `counter "${name}"`,
+    (requireOpen, closed) => ({
+      async add(key, by, options) {
+        requireOpen()
+        requireOptions('options', options)
+        checkCallOptions(node, subjects.add, options, tryAddNames)
+        const number = await tryAdd(closed, key, by, options)
+        if (number !== undefined) return number
+        const limit = (options?.min ?? options?.max) === undefined ? '2^63' : 'its min or max'
+        throw new LimitExceededError(`the counter "${name}" would pass ${limit} at "${key}"`)
+      },
+      async tryAdd(key, by, options) {
+        requireOpen()
+        checkCallOptions(node, subjects.tryAdd, options, tryAddNames)
+        return tryAdd(closed, key, by, options)
+      },
+      async get(key) {
+        requireOpen()
+        const recordKey = path(key)
+        const record = await calls.run(async () =>
+          (await node.port('records')).get(space, recordKey),
+        )
+        return BigInt(record?.value ?? 0)
+      },
+    }),
+    undefined,
+    calls,
+  )
 }
 
 /** An addition with an id is retried after an unknown outcome. */

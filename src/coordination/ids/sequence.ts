@@ -7,6 +7,7 @@ import { requireInteger, requireNode, requireOptions, requireText } from '../../
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { createToolPart, requireDurableRecords, scopedKey } from './tool-part.ts'
 
@@ -67,6 +68,7 @@ export function sequence(
 
 function createSequence(node: HoldfastNode, name: string, step: number): Sequence & Part {
   const title = `sequence "${name}"`
+  const calls = trackCalls(node, `the ${title}`)
   const segments: { next: bigint; readonly last: bigint }[] = []
   const prefetchOutage = trackOutage(node, {
     task: `the prefetch of the ${title}`,
@@ -120,7 +122,7 @@ function createSequence(node: HoldfastNode, name: string, step: number): Sequenc
         for (;;) {
           const [segment] = segments
           if (segment === undefined) {
-            await reserve()
+            await calls.run(reserve)
             continue
           }
           const number = segment.next
@@ -132,5 +134,6 @@ function createSequence(node: HoldfastNode, name: string, step: number): Sequenc
       },
     }),
     () => requireDurableRecords(node, title),
+    calls,
   )
 }

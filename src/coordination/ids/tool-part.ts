@@ -1,25 +1,31 @@
 /**
- * Helpers for features with the role `createToolPart`, which run no background work. They check their engine at startup, and reject
+ * Helpers for features with the role `tool`, which run no background work. They check their engine at startup, and reject
  * calls after they stop.
  */
 
 import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
+import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 
 /**
  * @param title for messages, such as `sequence "customer"`.
  * @param createMethods receives a check that each method must call first.
+ * @param calls the requests that a stop waits for.
  */
 export function createToolPart<Methods extends object>(
   title: string,
   createMethods: (requireOpen: () => void, closed: AbortSignal) => Methods,
   start: () => Promise<unknown> = async () => {},
+  calls?: RunningCalls,
 ): Methods & Part {
-  const { running, signal } = createLifecycle(`the ${title}`)
+  const { running, stopping, signal } = createLifecycle(
+    `the ${title}`,
+    calls && { drain: calls.drain },
+  )
   return {
-    ...createMethods(() => signal.throwIfAborted(), signal),
+    ...createMethods(() => stopping.throwIfAborted(), signal),
     ...running,
     start: () => start().then(() => {}),
   }

@@ -8,6 +8,7 @@ import type { TryAcquireOptions } from '../../primitives/lease/lease-holder.ts'
 import { responseGraceMs } from '../../primitives/lease/wait-queue.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
 const reopenMs = 500
@@ -43,7 +44,11 @@ export async function openWithin(
       const leftMs = remaining().waitMs
       if (!leftMs || !isTransient(error)) throw error
       outage.failed(error)
-      await sleep(node.runtime.timers, Math.min(leftMs, reopenMs), { signal })
+      // After an abort or a stop, the next round throws.
+      const ended = signal ? anySignal([signal, node.signal]) : node.signal
+      await sleep(node.runtime.timers, Math.min(leftMs, reopenMs), { signal: ended }).catch(
+        () => {},
+      )
     }
   }
 }

@@ -30,6 +30,8 @@ import {
   SnapshotMachine,
   type UnconfirmedMember,
 } from '../../protocols/chandy-lamport/snapshot-machine.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -98,7 +100,7 @@ export function createSnapshotPart<State, Message>(
   const others = members.filter((member) => member !== self)
   const application = wrapCallbacks(node, name, options, () => part.signal.aborted)
   const machine = new SnapshotMachine({ self, incarnation, members, application })
-  const { request, flushSoon, ...part } = createHostPart(node, name, machine)
+  const { request, restores, flushSoon, ...part } = createHostPart(node, name, machine)
   return {
     ...part,
     role: 'worker',
@@ -127,19 +129,25 @@ export function createSnapshotPart<State, Message>(
           `the snapshot "${name}" has no option restore; expected a function`,
         )
       }
-      await request(snapshot, timeoutMs, signal)
+      await restores.run(() => request(snapshot, timeoutMs, signal))
     },
   }
 }
 
 function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachine) {
-  const { timers } = node.runtime
+  const { clock, timers } = node.runtime
+  const restores = trackCalls(node, `the snapshot "${name}"`)
+  let drainedAtMs = 0
   const pending: PendingRequests = new Map()
   const host = openOnce(() => open(node, name, machine, pending))
   const lifecycle = createLifecycle(`the snapshot "${name}"`, {
-    async close(_, drainMs) {
+    drain(drainMs) {
+      drainedAtMs = clock.monotonicMs() + drainMs
+      return restores.drain(drainMs)
+    },
+    async close() {
       const running = await host.settled()
-      if (running !== undefined) await drain(node, running, drainMs)
+      if (running !== undefined) await drain(node, running, drainedAtMs - clock.monotonicMs())
       for (const [member, messages] of machine.undelivered())
         node.observer.event('snapshotMessagesDropped', { name, member, messages })
     },
@@ -148,7 +156,7 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
   let isFlushDue = false
 
   async function opened(): Promise<Host> {
-    lifecycle.signal.throwIfAborted()
+    lifecycle.stopping.throwIfAborted()
     return host()
   }
 
@@ -160,8 +168,13 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
   /** Takes a cut, or restores the given one. */
   async function request(cut: GlobalSnapshot | undefined, timeoutMs: number, signal?: AbortSignal) {
     requireInteger('timeoutMs', timeoutMs, 1, 3_600_000)
-    const { run } = await opened()
     const subject = `the ${cut ? 'restore' : 'snapshot'} of "${name}"`
+    const endMs = clock.monotonicMs() + timeoutMs
+    const { run } = await limitCall(
+      node.runtime,
+      { subject, signal, timeoutMs, outcome: 'not-applied' },
+      opened,
+    )
     const stopSignal = anySignal(signal ? [signal, lifecycle.signal] : [lifecycle.signal])
     const cancelled = () =>
       new CancelledError(`${subject} was cancelled`, { cause: stopSignal.reason })
@@ -176,7 +189,7 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
       done.notify()
     })
     run((_, nowMs) => (cut ? machine.restore(nowMs, number, cut) : machine.snapshot(nowMs, number)))
-    await done.wait({ timeoutMs, signal: stopSignal })
+    await done.wait({ timeoutMs: Math.max(1, endMs - clock.monotonicMs()), signal: stopSignal })
     pending.delete(number)
     if (result !== undefined) return result
     const missing = `${subject} has no answer from ${machine.abandon(number).join(', ')}`
@@ -189,6 +202,8 @@ function createHostPart(node: HoldfastNode, name: string, machine: SnapshotMachi
 
   return {
     request,
+    /** A restore that a stop cuts off leaves only some members reset. */
+    restores,
     /** Batches the messages of one tick. */
     flushSoon(): void {
       if (!isFlushDue) timers.defer(flush)

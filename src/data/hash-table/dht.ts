@@ -21,6 +21,7 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
@@ -108,8 +109,15 @@ function createDhtPart<Value>(
   const values = versionedValues(node, `a value of ${subject}`, options)
   const labels = { table: name }
   const opened = openOnce(async () => (await loadMember()).openMember(node, name, copies))
+  const writes = trackCalls(node, subject)
   const lifecycle = createLifecycle(subject, {
-    drain: async (drainMs) => (await opened.settled())?.leave(drainMs),
+    async drain(drainMs) {
+      const { clock } = node.runtime
+      const endMs = clock.monotonicMs() + drainMs
+      // The rest of the time is for handing the values over.
+      await writes.drain(drainMs / 2)
+      await (await opened.settled())?.leave(Math.max(0, endMs - clock.monotonicMs()))
+    },
   })
 
   function open(): Promise<HashTableMember> {
@@ -143,7 +151,9 @@ function createDhtPart<Value>(
       requireLength(`a value of ${subject} as JSON`, value, 262_144)
       const member = await open()
       const stamp = Math.floor(node.runtime.clock.wallMs())
-      const { holders, isInDoubt } = await member.set({ key, value, retainMs, stamp })
+      const { holders, isInDoubt } = await writes.run(() =>
+        member.set({ key, value, retainMs, stamp }),
+      )
       if (holders.length >= member.majority()) return
       if (holders.length === 0 && !isInDoubt)
         throw new LimitExceededError(`the processes of ${subject} are full, or are stopping`)

@@ -13,9 +13,11 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { CallResult, Request } from '../../protocols/keyspace/types.ts'
 import { type Vector, zeroVector } from '../../protocols/keyspace/vector.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { assignShards } from './placement.ts'
 import type { ReplicaHost } from './replica-host.ts'
@@ -94,22 +96,56 @@ export function createReplicatedStore(
     )
   }
 
+  /** The opening counts towards `timeoutMs`. */
+  async function openAndCall(request: Request, options: CallOptions): Promise<CallResult> {
+    const { runtime } = node
+    const { timeoutMs } = definition
+    const endMs = runtime.clock.monotonicMs() + timeoutMs
+    const { signal } = options
+    await limitCall(
+      runtime,
+      { subject: `opening ${subject}`, signal, timeoutMs, outcome: 'not-applied' },
+      open,
+    )
+    const overdue = new AbortController()
+    const timer = runtime.timers.schedule(Math.max(0, endMs - runtime.clock.monotonicMs()), () =>
+      overdue.abort(),
+    )
+    try {
+      return await call(
+        request,
+        options,
+        signal ? anySignal([signal, overdue.signal]) : overdue.signal,
+      )
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  async function call(
+    request: Request,
+    options: CallOptions = {},
+    cancel = options.signal,
+  ): Promise<CallResult> {
+    const { signal, atLeast, shard: targetShard } = options
+    if (signal?.aborted) throw abortedWaitError(signal)
+    const host = opened.current
+    if (host === undefined) return openAndCall(request, options)
+    stopping.throwIfAborted()
+    if (inFlight.size >= callsMax)
+      throw new LimitExceededError(`${callsMax} calls of ${subject} are in flight already`)
+    const shard = targetShard ?? host.shardOf(request.key)
+    const shardRequest = atLeast === undefined ? request : { ...request, atLeast: atLeast[shard] }
+    const pending = host.request(shard, shardRequest, cancel)
+    inFlight.add(pending)
+    const response = await pending
+    inFlight.delete(pending)
+    if (response.status === 'ok' || response.status === 'conflict') return response
+    throw toError(response, signal)
+  }
+
   return {
-    async call(request, { signal, atLeast, shard: targetShard } = {}) {
-      if (signal?.aborted) throw abortedWaitError(signal)
-      const host = opened.current ?? (await untilAborted(open(), signal))
-      stopping.throwIfAborted()
-      if (inFlight.size >= callsMax)
-        throw new LimitExceededError(`${callsMax} calls of ${subject} are in flight already`)
-      const shard = targetShard ?? host.shardOf(request.key)
-      const shardRequest = atLeast === undefined ? request : { ...request, atLeast: atLeast[shard] }
-      const pending = host.request(shard, shardRequest, signal)
-      inFlight.add(pending)
-      const response = await pending
-      inFlight.delete(pending)
-      if (response.status === 'ok' || response.status === 'conflict') return response
-      throw toError(response, signal)
-    },
+    call,
     position: () =>
       opened.current?.position() ??
       assignShards(definition).map(({ length }) => zeroVector(length)),

@@ -202,14 +202,14 @@ export class ManagedLease implements RenewableLease {
   }
 
   private releaseInStore(): Promise<boolean> {
-    const { runtime, store, ttlMs, observer, renewals } = this.context
+    const { runtime, observer, renewals } = this.context
     const { name, token, holder } = this.fields
     const wasHeld = this.checkHeld(runtime.clock.monotonicMs())
     if (wasHeld) this.end('released')
     else if (this.context.isClosed) return Promise.resolve(false)
     const released = wasHeld
       ? this.queue.release(this.lease)
-      : releaseLease(runtime, store, this.lease, ttlMs)
+      : releaseLease(this.context, this.lease)
     return released.then(
       (inTime) => {
         renewals.remove(this)

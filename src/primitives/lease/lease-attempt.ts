@@ -7,6 +7,7 @@ import type { Lease, LeaseAnswer, LeaseStore, PlaceInLine } from '../../ports/le
 import { backoffMs } from '../../runtime/backoff.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
+import type { HolderContext } from './types.ts'
 
 const withdrawTriesMax = 6
 const withdrawBackoff = { baseMs: 100, capMs: 3_200, jitter: 'equal' } as const
@@ -73,19 +74,20 @@ export class LeaseAttempt implements PlaceInLine {
 }
 
 /** Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter. */
-export async function releaseLease(
-  { clock, timers, random }: Runtime,
-  store: LeaseStore,
-  lease: Lease,
-  ttlMs: number,
-): Promise<boolean> {
+export async function releaseLease(context: HolderContext, lease: Lease): Promise<boolean> {
+  const { store, ttlMs } = context
+  const { clock, timers, random } = context.runtime
   const endMs = clock.monotonicMs() + Math.min(ttlMs, releaseMsMax)
   for (let failures = 1; ; failures += 1) {
     try {
       return (await store.release(lease)).held
     } catch (error) {
       const pauseMs = backoffMs(releaseBackoff, random, 'lease-release', failures)
-      if (!isTransient(error) || clock.monotonicMs() + pauseMs >= endMs) throw error
+      if (
+        !isTransient(error) ||
+        clock.monotonicMs() + pauseMs >= Math.min(endMs, context.retriesEndMs)
+      )
+        throw error
       await sleep(timers, pauseMs)
     }
   }

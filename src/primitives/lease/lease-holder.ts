@@ -101,6 +101,8 @@ export interface TryAcquireOptions {
 
 /** Calls of one holder that may wait at the same time, over all names. */
 const waitersMax = 10_000
+/** Below the time for which a stopping node waits. It then cancels its timers, and a retry would never end. */
+const closeRetriesMs = 2_000
 const noLimit = Number.POSITIVE_INFINITY
 
 /**
@@ -221,6 +223,7 @@ export function leaseHolder(
     },
     async close(reason) {
       closed ??= reason
+      context.retriesEndMs = clock.monotonicMs() + closeRetriesMs
       unpublish()
       longWaitMonitor?.close()
       for (const queue of [...queues.values(), ...tryOnceQueues]) queue.close(closed)
@@ -262,6 +265,7 @@ function createContext(
     sharing: shared === undefined ? (capacity === 1 ? undefined : { capacity }) : { shared },
     onLost: lost,
     releases: new Set(),
+    retriesEndMs: noLimit,
     isClosed: false,
   }
 }

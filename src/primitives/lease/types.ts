@@ -66,6 +66,8 @@ export interface HolderContext {
   readonly onLost: (name: string, reason: LeaseLostError) => void
   /** The releases in flight, including those of lost leases. */
   readonly releases: Set<Promise<unknown>>
+  /** When failed releases are given up. `Infinity` until the holder closes. */
+  retriesEndMs: number
   /** The holder is closed, and must not call the store any more. */
   isClosed: boolean
 }

@@ -110,17 +110,17 @@ export class LeaseWaitQueue {
    * @returns `false` if the lease was already gone.
    */
   release(lease: Lease): Promise<boolean> {
-    const { runtime, store, ttlMs, fair } = this.context
+    const { runtime, store, fair } = this.context
     this.held -= 1
     if (this.waiters.length === 0 || this.attempt !== undefined) {
       this.cleanUpIfEmpty()
-      return releaseLease(runtime, store, lease, ttlMs)
+      return releaseLease(this.context, lease)
     }
     const attempt = this.newAttempt()
     const nowMs = runtime.clock.monotonicMs()
     if (!fair && nowMs - this.handoverSinceMs > handoverMsMax) {
       this.handoverSinceMs = nowMs
-      const released = releaseLease(runtime, store, lease, ttlMs)
+      const released = releaseLease(this.context, lease)
       void this.acquireLoop(
         attempt,
         released.then(() => ({ askAgainInMs: yieldMs })),
@@ -135,7 +135,7 @@ export class LeaseWaitQueue {
     )
     return response.then(
       ({ held }) => held,
-      () => releaseLease(runtime, store, lease, ttlMs),
+      () => releaseLease(this.context, lease),
     )
   }
 

@@ -4,6 +4,7 @@
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Machine } from '../../protocols/machine.ts'
 import type { Timer } from '../../runtime/clock.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { openPeers } from './peers.ts'
 import type { Peer, PeerOptions, Peers } from './types.ts'
 
@@ -29,7 +30,14 @@ export interface MachineHost<Hosted, Message> {
   close(): Promise<void>
 }
 
-export async function hostMachine<Hosted extends Machine<Message, Event>, Message, Event>(
+export function hostMachine<Hosted extends Machine<Message, Event>, Message, Event>(
+  node: HoldfastNode,
+  options: MachineHostOptions<Hosted, Message, Event>,
+): Promise<MachineHost<Hosted, Message>> {
+  return withoutContext(node.runtime.timers, () => openHost(node, options))
+}
+
+async function openHost<Hosted extends Machine<Message, Event>, Message, Event>(
   node: HoldfastNode,
   options: MachineHostOptions<Hosted, Message, Event>,
 ): Promise<MachineHost<Hosted, Message>> {
@@ -43,7 +51,8 @@ export async function hostMachine<Hosted extends Machine<Message, Event>, Messag
     try {
       return step(machine, clock.monotonicMs())
     } finally {
-      if (!isFlushing) flush()
+      // The timers and connections that this creates serve all later callers.
+      if (!isFlushing) withoutContext(timers, flush)
     }
   }
 

@@ -10,6 +10,7 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { processHold } from '../../runtime/lifecycle/process-hold.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 
@@ -77,7 +78,10 @@ export function observedPart<State, Source extends StateSource<State>>(
       const stopSignal =
         signal === undefined ? lifecycle.signal : anySignal([signal, lifecycle.signal])
       if (stopSignal.aborted) return
-      const source = await opened()
+      const source = await untilAborted(opened(), stopSignal).catch((error: unknown) => {
+        if (!stopSignal.aborted) throw error
+      })
+      if (!source) return
       const changes = notifier(timers)
       const unsubscribe = source.subscribe(changes.notify)
       try {

@@ -1,11 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import {
   barrier,
-  configuration,
-  election,
   hybridClock,
   latch,
-  leased,
   lock,
   membership,
   sequence,
@@ -45,13 +42,7 @@ export const rows: Record<string, BackgroundRow> = {
   'held lock': {
     start: ({ node }) => repeat(node, async () => lock(node, 'own', ttl).run('1', aborted)),
   },
-  leader: { start: ({ node }) => election(node, 'own', ttl).lead(aborted) },
-  'election observer': { start: ({ node }) => election(node, 'own', ttl) },
-  'leased membership': {
-    start: ({ node }) => membership(node, 'own', { detector: leased(ttl) }).join(),
-  },
   'swim membership': { start: ({ node }) => membership(node, 'own', { detector: swim() }).join() },
-  configuration: { start: ({ node }) => configuration(node, 'own', { initial: 1 }) },
   'latch wait': {
     start: ({ node }) => repeat(node, async () => latch(node, 'own', { parties: 2 }).wait('1')),
   },

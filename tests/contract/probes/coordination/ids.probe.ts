@@ -52,7 +52,7 @@ export const probes = [
     isExperimental: true,
     engines: ['redis'],
     define: ({ node }) => hybridClock(node, 'orders'),
-    run: async (clock) => check((await clock.now()) < (await clock.now()), 'the clock stood still'),
+    run: async (clock, _, { scene }) => checkUnique(scene, await clock.now()),
   }),
 ]
 

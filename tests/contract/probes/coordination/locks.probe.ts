@@ -5,7 +5,7 @@ import {
   readWriteLock,
   semaphore,
 } from '../../../../src/coordination/index.ts'
-import { check, names, succeeds, watch } from '../../harness/checks.ts'
+import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 
 const release = async (acquiring) => (await acquiring)?.release()
@@ -38,6 +38,23 @@ export const probes = [
       ...rights.waits,
       'acquireAll: signal': (locks, key, limit) => release(locks.acquireAll([key, 'b'], limit)),
       'acquireAll: waitMs': (locks, key, limit) => release(locks.acquireAll([key, 'b'], limit)),
+    },
+    cases: {
+      async 'shutdown/outage'(scene) {
+        const [holding, opening] = [await scene.warm(), await scene.define()]
+        opening.link.cut()
+        const calls = [
+          holding.feature.run('a', holding.link.cut),
+          opening.feature.tryAcquire('b', { waitMs: 120_000 }),
+        ].map(watch)
+        await pause(200)
+        await Promise.all([holding, opening].map(({ node }) => node.stop({ drainMs: 0 })))
+        await eventually(
+          () => calls.every((call) => call.isSettled),
+          'a retry never ended after stop()',
+          5_000,
+        )
+      },
     },
     failing,
   }),
