@@ -9,7 +9,9 @@ const invoiceLock = lock(node, 'invoice', { ttlMs: 10_000 })
 const first = await invoiceLock.acquire('42')
 console.log('held:', first.isHeld())
 console.log('a second holder:', await invoiceLock.tryAcquire('42'))
-console.log('another invoice is free:', (await invoiceLock.tryAcquire('43')) !== undefined)
+const other = await invoiceLock.tryAcquire('43')
+console.log('another invoice is free:', other !== undefined)
+await other?.release()
 
 // An operator takes it away. The next holder has a larger token, so a database that compares tokens refuses the first one.
 await invoiceLock.evict('42')
@@ -17,4 +19,5 @@ const second = await invoiceLock.acquire('42')
 console.log('the token grew:', second.token > first.token)
 console.log('the first holder still had it:', await first.release())
 
-await node.stop() // releases what is held
+await second.release()
+await node.stop()

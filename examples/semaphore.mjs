@@ -22,4 +22,5 @@ const stockLock = lock(node, 'stock', { ttlMs: 10_000, fair: true }) // first co
 const held = await stockLock.acquire('soap')
 await held.reenter().release() // each entry is released once
 console.log('held after the inner release:', held.isHeld())
+await held.release()
 await node.stop()

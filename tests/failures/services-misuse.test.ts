@@ -117,11 +117,11 @@ it('an unknown option warns once, with the nearest name', async () => {
   await withNode(
     async ({ node }) => {
       const invoices = coordination.lock(node, 'invoice', ttl)
-      for (const key of ['1', '2']) await invoices.run(key, () => {}, { waitMs: 100 })
+      for (const key of ['1', '2']) await invoices.run(key, () => {}, { timeoutMs: 100 })
     },
     { observe },
   )()
-  expect(events).toMatchObject([{ option: 'waitMs', suggestion: 'signal' }])
+  expect(events).toMatchObject([{ option: 'timeoutMs', suggestion: 'waitMs' }])
 })
 
 it(

@@ -59,7 +59,8 @@ function redrivePart<Payload>(node: HoldfastNode, queue: Queue<Payload>): Part {
     await watching
   }
   return {
-    role: 'worker',
+    // A source stops first, so its lock does not delay the shutdown.
+    role: 'source',
     signal,
     async start() {
       watching = watch()

@@ -15,7 +15,8 @@ import {
 import { notifier, subscribers } from '../../runtime/notifier.ts'
 
 export interface HostedGossip extends Pick<StateSource<unknown>, 'subscribe' | 'ready'> {
-  close(drainMs: number): Promise<void>
+  /** @param needsPeer also warns if there is no peer to hand over to. */
+  close(drainMs: number, needsPeer: boolean): Promise<void>
 }
 
 /** How long the start waits to agree with a peer. */
@@ -102,19 +103,21 @@ export async function hostGossip(
     first.markApplied(first.version())
   })
 
-  async function close(drainMs: number): Promise<void> {
+  async function close(drainMs: number, needsPeer: boolean): Promise<void> {
     starting.abort()
     await caughtUp
     first.close(new ClosedError(`the gossip "${name}" was stopped`))
     unpublish()
-    if (!(await syncWithPeer('stopping', drainMs))) observer.event('gossipNotHandedOver', { name })
+    const isAlone = host.peers.current().length + host.peers.namesakes().length === 1
+    if (!(await syncWithPeer('stopping', drainMs)) || (needsPeer && isAlone))
+      observer.event('gossipNotHandedOver', { name })
     await host.close()
   }
 
   return {
     subscribe: changes.add,
     ready: first.waitUntilApplied,
-    close: (drainMs) => (closing ??= close(drainMs)),
+    close: (drainMs, needsPeer) => (closing ??= close(drainMs, needsPeer)),
   }
 }
 

@@ -96,15 +96,16 @@ export function gossip<State>(
       async open() {
         const { hostGossip } = await loadHost()
         const hosted = await hostGossip(node, name, replica, everyMs)
-        return { ...hosted, state: () => state, close: () => hosted.close(drainMs) }
+        return { ...hosted, state: () => state, close: () => hosted.close(drainMs, isUnshared()) }
       },
     })
+    /** It has changes, and has not finished opening. */
+    const isUnshared = (): boolean => part.source === undefined && replica.tree.count > 0
     const stop: Running['stop'] = async (stopOptions) => {
       drainMs = drainMsOf(stopOptions)
       const isFirst = !part.signal.aborted
       await part.stop()
-      const isUnshared = part.source === undefined && replica.tree.count > 0
-      if (isFirst && isUnshared) node.observer.event('gossipNotHandedOver', { name })
+      if (isFirst && isUnshared()) node.observer.event('gossipNotHandedOver', { name })
     }
     return {
       get state() {

@@ -119,7 +119,7 @@ for (const engine of ['redis', 'postgres'] as const) {
       for await (const { key } of two?.list() ?? []) listed.push(key)
       expect(listed).toEqual(['42'])
       expect(await two?.evict('42')).toBe(true)
-      expect((await two?.acquire('42'))?.token).toBeGreaterThan(held?.token ?? 0n)
+      expect(await two?.run('42', ({ token }) => token)).toBeGreaterThan(held?.token ?? 0n)
       expect(await held?.release()).toBe(false)
     })
 

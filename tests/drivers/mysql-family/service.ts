@@ -19,7 +19,7 @@ export function serviceOn(engine: MysqlEngine, uri: string, options: PoolOptions
   const observe = [{ event: (name, fields) => void events.push({ name, ...fields }) }]
   const node = holdfast({ namespace: 'shop', otherwise: driver, observe })
   onTestFinished(async () => {
-    await node.stop()
+    await node.stop({ drainMs: 1_000 })
     await pool.end().catch(() => {}) // a connection was cut
   })
   const named = (wanted: string) => events.filter(({ name }) => name === wanted)

@@ -91,7 +91,7 @@ engineSuite('postgres', 'metrics on Postgres', () => {
     const registry = new Registry()
     const observe = [prometheus(registry)]
     const node = holdfast({ namespace: 'metrics', otherwise: postgres(pool), observe })
-    onTestFinished(() => node.stop())
+    onTestFinished(() => node.stop({ drainMs: 0 }))
     await node.port('leases')
     await expectExhausted(registry, 'postgres', () => pool.connect())
     expect(missingIn(await registry.metrics())).toContain('holdfast_queue_oldest_seconds')

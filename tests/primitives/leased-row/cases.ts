@@ -41,7 +41,7 @@ export function setUp(place, { open, max = 1, ...engines } = {}) {
   const ends = []
   onTestFinished(async () => {
     await Promise.all(ends.map((end) => end()))
-    await node.stop()
+    await node.stop({ drainMs: 1_000 })
   })
   const invoices = lock(node, 'invoice', { ttlMs: 600_000 })
   const { pg, mysql2 } = clients[place.dialect]
