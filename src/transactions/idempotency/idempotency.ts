@@ -2,7 +2,7 @@
  * Idempotency keys: a request that arrives twice takes effect once, and both callers get the same response.
  */
 
-import { CancelledError, CapabilityMissingError, type Refusal } from '../../errors.ts'
+import { CapabilityMissingError, type Refusal } from '../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
@@ -24,11 +24,13 @@ import {
   requireCodec,
 } from '../../ports/values/codec.ts'
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
 import { computeFingerprint } from './fingerprint.ts'
 import {
+  claimLimit,
   createIdempotentKeys,
   type IdempotentAnswer,
   type IdempotentKeys,
@@ -121,7 +123,8 @@ export interface Idempotency<Chosen = undefined> {
 
 export interface IdempotentRunOptions extends Waiting {
   /**
-   * How long to wait for the response of a concurrent call before returning `in-progress`. 0 to 600_000.
+   * How long to wait for the response of a concurrent call before returning `in-progress`. Above 0, it also
+   * waits out an outage of the store, and fails if the store has not answered one second later. 0 to 600_000.
    * @defaultValue 0
    */
   readonly waitMs?: number
@@ -192,17 +195,17 @@ function createIdempotency(
   readonly [misuseContext]: MisuseContext
 } {
   const { runtime, observer } = node
+  const calls = trackCalls(node, `the idempotency "${name}"`)
   const lifecycle = createLifecycle(`the idempotency "${name}"`, {
-    async drain(drainMs, reason) {
-      await settledWithin(runtime.timers, drainMs, Promise.allSettled([...running]))
-      keys?.abort(reason)
+    drain: calls.drain,
+    async close(reason) {
+      await keys?.abort(reason)
+      await responses.close()
     },
-    close: () => responses.close(),
   })
   const values = createSerializer(node, `a value of idempotency "${name}"`, codec)
   const runSubject = `run() of idempotency "${name}"`
   const subject = `the request of idempotency "${name}"`
-  const running = new Set<Promise<unknown>>()
   const keepMs = 2 * Math.max(retainMs, 2 * ttlMs)
   const responses: ResponseStore = createResponseStore({
     node,
@@ -232,16 +235,10 @@ function createIdempotency(
       retainMs,
       values,
       kept: responses,
+      track: calls.run,
       refusalIsFinal,
     })
     return keys
-  }
-
-  function track<Value>(work: Promise<Value>): Promise<Value> {
-    running.add(work)
-    const done = (): void => void running.delete(work)
-    work.then(done, done)
-    return work
   }
 
   async function run<Response>(
@@ -257,28 +254,33 @@ function createIdempotency(
     checkOptionNames(node, runSubject, options, runNames)
     const { waitMs = 0, signal } = options ?? {}
     requireInteger('waitMs', waitMs, 0, 600_000)
-    const fingerprint = await computeFingerprint(request, {
-      context: node,
-      subject,
-      scope: options?.[requestScope],
-    })
-    if (signal?.aborted)
-      throw new CancelledError('aborted before it began', { cause: signal.reason })
-    // Each call gets its own signal, because Node.js warns about many listeners on one.
-    const stopSignal =
-      waitMs === 0 ? undefined : anySignal([lifecycle.stopping, signal].flatMap(toList))
-    const key = keyOf(id)
-    const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
-    return (await open()).run<Response>(key, keyRequest, (attempt) =>
-      observer.span(`run ${name}`, { attributes: { name, id } }, () =>
-        work(toPublicAttempt(key, attempt, responses, values)),
-      ),
-    )
+    // This covers the call until its first claim, which is tracked by itself.
+    const end = calls.begin()
+    try {
+      const fingerprint = await computeFingerprint(request, {
+        context: node,
+        subject,
+        scope: options?.[requestScope],
+      })
+      const opened = keys ?? (await limitCall(runtime, claimLimit(name, { waitMs, signal }), open))
+      // Each call gets its own signal, because Node.js warns about many listeners on one.
+      const stopSignal =
+        waitMs === 0 ? signal : anySignal([lifecycle.stopping, signal].flatMap(toList))
+      const key = keyOf(id)
+      const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
+      return opened.run<Response>(key, keyRequest, (attempt) =>
+        observer.span(`run ${name}`, { attributes: { name, id } }, () =>
+          work(toPublicAttempt(key, attempt, responses, values)),
+        ),
+      )
+    } finally {
+      end()
+    }
   }
 
   return {
     ...lifecycle.running,
-    run: (...request: Parameters<typeof run>) => track(run(...request)),
+    run,
     start: () => open().then(() => {}),
     [hasId]: async (id: string) => (await open()).has(keyOf(id)),
     [misuseContext]: node,

@@ -13,6 +13,7 @@ import { type Observer, silentObserver } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
+import { type CallLimit, limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -57,8 +58,8 @@ export interface IdempotentKeys {
   ): Promise<IdempotentAnswer<Response>>
   /** Whether a call has claimed the key. */
   has(key: string): Promise<boolean>
-  /** Aborts the signals of all attempts. */
-  abort(reason: unknown): void
+  /** Aborts the signals of all attempts, and releases their keys. Never rejects. */
+  abort(reason: unknown): Promise<unknown>
 }
 
 export interface IdempotentKeysOptions {
@@ -74,6 +75,8 @@ export interface IdempotentKeysOptions {
   /** Default: JSON. */
   readonly values?: Serializer
   readonly kept?: CommittedResponses
+  /** Wraps each claim with its attempt, but not the wait for another attempt. */
+  readonly track?: <Result>(turn: () => Promise<Result>) => Promise<Result>
   /** A refusal also proves that earlier attempts had no effect. Default `false`. */
   readonly refusalIsFinal?: boolean
 }
@@ -109,18 +112,38 @@ const pollBackoff = { baseMs: 25, capMs: 250 }
 /** The number of write conflicts after which a claim gives up. Each means that another writer made progress. */
 const conflictsMax = 20
 const reclaimBatchMax = 100
+/** How long after `waitMs` the store may still answer, so that a short wait gets its one try. */
+const responseMs = 1_000
+
+/** The limit of a request before the work. Without `waitMs`, only the driver's timeout applies. */
+export function claimLimit(
+  name: string,
+  { waitMs, signal }: Pick<KeyRequest, 'waitMs' | 'signal'>,
+  remainingMs: number = waitMs,
+): CallLimit<unknown> {
+  const timeoutMs = waitMs === 0 ? undefined : Math.max(0, Math.ceil(remainingMs)) + responseMs
+  return { subject: `run() of idempotency "${name}"`, signal, timeoutMs, outcome: 'not-applied' }
+}
+
+const releaseLate = (claimed: ClaimResult): unknown =>
+  claimed && 'attempt' in claimed && claimed.attempt.release()
+
+const isOutage = (error: unknown): boolean =>
+  isHoldfastError(error) && (error.code === 'unavailable' || error.outcome === 'unknown')
+
 export function createIdempotentKeys(
   runtime: Runtime,
   records: RecordStore,
   options: IdempotentKeysOptions,
 ): IdempotentKeys {
   const { clock, timers, random } = runtime
-  const { name, observer = silentObserver, holdMs, retainMs } = options
+  const { name, observer = silentObserver, holdMs, retainMs, track = (turn) => turn() } = options
   const { values = createSerializer({ observer }, `a value of idempotency "${name}"`) } = options
   const heartbeats = trackOutage(
     { runtime, observer },
     { task: `heartbeat of idempotency "${name}"` },
   )
+  const claims = trackOutage({ runtime, observer }, { task: `claim of idempotency "${name}"` })
   const settings: KeySettings = {
     runtime,
     records,
@@ -178,18 +201,23 @@ export function createIdempotentKeys(
     }
   }
 
-  /** Claims the key if it is new or released. A new key takes one write. */
+  /**
+   * Claims the key if it is new or released. A new key takes one write.
+   * @param unanswered the owners in this call's earlier claims that may have been written. No work runs under them.
+   */
   async function claim(
     key: string,
     keyRequest: KeyRequest,
-    first: StoredRecord | undefined,
+    isFirst: boolean,
+    unanswered: string[],
   ): Promise<ClaimResult> {
-    let stored = first
+    let stored = isFirst ? undefined : await records.get(space, key)
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = stored && decodeKey(key, stored.value)
       if (before !== undefined) requireSameRequest(key, keyRequest, before)
       if (before?.answer !== undefined) return { response: before.answer }
-      if (before?.owner !== undefined) {
+      const isOwn = before?.owner !== undefined && unanswered.includes(before.owner)
+      if (before?.owner !== undefined && !isOwn) {
         if (!(await reclaimExpired())) return undefined
         stored = await records.get(space, key)
         continue
@@ -199,11 +227,12 @@ export function createIdempotentKeys(
       const record = {
         request,
         exact,
-        attempts: (before?.attempts ?? 0) + 1,
+        attempts: (before?.attempts ?? 0) + (isOwn ? 0 : 1),
         owner,
         saved: before?.saved,
       }
       const sentMs = clock.monotonicMs()
+      unanswered.push(owner)
       const put = await putOrFind(records, {
         space,
         key,
@@ -212,6 +241,7 @@ export function createIdempotentKeys(
         dueInMs: holdMs,
         expiresInMs: openExpiryMs(settings),
       })
+      unanswered.pop()
       if ('version' in put) {
         return { attempt: createKeyAttempt(settings, key, record, put.version, sentMs) }
       }
@@ -241,38 +271,59 @@ export function createIdempotentKeys(
   ): Promise<AttemptResult | undefined> {
     const { waitMs, signal } = keyRequest
     const untilMs = clock.monotonicMs() + waitMs
-    let stored: StoredRecord | undefined
-    for (let polls = 1; ; polls += 1) {
-      const claimed = await claim(key, keyRequest, stored)
-      if (claimed !== undefined && 'response' in claimed) {
+    const unanswered: string[] = []
+    let failure: unknown
+
+    async function takeTurn(
+      isFirst: boolean,
+    ): Promise<AttemptResult | typeof superseded | undefined> {
+      let claimed: ClaimResult
+      try {
+        const limit = {
+          ...claimLimit(name, keyRequest, untilMs - clock.monotonicMs()),
+          undo: releaseLate,
+        }
+        claimed = await limitCall(runtime, limit, () => claim(key, keyRequest, isFirst, unanswered))
+        failure = undefined
+        claims.recovered()
+      } catch (error) {
+        if (waitMs === 0 || !isOutage(error)) throw error
+        failure = error
+        claims.failed(error)
+      }
+      if (claimed === undefined) return undefined
+      if ('response' in claimed) {
         observer.count('idempotentReplays', { name })
         return { status: 'replayed', response: claimed.response }
       }
-      if (claimed !== undefined) {
-        const { attempt } = claimed
-        const { attempts } = attempt.record
-        if (attempts > 1) observer.event('idempotentTakeover', { name, attempts })
-        running.add(attempt)
-        onWork()
-        scheduleHeartbeats()
-        const done = await runAttempt(attemptOptions, key, attempt, work).finally(() => {
-          running.delete(attempt)
-          ended.notify(key)
-        })
-        if (done !== superseded) return done
-        observer.event('idempotentAttemptLost', { name, attempts })
-      } else {
-        const remainingMs = untilMs - clock.monotonicMs()
-        if (remainingMs <= 0) return undefined
-        const pauseMs = withJitterMs(
-          exponentialMs(pollBackoff, polls),
-          0.25,
-          random,
-          'idempotency-poll',
-        )
-        await waitForChange(key, Math.min(remainingMs, pauseMs), signal)
-      }
-      stored = await records.get(space, key)
+      const { attempt } = claimed
+      const { attempts } = attempt.record
+      if (attempts > 1) observer.event('idempotentTakeover', { name, attempts })
+      running.add(attempt)
+      onWork()
+      scheduleHeartbeats()
+      const done = await runAttempt(attemptOptions, key, attempt, work).finally(() => {
+        running.delete(attempt)
+        ended.notify(key)
+      })
+      if (done === superseded) observer.event('idempotentAttemptLost', { name, attempts })
+      return done
+    }
+
+    for (let polls = 1; ; polls += 1) {
+      const done = await track(() => takeTurn(polls === 1))
+      if (done === superseded) continue
+      if (done !== undefined) return done
+      const remainingMs = untilMs - clock.monotonicMs()
+      if (remainingMs <= 0 && failure !== undefined) throw failure
+      if (remainingMs <= 0) return undefined
+      const pauseMs = withJitterMs(
+        exponentialMs(pollBackoff, polls),
+        0.25,
+        random,
+        'idempotency-poll',
+      )
+      await waitForChange(key, Math.min(remainingMs, pauseMs), signal)
     }
   }
 
@@ -293,7 +344,11 @@ export function createIdempotentKeys(
     },
     has: async (key) => (await records.get(space, key).catch(throwReadError)) !== undefined,
     abort(reason) {
-      for (const attempt of running) attempt.abort(reason)
+      const attempts = [...running]
+      running.clear()
+      for (const attempt of attempts) attempt.abort(reason)
+      // If a release fails, the lease expires.
+      return Promise.allSettled(attempts.map((attempt) => attempt.release()))
     },
   }
 }

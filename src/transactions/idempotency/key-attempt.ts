@@ -9,7 +9,13 @@ import type { RecordStore, RecordWrite, StoredRecord } from '../../ports/record-
 import type { Serializer } from '../../ports/values/serializer.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { encodeKey, encodeProgress, type KeyRecord, type StoredResponse } from './key-record.ts'
+import {
+  decodeKey,
+  encodeKey,
+  encodeProgress,
+  type KeyRecord,
+  type StoredResponse,
+} from './key-record.ts'
 
 /** What all attempts of an idempotency share. */
 export interface KeySettings {
@@ -103,6 +109,7 @@ export function createKeyAttempt(
   let renewedAtMs = sentMs
   let isRenewing = false
   let hasEnded = false
+  let isCompleted = false
   /** Created lazily, because most work never reads the signal. */
   let controller: AbortController | undefined
   let reason: unknown
@@ -154,7 +161,6 @@ export function createKeyAttempt(
     }
   }
 
-  let saved = record.saved
   let committed: KeyAttempt['committed']
   return {
     record,
@@ -176,18 +182,23 @@ export function createKeyAttempt(
       reason === undefined &&
       clock.monotonicMs() - renewedAtMs < holdMs * (1 - leaseDriftMargin),
     async save(progress) {
+      if (hasEnded && reason !== undefined) throw reason
       const encoded = encodeProgress(key, progress, settings.values)
       const value = encodeKey({ ...record, saved: encoded })
       if (!(await enqueueWrite({ value, ...renewal }))) throw reason
-      saved = encoded
     },
     complete(response) {
+      isCompleted = true
       hasEnded = true
       const value = encodeKey({ request, exact, attempts, answer: response })
       return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
-    release() {
+    async release() {
+      // A stop may release it too, and must not replace its response or its progress.
       hasEnded = true
+      await last
+      if (isCompleted) return true
+      const { saved } = decodeKey(key, text)
       const value = encodeKey({ request, exact, attempts, saved })
       return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
     },

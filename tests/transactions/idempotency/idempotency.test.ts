@@ -121,7 +121,7 @@ describe('idempotency', () => {
   )
 
   it(
-    'stopping the node ends waits at once, lets work end in time, and then aborts it',
+    'stopping the node lets work end in time, and then aborts it and ends the waits',
     withNode(async ({ node, another }) => {
       const leaving = another()
       const charges = idempotency(leaving, 'charge', { ttlMs })
@@ -129,7 +129,7 @@ describe('idempotency', () => {
       const short = charges.run('short', {}, () => sleep(timers, 500).then(() => 'done'))
       const long = charges.run('long', {}, ({ signal }) => sleep(timers, 60_000, { signal }))
       await sleep(timers, 50)
-      const waiting = charges.run('short', {}, async () => 'never', { waitMs: 60_000 })
+      const waiting = charges.run('long', {}, async () => 'never', { waitMs: 60_000 })
       const ended = Promise.allSettled([waiting, long])
       await leaving.stop({ drainMs: 1_000 })
       expect(await short).toEqual({ status: 'executed', response: 'done' })
