@@ -64,8 +64,8 @@ export const concurrencyControl = [
     'store-answers-before-log',
     'storeOptimistic',
     `${store}/store-attempt.ts`,
-    'await durable',
-    'durable.catch(() => {})',
+    'await Promise.race([durable, left])',
+    'void Promise.allSettled([durable, left])',
     'a commit returns before it is durable',
   ),
   mutant(

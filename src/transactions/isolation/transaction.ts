@@ -27,7 +27,9 @@ import {
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { type Database, type Isolation, isolations } from '../../ports/transaction.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { requireSynchronous } from '../../runtime/sqlite/synchronous-work.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'
 import { retryConflicts } from './conflict-retry.ts'
@@ -117,7 +119,13 @@ function createTransactionRunner<Tx>(
   name: string,
   { database, isolation, attemptsMax, timeoutMs }: Required<TransactionRunnerOptions<Tx>>,
 ): TransactionRunner<Tx> & Part {
-  const { timers, tasks } = node.runtime
+  const { timers } = node.runtime
+  const calls = trackCalls(node, `transaction "${name}"`)
+  const {
+    running,
+    stopping,
+    signal: stopped,
+  } = createLifecycle(`transaction "${name}"`, { drain: calls.drain })
   const runSubject = `run() of transaction "${name}"`
 
   async function runAttempt<Result>(
@@ -141,13 +149,11 @@ function createTransactionRunner<Tx>(
     )
     // The failure of a hook must not look like that of the transaction.
     for (const hook of hooks) {
-      // It starts outside the task, to keep the caller's async context.
-      const running = Promise.resolve()
-        .then(() => hook())
+      calls
+        .run(() => Promise.resolve().then(() => hook()))
         .catch((error: unknown) =>
           node.observer.event('afterCommitFailed', { name, ...errorFields(error) }),
         )
-      tasks.spawn('after-commit', async () => void (await running))
     }
     return result as Result
   }
@@ -157,6 +163,7 @@ function createTransactionRunner<Tx>(
     if (database.dialect === 'sqlite' && !database.allowsAsyncWork) requireSynchronous(work)
     requireOptions('options', options)
     checkOptionNames(node, runSubject, options, runOptionNames)
+    stopping.throwIfAborted()
     const limit = new AbortController()
     const { signal } = limit
     const caller = options?.signal
@@ -164,23 +171,28 @@ function createTransactionRunner<Tx>(
     const timer = timers.schedule(timeoutMs, abort)
     if (caller?.aborted) abort()
     caller?.addEventListener('abort', abort)
+    const unlisten = onAbort(stopped, abort)
     try {
       const retry = { name, attemptsMax, signal, isConflict: isSqlConflict }
-      return await retryConflicts(node, retry, (attempt) => runAttempt(work, attempt, signal))
+      return await calls.run(() =>
+        retryConflicts(node, retry, (attempt) => runAttempt(work, attempt, signal)),
+      )
     } catch (error) {
       const isCancelled = isHoldfastError(error) && error.code === 'cancelled'
       if (!isCancelled || !signal.aborted || caller?.aborted) throw error
+      stopped.throwIfAborted()
       throw new DeadlineExceededError(
         'not-applied',
         `transaction "${name}" did not commit within ${timeoutMs} ms`,
       )
     } finally {
       timer.cancel()
+      unlisten()
       caller?.removeEventListener('abort', abort)
     }
   }
 
-  return { ...createLifecycle(`transaction "${name}"`).running, run }
+  return { ...running, run }
 }
 
 /** Serialization failure, deadlock and lock timeout: of Postgres, MySQL, MariaDB, SQLite and Prisma. */

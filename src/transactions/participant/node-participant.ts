@@ -30,6 +30,7 @@ import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { join, runPart } from '../../primitives/join/join.ts'
 import type { StatementRunner } from '../../primitives/join/runner.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackRefusalMarker } from '../../runtime/lifecycle/refusal-markers.ts'
@@ -237,6 +238,8 @@ export function createParticipant(
   const wallMs = (): number => Math.round(runtime.clock.wallMs())
   const resultSubject = `a result of participant "${name}"`
   const onDatabase = databaseParticipant(scope, { ...retention, wallMs }, onRepeat)
+  const subject = `the participant "${name}"`
+  const running = trackCalls(node, subject)
   let calls = 0
 
   /** Also purges two old markers for each call, so that finished ones cannot pile up. */
@@ -305,11 +308,13 @@ export function createParticipant(
       const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
       return runSync(transitions[operation](id, before, work, markerOps(first)))
     }
-    return runSerially(handle, async () => {
-      // The transaction may have ended while this call waited.
-      const runner = statementRunner(tx)
-      return runAsync(transitions[operation](id, await lockWith(runner), work, markerOps(runner)))
-    })
+    return running.run(() =>
+      runSerially(handle, async () => {
+        // The transaction may have ended while this call waited.
+        const runner = statementRunner(tx)
+        return runAsync(transitions[operation](id, await lockWith(runner), work, markerOps(runner)))
+      }),
+    )
   }
 
   /** Records a refusal again after its transaction was rolled back. A duplicate request may have arrived in between. */
@@ -339,7 +344,7 @@ export function createParticipant(
     apply: dispatch('apply') as Participant['apply'],
     confirm: dispatch('confirm') as Participant['confirm'],
     undo: dispatch('undo') as Participant['undo'],
-    ...createLifecycle(`the participant "${name}"`).running,
+    ...createLifecycle(subject, { drain: running.drain }).running,
     async start() {
       await node.nameClaims?.claim('participant', name, database)
       const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })

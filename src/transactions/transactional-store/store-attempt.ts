@@ -2,7 +2,13 @@
  * One attempt of a transaction on the store: the user's work against the scheduler, then the commit into the log.
  */
 
-import { ClosedError, InvalidArgumentError, isRefusal, LimitExceededError } from '../../errors.ts'
+import {
+  ClosedError,
+  InvalidArgumentError,
+  isRefusal,
+  LimitExceededError,
+  OutcomeUnknownError,
+} from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import type { AsJson, IfConcrete } from '../../ports/values/codec.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
@@ -31,7 +37,7 @@ const keysMax = 100_000
 const valueLengthMax = 65_536
 
 interface AttemptOptions {
-  /** Rejects when the work must end. A commit that has begun is not interrupted. */
+  /** Rejects when the work must end. A commit that has begun goes on without its caller. */
   readonly interrupted: Promise<never>
   /** Reports what JSON loses of a value. */
   check(value: unknown, text: string): void
@@ -47,6 +53,7 @@ export async function runStoreAttempt<Value, Result>(
   const { tx, writes, finished, end } = createWorkspace<Value>(scheduled, table, check)
   const working = (async () => work(tx))()
   let durable: Promise<void>
+  let hasWritten = false
   try {
     const [settled] = await Promise.race([interrupted, Promise.allSettled([working])])
     await Promise.race([interrupted, finished()])
@@ -57,12 +64,19 @@ export async function runStoreAttempt<Value, Result>(
       requireInteger('length of the writes as JSON', storedLength(writes), 0, writesLengthMax)
       scheduled.commit(writes)
       durable = log.append(writes)
+      hasWritten = writes.size > 0
     }
   } finally {
     // Others may read the writes before they are durable: their commits come later in the same log.
     end()
   }
-  await durable
+  const left = interrupted.catch((cause: unknown) => {
+    if (!hasWritten) throw cause
+    throw new OutcomeUnknownError('interrupted during its commit, which may have happened', {
+      cause,
+    })
+  })
+  await Promise.race([durable, left])
   const result = await working
   if (isRefusal(result)) throw result
   return result

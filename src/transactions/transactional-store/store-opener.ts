@@ -1,7 +1,11 @@
 /**
  * The copy of a store in memory. It is recovered at the first use, and whenever it is out of date.
  */
+
+import { isHoldfastError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import { createLogReservation } from './log-reservation.ts'
 import { type LogContext, recover, throwNotCommitted } from './redo-log.ts'
 import type { ConcurrencyControl } from './scheduler.ts'
@@ -10,11 +14,14 @@ import type { OpenStore } from './store-attempt.ts'
 export interface StoreOpener {
   /** How often a recovery has begun. */
   readonly openings: number
-  opened(): OpenStore | Promise<OpenStore>
+  /** Waits out an outage, until `interrupted` rejects. */
+  opened(interrupted: Promise<never>): Promise<OpenStore>
   /** Asks other processes to wait until the next commit of this one, or `release`. */
   reserve(forMs: number, isWanted: () => boolean): Promise<void>
   release(): Promise<void>
 }
+
+const retryMs = 250
 
 export function createStoreOpener(
   node: HoldfastNode,
@@ -29,6 +36,7 @@ export function createStoreOpener(
     records: await node.port('records'),
     name,
   })
+  const outage = trackOutage(node, { task: `recovery of store "${name}"`, signal: stopped })
   let current: OpenStore | undefined
   let opening: Promise<OpenStore> | undefined
   let openings = 0
@@ -41,18 +49,32 @@ export function createStoreOpener(
     return current
   }
 
+  function currentOrOpening(): OpenStore | Promise<OpenStore> {
+    if (current?.log.isBroken === false) return current
+    opening ??= open()
+      .catch(throwNotCommitted)
+      .finally(() => {
+        opening = undefined
+      })
+    return opening
+  }
+
   return {
     get openings() {
       return openings
     },
-    opened() {
-      if (current?.log.isBroken === false) return current
-      opening ??= open()
-        .catch(throwNotCommitted)
-        .finally(() => {
-          opening = undefined
-        })
-      return opening
+    async opened(interrupted) {
+      for (;;) {
+        try {
+          const store = await Promise.race([interrupted, currentOrOpening()])
+          outage.recovered()
+          return store
+        } catch (error) {
+          if (!isHoldfastError(error) || error.code !== 'unavailable') throw error
+          outage.failed(error, { retryMs })
+          await Promise.race([interrupted, sleep(runtime.timers, retryMs)])
+        }
+      }
     },
     async reserve(forMs, isWanted) {
       await reservation.reserve(await getContext(), forMs, isWanted).catch(throwNotCommitted)

@@ -26,7 +26,9 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'
@@ -107,17 +109,12 @@ function createStore<Value>(
   name: string,
   { control, attemptsMax, timeoutMs }: Required<TransactionalStoreOptions>,
 ): TransactionalStore<Value> & Part {
-  const lifecycle = createLifecycle(`the store "${name}"`, {
-    async drain(drainMs) {
-      await settledWithin(node.runtime.timers, drainMs, Promise.allSettled(running.keys()))
-      for (const interrupt of running.values()) interrupt(new ClosedError('the node was stopped'))
-    },
-  })
+  const calls = trackCalls(node, `the store "${name}"`)
+  const lifecycle = createLifecycle(`the store "${name}"`, { drain: calls.drain })
   const runSubject = `run() of store "${name}"`
   const valueSubject = `a value of store "${name}"`
   const check = (value: unknown, text: string): void => checkJson(node, valueSubject, value, text)
   const opener = createStoreOpener(node, name, control, lifecycle.signal)
-  const running = new Map<Promise<unknown>, (reason: Error) => void>()
   /** Settles when all transactions that must run alone have ended. */
   let starving: Promise<unknown> = Promise.resolve()
   let started = 0
@@ -130,7 +127,7 @@ function createStore<Value>(
     requireOptions('options', options)
     checkOptionNames(node, runSubject, options, runOptionNames)
     if (lifecycle.stopping.aborted) throw new ClosedError(`the store "${name}" was stopped`)
-    if (running.size >= runningMax)
+    if (calls.count > runningMax)
       throw new LimitExceededError(`${runningMax} transactions run on the store "${name}"`)
     started += 1
     const startOrder = started
@@ -157,7 +154,7 @@ function createStore<Value>(
       }
       const startedMs = clock.monotonicMs()
       try {
-        const store = await Promise.race([interrupted, opener.opened()])
+        const store = await opener.opened(interrupted)
         return await runStoreAttempt(store, startOrder, work, { interrupted, check })
       } finally {
         progress.longestMs = Math.max(progress.longestMs, clock.monotonicMs() - startedMs)
@@ -168,16 +165,16 @@ function createStore<Value>(
         ? settledWithin(node.runtime.timers, reserveMsMin, opener.release())
         : undefined
     })
-    running.set(ended, interrupt)
+    const unlisten = onAbort(lifecycle.signal, () => interrupt(lifecycle.signal.reason))
     try {
       return (await ended) as Result
     } finally {
-      running.delete(ended)
+      unlisten()
       clear()
     }
   }
 
-  return { ...lifecycle.running, run }
+  return { ...lifecycle.running, run: (work, options) => calls.run(() => run(work, options)) }
 }
 
 function createInterruption(
