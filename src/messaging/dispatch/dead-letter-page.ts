@@ -2,9 +2,10 @@
  * Checks the paging options of `deadLetters()`, for each feature that has dead letters.
  */
 import { requirePage } from '../../ports/arguments.ts'
-import type { Page } from '../../ports/node.ts'
+import type { HoldfastNode, Page } from '../../ports/node.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 
 const pageNames = optionNames<Page>(
   { after: true, limit: true, signal: true },
@@ -15,4 +16,23 @@ const pageNames = optionNames<Page>(
 export function checkPage(context: MisuseContext, page: Page | undefined): void {
   requirePage(page)
   checkOptionNames(context, 'deadLetters()', page, pageNames)
+}
+
+/**
+ * Checks the page and applies its signal. An abort between two items ends the listing.
+ * @throws {CancelledError} it aborted during a read, so more may exist.
+ */
+export async function* listDeadLetters<Item>(
+  node: HoldfastNode,
+  page: Page | undefined,
+  list: () => AsyncIterator<Item>,
+): AsyncGenerator<Item> {
+  checkPage(node, page)
+  const limit = { subject: 'deadLetters()', signal: page?.signal, outcome: 'not-applied' } as const
+  const items = list()
+  while (!page?.signal?.aborted) {
+    const next = await limitCall(node.runtime, limit, () => items.next())
+    if (next.done) return
+    yield next.value
+  }
 }

@@ -40,7 +40,8 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
-import { checkPage } from '../dispatch/dead-letter-page.ts'
+import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
+import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { toBatchStatement, toDatabaseStore } from './batch-database.ts'
@@ -225,7 +226,6 @@ export function createOutbox(
   })
 
   async function* deadLetters(page?: Page) {
-    checkPage(node, page)
     const database = await open()
     let remaining = page?.limit ?? Number.POSITIVE_INFINITY
     let isSkipping = page?.after !== undefined
@@ -244,7 +244,7 @@ export function createOutbox(
   }
 
   function buildRow(given: AnyDestination, payload: unknown, options: SentLater = {}) {
-    if (lifecycle.signal.aborted) throw lifecycle.signal.reason
+    requireOpenSender(node, 'outbox', name, lifecycle.signal)
     node.nameClaims?.assert('outbox', name)
     const route = given === service ? remote : undefined
     const target = route?.target ?? addressOf(node, given)
@@ -324,15 +324,16 @@ export function createOutbox(
       batchStore?.notify(path)
       return { ...outcome, results: outcome.results.slice(0, statements.length) }
     },
-    async *deadLetters(page) {
-      for await (const { id, target, reason } of deadLetters(page)) {
-        yield {
-          id,
-          to: target,
-          reason: reason === null ? '' : encryption.decrypt(reason, ['reason', path]),
+    deadLetters: (page) =>
+      listDeadLetters(node, page, async function* () {
+        for await (const { id, target, reason } of deadLetters(page)) {
+          yield {
+            id,
+            to: target,
+            reason: reason === null ? '' : encryption.decrypt(reason, ['reason', path]),
+          }
         }
-      }
-    },
+      }),
     async redrive(ids) {
       if (ids !== 'all' && !Array.isArray(ids)) {
         throw new InvalidArgumentError(`ids are ${shownValue(ids)}; expected a list, or 'all'`)

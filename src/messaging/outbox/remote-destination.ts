@@ -38,8 +38,6 @@ export function remoteDestination(
     const payload = kind === 'checked-message' ? '' : canonicalJson('payload', input, Infinity)
     const gid = deriveGid(node.namespace, kind, name, id, payload)
     const controller = new AbortController()
-    // This also limits the user's `headers` function.
-    const timer = node.runtime.timers.schedule(2 * timeoutMs, () => controller.abort())
     inFlight.add(controller)
     try {
       return await remote.send(node, {
@@ -55,7 +53,6 @@ export function remoteDestination(
     } catch (cause) {
       throw new OutcomeUnknownError(errorMessage(cause), { cause })
     } finally {
-      timer.cancel()
       inFlight.delete(controller)
     }
   }

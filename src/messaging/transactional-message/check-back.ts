@@ -7,6 +7,7 @@ import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { isHoldfastError, isRefusal, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
+import type { NodeRunner } from '../../primitives/decision/node-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
 import type { Decisions, Ownership } from '../../primitives/decision/types.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -46,8 +47,7 @@ export interface SenderContext {
   readonly prefix: string
   readonly to: Destination<unknown>
   readonly isRemote: boolean
-  /** Work that a stop waits for. */
-  readonly running: Set<Promise<void>>
+  readonly shared: Pick<NodeRunner, 'admit' | 'signal'>
   readonly timeoutMs: number
   readonly runner: DecisionRunner
   readonly stored: Decisions
@@ -94,16 +94,16 @@ export async function publish(
   await sendStored(node, to, { id, message, at: atMs }, mayRepeat && !followsCancel)
 }
 
-/** Waits briefly for a delivery to a service, and then leaves it running. It must report its own failures. */
-export function awaitBriefly(
-  { node, running }: SenderContext,
-  delivery: Promise<unknown>,
-): Promise<void> {
-  const background: Promise<void> = Promise.allSettled([delivery]).then(
-    () => void running.delete(background),
-  )
-  running.add(background)
-  return settledWithin(node.runtime.timers, deliveryWaitMs, background)
+/** Makes a stop wait for work that outlasts its `send`. The work must report its own failures. */
+export function leaveRunning({ shared }: SenderContext, work: Promise<unknown>): void {
+  // It is refused only when the time to drain is over.
+  void Promise.allSettled([shared.admit(() => work)])
+}
+
+/** Waits briefly for a delivery to a service, and then leaves it running. */
+export function awaitBriefly(context: SenderContext, delivery: Promise<unknown>): Promise<void> {
+  leaveRunning(context, delivery)
+  return settledWithin(context.node.runtime.timers, deliveryWaitMs, delivery)
 }
 
 /** @returns the half message's key, without the prefix. */
@@ -164,6 +164,7 @@ export function checkBackKind(
     concurrency: context.isRemote ? remoteInFlightMax : inFlightMax,
     // The runner polls twice in this time.
     ttlMs: Math.min(10_000, Math.max(2_000, timeoutMs)),
+    opensWhileDraining: true,
     accepts: (state, { epoch, outcome }) =>
       outcome !== undefined ||
       state.isCommitted === true ||

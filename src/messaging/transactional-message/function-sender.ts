@@ -17,6 +17,7 @@ import {
 import { shownValue } from '../../ports/arguments.ts'
 import { decisionSpace, writeDocument } from '../../primitives/decision/conditional-write.ts'
 import { decodeDocument } from '../../primitives/decision/decision-document.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { decodeStoredPayload } from '../outbox/stored-message.ts'
 import {
@@ -49,7 +50,7 @@ export interface CheckBackRequest<Payload> {
 /** The argument of `work`, for a sender with `checkBack`. */
 export interface CheckedWork {
   readonly id: string
-  /** Aborts after `timeoutMs`. Do not begin a write after that. */
+  /** Aborts after `timeoutMs`, or when the node has stopped. Do not begin a write after that. */
   readonly signal: AbortSignal
 }
 
@@ -91,11 +92,18 @@ async function send(
     const message = `the work of message "${id}" of "${name}" took longer than timeoutMs`
     overdue.abort(new DeadlineExceededError('unknown', message))
   })
+  const { signal: stopped } = context.shared
+  const unlisten = onAbort(stopped, () => {
+    timer.cancel()
+    finished.abort()
+    overdue.abort(stopped.reason)
+  })
   void postponeChecks(context, key, id, finished.signal)
   try {
     try {
       throwIfRefusal(checkResponse(await work({ id, signal: overdue.signal })))
     } finally {
+      unlisten()
       timer.cancel()
       finished.abort()
     }

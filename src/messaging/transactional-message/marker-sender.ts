@@ -13,6 +13,7 @@ import {
   awaitBriefly,
   type HalfSender,
   type HalfState,
+  leaveRunning,
   publish,
   type SenderContext,
   storeHalfMessage,
@@ -39,7 +40,7 @@ export async function createMarkerSender(
   context: SenderContext,
   stopping: AbortSignal,
 ): Promise<HalfSender<HalfMessage>> {
-  const { node, name, prefix, stored, timeoutMs, running } = context
+  const { node, name, prefix, stored, timeoutMs } = context
   const { runtime, observer } = node
   const sender = `${node.namespace}/${name}`
   const database = await node.port('database')
@@ -98,8 +99,7 @@ export async function createMarkerSender(
       return 'committed'
     }
     if (isResolved) return concluding
-    const background: Promise<void> = concluding.then(() => void running.delete(background))
-    running.add(background)
+    leaveRunning(context, concluding)
     return 'open'
   }
 

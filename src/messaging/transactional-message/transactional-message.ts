@@ -26,8 +26,10 @@ import { isRemoteBranch } from '../../primitives/remote-branch/require-remote.ts
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { checkPage } from '../dispatch/dead-letter-page.ts'
+import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
+import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { reportUndefinedNames } from '../dispatch/undefined-names.ts'
 import { addressOf, type Destination, type SentLater } from '../outbox/destination.ts'
 import { remoteDestination } from '../outbox/remote-destination.ts'
@@ -238,7 +240,6 @@ function createSender(
   const [markedTo = given as Destination<unknown>, checkedTo = markedTo] = remotes
   const to = settings ? checkedTo : markedTo
   const lifecycle = createLifecycle(subject, { close })
-  const running = new Set<Promise<void>>()
   const shared = decisionRunnerOf(node)
   const { quiesce, drain } = createRunnerDrain()
   const open = openOnce(openNow)
@@ -247,7 +248,7 @@ function createSender(
     const runner = await shared.runner()
     const stored = decisions(runtime, await node.port('records'), { retainMs })
     const prefix = settings ? functionPrefix(name) : markerPrefix(name)
-    const context = { node, name, prefix, to, isRemote, timeoutMs, runner, stored, running }
+    const context = { node, name, prefix, to, isRemote, timeoutMs, runner, stored, shared }
     const halves = settings
       ? createFunctionSender(context, settings)
       : await createMarkerSender(context, lifecycle.signal)
@@ -265,11 +266,18 @@ function createSender(
 
   async function close(reason: Error, drainMs: number): Promise<void> {
     const opened = await open.settled()
-    // A `send` can leave its delivery running.
-    const sending = Promise.allSettled(running).then(() => Promise.allSettled(running))
-    const ending = Promise.allSettled([sending, drain(opened?.context.runner)])
-    await settledWithin(runtime.timers, drainMs, ending)
-    for (const remote of remotes) remote.abort(reason)
+    const abortRequests = (): void => {
+      for (const remote of remotes) remote.abort(reason)
+    }
+    // The requests of `send` go on while the node admits calls.
+    onAbort(shared.signal, abortRequests)
+    const runner = opened?.context.runner
+    let isDrained = false
+    const draining = drain(runner).then(() => {
+      isDrained = true
+    })
+    await settledWithin(runtime.timers, drainMs, draining)
+    if (!isDrained) abortRequests()
   }
 
   return {
@@ -282,20 +290,19 @@ function createSender(
       checkDeferredSendOptions(node, `send() of ${subject}`, to, options)
       const { text: message, checking } = prepareMessage(node, to, { id, payload, options })
       if (checking !== undefined) await checking
-      if (lifecycle.signal.aborted) throw lifecycle.signal.reason
+      requireOpenSender(node, 'transactional-message', name, lifecycle.signal)
       const atMs = Math.round(runtime.clock.wallMs())
-      const sent = open().then(async ({ halves }) => {
+      await shared.admit(async () => {
+        const { halves } = await open()
         const followsCancel = await mayBeCancelled(node, to, id)
         const state = { id, message, atMs, failures: 0, ...(followsCancel && { followsCancel }) }
         await halves.send(state, work as (message: unknown) => unknown)
       })
-      running.add(sent)
-      await sent.finally(() => running.delete(sent))
     },
-    async *deadLetters(page) {
-      checkPage(node, page)
-      yield* listParkedMessages((await open()).context, page)
-    },
+    deadLetters: (page) =>
+      listDeadLetters(node, page, async function* () {
+        yield* listParkedMessages((await open()).context, page)
+      }),
     async redrive(ids) {
       requireIds(ids)
       return redriveMessages((await open()).context, ids)

@@ -36,7 +36,8 @@ import type { Decision, Decisions } from '../../primitives/decision/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { checkPage } from '../dispatch/dead-letter-page.ts'
+import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
+import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { reportUndefinedNames } from '../dispatch/undefined-names.ts'
 import { requireAwaited } from '../queue/payloads.ts'
 import { type PerReceiver, parseHeaders } from './credentials.ts'
@@ -224,7 +225,7 @@ function createWebhook(
   })
 
   async function open(): Promise<DecisionRunner> {
-    if (lifecycle.signal.aborted) throw lifecycle.signal.reason
+    requireOpenSender(node, 'webhook', name, lifecycle.signal)
     return runner()
   }
 
@@ -274,7 +275,7 @@ function createWebhook(
       const body = `${JSON.stringify(head).slice(0, -1)},"data":${data}}`
       const trace = creationContext(node.observer, name, id)
       const state = { to, body, sinceMs: nowMs, failures: 0, attempts: 0, ...trace }
-      const result = await (await open()).open(kind, id, () => state)
+      const result = await shared.admit(async () => (await open()).open(kind, id, () => state))
       if (result.status === 'found') requireSame(result.decision, { to, data, id })
     },
     async find(id) {
@@ -284,12 +285,12 @@ function createWebhook(
       )
       return decision && toView(decision)
     },
-    async *deadLetters(page) {
-      checkPage(node, page)
-      for await (const { key, state } of listParked(await parkedWebhooks(), page)) {
-        yield { id: key.slice(prefix.length), to: state.to, reason: state.reason ?? '' }
-      }
-    },
+    deadLetters: (page) =>
+      listDeadLetters(node, page, async function* () {
+        for await (const { key, state } of listParked(await parkedWebhooks(), page)) {
+          yield { id: key.slice(prefix.length), to: state.to, reason: state.reason ?? '' }
+        }
+      }),
     async redrive(ids) {
       requireIds(ids)
       return redriveParked(await parkedWebhooks(), ids)

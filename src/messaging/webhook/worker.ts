@@ -2,6 +2,8 @@
  * The webhook worker. Each webhook is a decision that is attempted when due, rescheduled after a failure, and settled on
  * delivery. `schedule.ts` has the retry policy.
  */
+
+import { ClosedError } from '../../errors.ts'
 import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
@@ -152,6 +154,7 @@ export function webhookKind(node: HoldfastNode, config: WebhookConfig): WebhookK
     concurrency: inFlightMax,
     ttlMs,
     retainMs: config.retainMs,
+    opensWhileDraining: true,
     accepts: () => true,
     listingOf: webhookListing,
     async work(ownership) {
@@ -176,6 +179,8 @@ export function webhookKind(node: HoldfastNode, config: WebhookConfig): WebhookK
       )
       // After a shutdown or a lost ownership, the next owner repeats the attempt.
       if (ownership.stopped === undefined) await recordAttempt(ownership, state, result)
+      else if (ownership.stopped instanceof ClosedError)
+        await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
     },
   }
 }

@@ -4,6 +4,7 @@
  */
 import { CancelledError, ClosedError, LimitExceededError } from '../../errors.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
@@ -46,6 +47,7 @@ export function completionWaiters<Outcome>(
 
   async function poll(key: string, signal?: AbortSignal): Promise<Outcome> {
     const changes = notifier(runtime.timers)
+    const limit = { subject: 'the wait', signal, outcome: 'not-applied' } as const
     let notified: Outcome | undefined
     const waiter: Waiter = (outcome) => {
       notified = outcome
@@ -54,7 +56,8 @@ export function completionWaiters<Outcome>(
     try {
       for (let pollMs = pollMinMs; ; pollMs = Math.min(pollMaxMs, pollMs * 1.5)) {
         add(key, waiter)
-        const outcome = notified ?? (isLocal(key) ? undefined : await read(key))
+        const outcome =
+          notified ?? (isLocal(key) ? undefined : await limitCall(runtime, limit, () => read(key)))
         if (outcome) return outcome
         const jitteredMs = withJitterMs(pollMs, 0.25, runtime.random, 'saga-wait')
         await changes.wait({ timeoutMs: jitteredMs, signal })

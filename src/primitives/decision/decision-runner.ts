@@ -32,6 +32,8 @@ export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome
   readonly retainMs?: number | undefined
   /** Under load, a write may wait briefly to share its commit. Not for work that holds locks meanwhile. */
   readonly groupsCommits?: boolean
+  /** A stopping runner still stores new decisions, for other processes, because the code that it drains may open some. */
+  readonly opensWhileDraining?: boolean
   /** Returns `false` if this process cannot continue from this state, so that another process takes it. */
   accepts(
     state: State,
@@ -270,7 +272,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     ): Promise<Begun<State, Outcome>> {
       const key = prefix + id
       const entry = kinds.get(prefix)
-      if (entry === undefined || draining)
+      if (entry === undefined || (draining && !entry.kind.opensWhileDraining))
         throw new ClosedError('the runner is stopping and accepts no new work')
       for (;;) {
         const isOwned = dueInMs === 0 && poller.isStarted() && hasFreeSlot(entry, 'ordinary')
@@ -281,8 +283,11 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
             return { status: 'created' }
         } else {
           const document = { ...fresh, epoch: 0, state: stateOf(false) }
-          // A runner that is merely full takes the decision when a slot frees up. One that has not started must wake others.
-          const writeOptions = { dueInMs, wakes: dueInMs === 0 && !poller.isStarted() }
+          // A runner that is merely full takes the decision when a slot frees up. One that does not poll must wake others.
+          const writeOptions = {
+            dueInMs,
+            wakes: dueInMs === 0 && (draining || !poller.isStarted()),
+          }
           if ((await writeDocument(options, key, document, 'absent', writeOptions)) !== undefined) {
             index.record(entry.kind, key, document)
             if (dueInMs === 0) poller.markWorkAvailable()

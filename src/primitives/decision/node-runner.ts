@@ -4,6 +4,8 @@
 
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -12,6 +14,11 @@ import { type DecisionRunner, decisionRunner } from './decision-runner.ts'
 export interface NodeRunner extends Part {
   /** Opens the runner on first use. The features that use it start it. */
   runner(): Promise<DecisionRunner>
+  /**
+   * Tracks a call that stores a decision. This part stops after the workers, so it admits the calls of the code that they drain.
+   * @throws {ClosedError} the node takes no new calls.
+   */
+  admit<Result>(call: () => Promise<Result>): Promise<Result>
 }
 
 /**
@@ -44,13 +51,27 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
   const runner = openOnce(async () =>
     decisionRunner({ runtime, records: await node.port('records'), observer }),
   )
+  const calls = trackCalls(node, 'the sender of transactions, webhooks and messages')
   const lifecycle = createLifecycle('the runner of decisions', {
     async drain(drainMs) {
-      const opened = await runner.settled()
-      if (opened === undefined) return
-      await settledWithin(runtime.timers, drainMs, opened.drain())
-      await opened.close(new ClosedError('the node was stopped'))
+      const drained = runner.settled().then((opened) => opened?.drain())
+      await Promise.all([calls.drain(drainMs), settledWithin(runtime.timers, drainMs, drained)])
+      await (await runner.settled())?.close(new ClosedError('the node was stopped'))
     },
   })
-  return { ...lifecycle.running, runner }
+  const { stopping } = lifecycle
+  // A stopped node runs no timers, so a write that waits for its retry would never end.
+  const limit = {
+    subject: 'a call on a stopped node',
+    signal: node.signal,
+    outcome: 'unknown',
+  } as const
+  return {
+    ...lifecycle.running,
+    runner,
+    admit: (call) =>
+      stopping.aborted
+        ? Promise.reject(stopping.reason)
+        : limitCall(runtime, limit, () => calls.run(call)),
+  }
 }

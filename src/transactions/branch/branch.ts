@@ -31,6 +31,7 @@ import type { AsJson } from '../../ports/values/codec.ts'
 import { isShardView, shardAccess } from '../../primitives/join/shard-access.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type { BranchProtocol, BranchResponse } from '../../primitives/remote-branch/types.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -211,7 +212,7 @@ function createBranch(
       ? batchExecutor(node, name, options as never, retainMs)
       : barrierExecutor(node, name, options, retainMs)
   const protocols: BranchProtocol[] = options.run ? ['saga', 'msg'] : [options.try ? 'tcc' : 'xa']
-  const start = openOnce(executor.start)
+  const start = openOnce(() => executor.start().then(() => true))
 
   async function execute(call: BranchCall, ownUrl: string | undefined): Promise<BranchResponse> {
     const { gid, branchId, operation } = call
@@ -236,7 +237,12 @@ function createBranch(
         if (isInputValid) return value
         throw mismatch
       }
-      await start()
+      if (start.current === undefined)
+        await limitCall(
+          node.runtime,
+          { subject, signal: deadline.signal, outcome: 'not-applied' },
+          start,
+        )
       return await executor.execute({
         call: { ...call, timeoutMs },
         context,
@@ -277,7 +283,7 @@ function createBranch(
     ...running,
     ...httpEndpoint((request) => serveHttp(serve, request)),
     name,
-    start,
+    start: async () => void (await start()),
     rpc: (call) =>
       serve(call).catch((error: unknown) => {
         if (isRejectedInput(call, error)) return { status: 'refused', reason: errorMessage(error) }

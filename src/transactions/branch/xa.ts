@@ -155,7 +155,7 @@ export function xaExecutor(
       }
       if (call.operation === 'action') return untilAborted(prepare(id, received), context.signal)
       const requested = call.operation === 'commit' ? 'committed' : 'rolled-back'
-      const outcome = await finish(id, requested)
+      const outcome = await untilAborted(finish(id, requested), context.signal)
       if (outcome !== requested) throw refuse(`"${context.id}" is ${outcome}`)
       return done
     },

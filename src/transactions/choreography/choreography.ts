@@ -23,9 +23,14 @@ import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
-import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
-import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import {
+  type DecisionKind,
+  type DecisionRunner,
+  requireDueTimes,
+} from '../../primitives/decision/decision-runner.ts'
+import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import { requireName, runOptionNames } from '../steps/transaction-options.ts'
 import { trackBacklog } from './backlog.ts'
@@ -117,7 +122,12 @@ function createChoreography<Event>(
   const { runtime } = node
   const { overdue = () => {} } = options
   const subject = `choreography "${name}"`
-  const lifecycle = createLifecycle(subject, { close: () => waiters.close() })
+  const { quiesce, drain } = createRunnerDrain()
+  const lifecycle = createLifecycle(subject, {
+    drain: (drainMs) => settledWithin(runtime.timers, drainMs, drain(runner)),
+    close: () => waiters.close(),
+  })
+  let runner: DecisionRunner | undefined
   const shared = decisionRunnerOf(node)
   const prefix = `${choreographyPrefix}${name}/`
   const read = async (key: string) => (await openDecisions(node)).find<ChoreographyState, End>(key)
@@ -169,9 +179,10 @@ function createChoreography<Event>(
     force: (id, reason) => forceChoreography(node, name, id, reason),
     role: 'worker',
     ...lifecycle.running,
+    quiesce,
     async start() {
       requireDueTimes(await node.port('records'), 'choreographies')
-      const runner = await shared.runner()
+      runner = await shared.runner()
       runner.add(kind)
       runner.start()
     },

@@ -114,7 +114,7 @@ export async function runWatchdog(
   await ownership.giveUp({
     state: { ...state, parked: { isHandled: false, error } },
     answered: handledRequestIds,
-    dueInMs: overdueRetryMs,
+    dueInMs: ending.kind === 'cut' ? 0 : overdueRetryMs,
   })
 }
 

@@ -116,7 +116,7 @@ export class Coordinator {
 
   register(plan: CommitPlan): void {
     const { name } = plan
-    this.#runner.start()
+    if (!this.#runner.isDraining) this.#runner.start()
     this.#blocked.clear()
     const isOther = ({ options }: CommitPlan): boolean => options.version !== plan.options.version
     const versions = [...(this.#plans.get(name) ?? []).filter(isOther), plan]
@@ -228,6 +228,7 @@ export class Coordinator {
       ttlMs: options.ttlMs ?? ttlMsDefault,
       retainMs: protocol.retainMs,
       groupsCommits: protocolName === 'TCC' && steps.some(({ remote }) => remote),
+      opensWhileDraining: true,
       listingOf: commitListing,
       isRecovery: ({ xid }) => xid !== undefined,
       accepts: (state, { epoch, requests }, key) => {

@@ -3,13 +3,7 @@
  * actions.
  */
 
-import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import {
-  CancelledError,
-  InvalidArgumentError,
-  OutcomeUnknownError,
-  outcomeOf,
-} from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireHandler,
   requireInteger,
@@ -25,11 +19,14 @@ import { checkOptionNames, type OptionNames } from '../../ports/options/option-n
 import { requireCodec } from '../../ports/values/codec.ts'
 import { createSerializer } from '../../ports/values/serializer.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { type JoinOptions, parseJoins } from '../joins/join-options.ts'
 import { registrationEndpoint } from '../joins/registration.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
 import type { ResultReader } from '../saga/state.ts'
+import { runTransaction } from '../steps/run-transaction.ts'
 import { requireIndependent } from '../steps/step-context.ts'
 import {
   type RetainedOptions,
@@ -102,6 +99,10 @@ export function defineCoordinated<Step extends object>(
   claimName(node, name, 'coordinator')
   const part = getCoordinator(node)
   part.define(plan)
+  const { runtime } = node
+  const { admit } = decisionRunnerOf(node)
+  const newId = (): string => runtime.random.id('commit-id')
+  const target = { runtime, name, label, stopping: part.stopping, newId }
   const readerOf = (state: CommitState | null): ResultReader => {
     const { inputValues } = part.planOf(name, state?.version) ?? plan
     return (stored) => inputValues.decode(inputValues.requireReadable(stored)) // results have the codec of the input
@@ -127,35 +128,34 @@ export function defineCoordinated<Step extends object>(
     async begin(input, callOptions) {
       requireIndependent(label, callOptions)
       requireCallOptions(callOptions)
-      const { id = node.runtime.random.id('commit-id') } = callOptions ?? {}
+      const { id = newId() } = callOptions ?? {}
       requireText('id', id, 200)
       // Copy the input now, because the caller may change it while this call waits.
       const newest = part.newest(name)
       const stored: unknown = JSON.parse(
         canonicalJson(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
       )
-      const coordinator = await part.activate(name)
-      const checked = await coordinator.validateInput(newest, id, stored)
-      await newest.protocol.check?.()
-      await coordinator.begin(newest, id, { input: stored, checked })
-      return { id }
+      return admit(async () => {
+        const coordinator = await part.activate(name)
+        const checked = await coordinator.validateInput(newest, id, stored)
+        await newest.protocol.check?.()
+        await coordinator.begin(newest, id, { input: stored, checked })
+        return { id }
+      })
     },
     async run(input, callOptions) {
       requireOptions('options', callOptions)
-      if (callOptions?.signal?.aborted) {
-        throw new CancelledError('aborted before it began', { cause: callOptions.signal.reason })
-      }
-      const { id } = await transaction.begin(input, callOptions)
-      return transaction.wait(id, callOptions).catch((cause: unknown) => {
-        if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
-        const message = `${protocolName} "${name}" with id "${id}" has started and continues in the background; call wait(id) for its result`
-        throw new OutcomeUnknownError(message, { cause, details: { name, id } })
-      })
+      return runTransaction(target, transaction, input, callOptions)
     },
     async wait(id, waitOptions?: UntilOptions) {
       requireText('id', id, 200)
       requireCallOptions(waitOptions)
-      const coordinator = await part.open()
+      const limit = {
+        subject: callSubject,
+        signal: waitOptions?.signal,
+        outcome: 'not-applied',
+      } as const
+      const coordinator = await limitCall(runtime, limit, part.open)
       const isEarly = waitOptions?.until === 'decided'
       if (isEarly) coordinator.detachSecondPhases(name)
       const waiters = isEarly ? coordinator.decisionWaiters : coordinator.waiters

@@ -16,6 +16,7 @@ import type { CommitPlan } from './protocol.ts'
 import { type CommitState, commitKey } from './state.ts'
 
 export interface NodeCoordinator extends Part {
+  readonly stopping: AbortSignal
   /** @throws {InvalidArgumentError} this version of the name is there already. */
   define(plan: CommitPlan): void
   open(): Promise<Coordinator>
@@ -92,6 +93,7 @@ function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
     activate,
     role: 'worker',
     ...lifecycle.running,
+    stopping: lifecycle.stopping,
     newest: (name) =>
       plans
         .filter((plan) => plan.name === name)

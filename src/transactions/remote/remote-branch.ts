@@ -27,6 +27,7 @@ import type {
   BranchResponse,
   RemoteBranch,
 } from '../../primitives/remote-branch/types.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Fetch } from './fetch-sender.ts'
 import { type HeaderValues, httpTransport, type Transport } from './http-transport.ts'
@@ -99,14 +100,25 @@ export function remoteBranch<Input = unknown, Result = unknown>(
     },
     async send(caller, request) {
       for (const misuse of misuses) reportMisuse(caller, misuse)
-      const { protocol, operation, gid, signal } = request
+      const { protocol, operation, gid, signal, timeoutMs } = request
       const address = transport.addressOf(protocol, operation)
       if (signal?.aborted) {
         throw new CancelledError(`the request to ${address} was not sent`, { cause: signal.reason })
       }
       const given =
         typeof source === 'function'
-          ? toHeaders(await untilAborted(callHeaders(address, source), signal))
+          ? toHeaders(
+              await limitCall(
+                caller.runtime,
+                {
+                  subject: `the headers function for ${address}`,
+                  signal,
+                  timeoutMs,
+                  outcome: 'not-applied',
+                },
+                () => callHeaders(address, source),
+              ),
+            )
           : source
       const attributes = { 'holdfast.branch.address': address, 'holdfast.branch.gid': gid }
       return caller.observer.span(

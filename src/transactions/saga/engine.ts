@@ -66,7 +66,9 @@ export function createSagaEngine(
   const inputs = createInputStore(runtime, records, retainMs)
   const registry = createDefinitionRegistry(observer, options.replaces)
   const kinds = new Map<string, SagaKind>()
-  const newId = createIdGenerator(runtime)
+  const newId = options.newId ?? createIdGenerator(runtime)
+  /** A node admits or refuses the calls of its engine. */
+  const opensWhileDraining = options.runner !== undefined
   let closed = false
 
   const runner =
@@ -141,7 +143,7 @@ export function createSagaEngine(
     input: unknown,
     { id: requestedId }: RunOptions,
   ): Promise<string> {
-    if (closed) throw new ClosedError('the saga engine is closed')
+    if (closed && !opensWhileDraining) throw new ClosedError('the saga engine is closed')
     const plan = registry.newest(name)
     const kind = kinds.get(name)
     if (kind === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
@@ -233,6 +235,7 @@ export function createSagaEngine(
         accepts: (state, record) =>
           isClaimable(registry.matchPlan(state, record), state, record.epoch),
         isRecovery,
+        opensWhileDraining,
         groupsCommits: newest.steps.some(({ remote }) => remote),
         work: runSaga,
         listingOf: sagaListing,
@@ -283,7 +286,7 @@ function withFirstIntent(plan: SagaPlan, state: SagaState, inputText: string): S
 }
 
 /** Ids sort by time, so that concurrent sagas are adjacent in the store. */
-function createIdGenerator({ clock, identity }: Runtime): () => string {
+export function createIdGenerator({ clock, identity }: Runtime): () => string {
   let count = 0
   return () => {
     count += 1

@@ -11,10 +11,12 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
 import type { SagaDefinition } from './definition.ts'
-import { createSagaEngine } from './engine.ts'
+import { createIdGenerator, createSagaEngine } from './engine.ts'
 import type { RunOptions, SagaEngine, SagaHandle } from './types.ts'
 
 export interface NodeSagas extends Part {
+  readonly stopping: AbortSignal
+  newId(): string
   engine(): Promise<SagaEngine>
   /** @param current returns the definition with the steps added so far. */
   define(current: () => Definition): DefinedSaga
@@ -51,6 +53,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
   const lifecycle = createLifecycle('the saga engine', {
     drain: async (drainMs) => (await engine.settled())?.close({ drainMs }),
   })
+  const newId = createIdGenerator(node.runtime)
   let started = false
 
   async function open(): Promise<SagaEngine> {
@@ -63,6 +66,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
       namespace,
       parked,
       runner,
+      newId,
       replaces: node.singleton,
     })
   }
@@ -75,7 +79,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
       if (entry.handle !== undefined || (name ?? definition.name) !== definition.name) continue
       entry.handle = opened.register(definition)
     }
-    opened.start()
+    if (!lifecycle.stopping.aborted) opened.start()
   }
 
   const newest = (name: string): Definition =>
@@ -101,6 +105,8 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
   return {
     role: 'worker',
     ...lifecycle.running,
+    stopping: lifecycle.stopping,
+    newId,
     engine,
     definitionOf: (name, version) => entries.get(`${name}@${version}`)?.current(),
     define(current) {

@@ -5,15 +5,7 @@
  * After H. Garcia-Molina and K. Salem, *Sagas* (1987).
  */
 
-import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import {
-  CancelledError,
-  InvalidArgumentError,
-  LimitExceededError,
-  OutcomeUnknownError,
-  outcomeOf,
-  type Refusal,
-} from '../../errors.ts'
+import { InvalidArgumentError, LimitExceededError, type Refusal } from '../../errors.ts'
 import {
   requireNode,
   requireObject,
@@ -35,8 +27,11 @@ import type { LastResort } from '../../ports/options/last-overload.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../ports/schema.ts'
 import type { AsJson, Codec, IfConcrete } from '../../ports/values/codec.ts'
+import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import { runTransaction } from '../steps/run-transaction.ts'
 import type {
   RemoteSagaStep,
   SagaItemHandlers,
@@ -314,32 +309,37 @@ function createMethods(
   const subject = `a call of saga "${name}"`
   const readerOf = (state: SagaState | null): ResultReader =>
     resultReader(sagas.definitionOf(name, state?.version ?? version) ?? current())
+  const { runtime } = node
+  const { admit } = decisionRunnerOf(node)
+  const target = {
+    runtime,
+    name,
+    label: `saga "${name}"`,
+    stopping: sagas.stopping,
+    newId: sagas.newId,
+  }
   const methods: SagaMethods = {
     async run(input: unknown, runOptions?: BeginOptions & UntilOptions) {
       requireBeginOptions(runOptions)
-      const signal = runOptions?.signal
-      if (signal?.aborted)
-        throw new CancelledError('aborted before it began', { cause: signal.reason })
-      const { id } = await methods.begin(input, runOptions)
-      return methods.wait(id, runOptions).catch((cause: unknown) => {
-        if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
-        const message = `saga "${name}" with id "${id}" has started and continues in the background; call wait(id) for its result`
-        throw new OutcomeUnknownError(message, { cause, details: { name, id } })
-      }) as never
+      return runTransaction(target, methods, input, runOptions) as never
     },
     async begin(input, runOptions) {
       requireBeginOptions(runOptions)
       requireIndependent(`saga "${name}"`, runOptions)
       checkOptionNames(node, subject, runOptions, runOptionNames)
       const id = runOptions?.id
-      return defined.begin(input, id === undefined ? {} : { id })
+      return admit(() => defined.begin(input, id === undefined ? {} : { id }))
     },
     async wait(id: string, waitOptions?: UntilOptions) {
       requireText('id', id, 200)
       requireWaitOptions(waitOptions)
       checkOptionNames(node, subject, waitOptions, runOptionNames)
-      const engine = await sagas.engine()
       const { signal, until } = waitOptions ?? {}
+      const engine = await limitCall(
+        runtime,
+        { subject, signal, outcome: 'not-applied' },
+        sagas.engine,
+      )
       if (until !== 'decided') return toEnd(await engine.wait(name, id, signal, readerOf)) as never
       const decided = await engine.waitForDecision(name, id, signal, readerOf)
       return { ...toEnd(decided), pending: decided.pending } as never

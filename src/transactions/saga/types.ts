@@ -138,6 +138,8 @@ export interface SagaEngineOptions {
   readonly namespace?: string
   /** The process's shared runner. By default the engine creates its own. */
   readonly runner?: DecisionRunner
+  /** Makes the id of a saga that has none. */
+  readonly newId?: () => string
   /** Called when a saga is parked. */
   readonly parked?: (saga: string, id: string, step: string) => void
   /** The default `concurrency` of definitions. 1 to 1_000. Default 16. */
