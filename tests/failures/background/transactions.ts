@@ -1,37 +1,20 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Pool } from 'pg'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { topic } from '../../../src/messaging/index.ts'
 import { responseTables } from '../../../src/transactions/idempotency/response-table.ts'
-import { choreography, idempotency, saga, tcc } from '../../../src/transactions/index.ts'
+import { idempotency, saga } from '../../../src/transactions/index.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
-const run = (): void => {}
 const aborted = ({ signal }: { readonly signal: AbortSignal }) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve))
 
 export const rows: Record<string, BackgroundRow> = {
-  'saga takeover': { start: ({ node }) => saga(node, 's', { version: 1 }).step('a', { run }) },
   // Its only slot is taken, so it does not poll.
   'saga heartbeat': {
     start: ({ node }) =>
       saga(node, 's', { version: 1, ttlMs: 6_000, concurrency: 1 })
         .step('a', { run: (_, context) => aborted(context), timeoutMs: 600_000 })
         .begin(1),
-  },
-  'TCC takeover': {
-    only: 'postgres',
-    start: ({ node }) =>
-      tcc(node, 't', { version: 1 }).step('a', { try: run, confirm: run, cancel: run }),
-  },
-  choreography: {
-    start: ({ node }) =>
-      choreography(node, 'c', {
-        from: topic(node, 'events'),
-        id: () => '1',
-        end: () => undefined,
-        timeoutMs: 1_000,
-      }),
   },
   'idempotency heartbeat': {
     start({ node }) {

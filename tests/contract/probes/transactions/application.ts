@@ -1,0 +1,80 @@
+/**
+ * What the application brings to a transaction: its own pool, and another service.
+ */
+import { once } from 'node:events'
+import { createServer, type RequestListener } from 'node:http'
+import { createPool } from 'mysql2/promise'
+import pg from 'pg'
+import { saga } from '../../../../src/transactions/index.ts'
+import { check, gate, pause, succeeds } from '../../harness/checks.ts'
+import type { Scene } from '../../harness/scene.ts'
+import { drivers } from '../../harness/servers.ts'
+import type { Limit, Setup } from '../../probe.ts'
+
+const ignore = () => {}
+
+/** The pool is small, so that callers queue for it. */
+export function databaseOf({ scene, url }: Pick<Setup, 'scene' | 'url'>) {
+  return scene.once(`database at ${url}`, () => {
+    const pool =
+      scene.engine === 'postgres'
+        ? new pg.Pool({ connectionString: url, max: 4 })
+            .on('error', ignore)
+            .on('connect', (client) => client.on('error', ignore))
+        : createPool({ uri: url, connectionLimit: 4 })
+    scene.defer(() => void pool.end().catch(ignore))
+    return drivers[scene.engine](pool)
+  })
+}
+
+const accept: RequestListener = (request, response) =>
+  request.resume().on('end', () => response.end())
+
+/** @returns its URL. */
+export function service(scene: Scene, name = 'healthy', listener = accept): Promise<string> {
+  return scene.once(`service ${name}`, async () => {
+    const server = createServer({ keepAliveTimeout: 120_000 }, listener)
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    scene.defer(() => server.close().closeAllConnections())
+    return `http://127.0.0.1:${server.address().port}`
+  })
+}
+
+export const silentService = (scene: Scene) => service(scene, 'silent', ignore)
+
+export const firstDeadLetter = (feature, _?: string, limit?: Limit) =>
+  feature.deadLetters(limit)[Symbol.asyncIterator]().next()
+
+/** Workers stop together, so a step that is being drained calls a feature that is itself stopping. */
+export async function callFromDrainedStep(scene: Scene) {
+  const own = await scene.warm()
+  const [entered, proceed] = [gate(), gate()]
+  const outer = saga(own.node, 'outer', { ttlMs: 60_000 }).step('call', {
+    run() {
+      entered.open()
+      return call
+    },
+  })
+  const call = proceed.opened.then(async () => void (await own.run('nested')))
+  await outer.begin({})
+  await entered.opened
+  const stop = own.node.stop({ drainMs: 120_000 })
+  await pause(200)
+  proceed.open()
+  await succeeds(call, 'a call from a running step')
+  await succeeds(stop, 'stop()')
+  await scene.start()
+  await scene.entered('nested')
+}
+
+/** What the stop has cut short must be due at once. */
+export async function handOverStuckWork(scene: Scene) {
+  const leaving = await scene.start()
+  const records = await (await scene.define()).node.port('records')
+  scene.block('first')
+  await leaving.run('first')
+  await scene.entered('first')
+  await succeeds(leaving.node.stop({ drainMs: 200 }), 'stop()')
+  const { records: due, nextInMs } = await records.take('decision', { limit: 1, holdMs: 1_000 })
+  check(due.length === 1 || nextInMs < 1_000, `others must wait ${nextInMs} ms`)
+}

@@ -1,0 +1,72 @@
+import { idempotency, participant } from '../../../../src/transactions/index.ts'
+import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
+import { probe } from '../../probe.ts'
+import { databaseOf } from './application.ts'
+
+async function execute(charges, id, limit = {}, work = async () => {}) {
+  const { status } = await charges.run(id, { id }, work, limit)
+  check(status === 'executed', `the call is ${status}`)
+}
+
+async function startStuck(scene) {
+  const own = await scene.start()
+  scene.block('first')
+  watch(own.run('first'))
+  await scene.entered('first')
+  return own
+}
+
+export const probes = [
+  probe({
+    name: 'idempotency',
+    covers: ['idempotency'],
+    engines: ['redis', 'postgres', 'mysql'],
+    callback: 'caller',
+    define: ({ node, version }) => idempotency(node, 'charge', { ttlMs: 120_000 * version }),
+    run: (charges, { id }, { callback }) =>
+      execute(charges, id, {}, ({ signal }) => callback(id, signal)),
+    waits: {
+      'run: signal': (charges, _, limit) => execute(charges, 'aborted', limit),
+      'run: waitMs': (charges, _, limit) => execute(charges, 'limited', limit),
+    },
+    cases: {
+      async 'shutdown/handover'(scene) {
+        await (await startStuck(scene)).node.stop({ drainMs: 200 })
+        await execute((await scene.start()).feature, 'first')
+      },
+      async 'shutdown/waiter'(scene) {
+        await startStuck(scene)
+        const { node, feature } = await scene.start()
+        const call = watch(execute(feature, 'first', { waitMs: 120_000 }))
+        await pause(100)
+        await succeeds(node.stop({ drainMs: 120_000 }), 'stop() with a waiting call')
+        await eventually(() => call.error?.outcome === 'not-applied', 'the wait did not end')
+      },
+      async 'deadlines/late claim'(scene) {
+        const { link, feature } = await scene.warm()
+        link.hold()
+        const call = watch(execute(feature, 'left', { signal: AbortSignal.timeout(200) }))
+        await eventually(() => call.hasFailed, 'the call did not leave', 1_400)
+        link.heal()
+        await succeeds(execute(feature, 'left', { waitMs: 60_000 }), 'the retry')
+      },
+    },
+  }),
+  probe({
+    name: 'participants',
+    covers: ['participant'],
+    engines: ['postgres'],
+    callback: 'caller',
+    define: (setup) =>
+      participant(setup.node, 'stock', {
+        database: databaseOf(setup),
+        retainMs: 600_000 * setup.version,
+      }),
+    run: (stock, { id }, setup) =>
+      databaseOf(setup).transaction(async (tx) => {
+        // A participant needs only `tx`, so it is the application that stops calling it.
+        stock.signal.throwIfAborted()
+        await stock.apply(tx, id, () => setup.callback(id))
+      }),
+  }),
+]
