@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { compile } from '../api/compile.ts'
 import { installedPackage } from './installed-package.ts'
 import { expectReadmeExamples, packagesOfExamples, programsOf } from './readme-examples.ts'
 
@@ -19,4 +20,9 @@ it('the Chinese README has the same transaction and the same shards', () => {
   )
   expect(english).toHaveLength(2)
   expect(chinese).toEqual(english)
+})
+
+it('the examples of both READMEs compile as strict TypeScript', { timeout: 300_000 }, () => {
+  const programs = ['README.md', 'README.zh-CN.md'].flatMap(programsOf).map(({ code }) => code)
+  expect(compile(programs)).toEqual(Array(6).fill(''))
 })
