@@ -94,7 +94,7 @@ export function eventLines(wallMs: () => number): EventLines {
   }
 }
 
-const unavailableCodes = /^(unavailable|outcome-unknown|deadline-exceeded|store-busy)$/
+const unavailableCodes = /^(unavailable|outcome-unknown|deadline-exceeded|busy)$/
 
 function isUnavailability({ error, errorCode }: Fields): boolean {
   // A failed ping has no code.
