@@ -28,7 +28,7 @@ test('a definition without ttlMs or timeoutMs is the one with 30 seconds', async
   expect(client(node, stock)).toBe(client(node, stock, { timeoutMs: 30_000 }))
 })
 
-test('transactions and workflows run without options', async ({ deploy }) => {
+test('transactions and workflows without options have version 1', async ({ node, deploy }) => {
   const { app } = await deploy((node) => [
     saga(node, 'a').step('a', { run }),
     tcc(node, 'b').step('a', { try: run, confirm: run, cancel: run }),
@@ -37,6 +37,13 @@ test('transactions and workflows run without options', async ({ deploy }) => {
   for (const defined of app)
     expect((await defined.run(1, { id: 'x' })).status).toMatch(/^(committed|completed)$/)
   expect(await app[2].find('x')).toMatchObject({ version: 1 })
+  for (const define of [saga, tcc]) {
+    define(node, define.name).step(
+      'a',
+      define === saga ? { run } : { try: run, confirm: run, cancel: run },
+    )
+    expect(() => define(node, define.name, { version: 1 })).toThrow(/version 1/)
+  }
 })
 
 test('a consumer without options handles one message at a time', async ({ node, pass }) => {
