@@ -1,6 +1,4 @@
 import { readdirSync } from 'node:fs'
-import type { Plugin } from 'rolldown'
-import { minifySync } from 'rolldown/utils'
 import { defineConfig, type UserConfig } from 'tsdown'
 import { licences } from './scripts/build/licences.mjs'
 
@@ -23,17 +21,6 @@ const shopExternals = [
   'prom-client',
   '@photostructure/sqlite',
 ]
-
-/** The shop's own code stays readable, because the console shows its stack traces. */
-const minifyLibraries: Plugin = {
-  name: 'minify-libraries',
-  generateBundle(_options, bundle) {
-    for (const chunk of Object.values(bundle)) {
-      if (chunk.type === 'chunk' && /^(zod|hono)$/.test(chunk.name))
-        chunk.code = minifySync(chunk.fileName, chunk.code, { mangle: { keepNames: true } }).code
-    }
-  },
-}
 
 /** The pages and the shop. `scripts/build/transpile.mjs` compiles the library. */
 const config: UserConfig[] = defineConfig([
@@ -114,7 +101,7 @@ const config: UserConfig[] = defineConfig([
       chunkFileNames: 'chunks/[name].js',
       codeSplitting: { groups: [{ name: (id) => /node_modules.@?(zod|hono)/.exec(id)?.[1] }] },
     },
-    plugins: [licences(), minifyLibraries],
+    plugins: [licences()],
     fixedExtension: false,
     logLevel: 'warn',
   },

@@ -5,7 +5,6 @@
 import { createHash } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { gzipSync } from 'node:zlib'
 import { read, root } from '../sources.mjs'
 
 const sheets = [
@@ -42,6 +41,4 @@ export function writeLabPage() {
 `
   mkdirSync(join(root, 'dist/lab'), { recursive: true })
   writeFileSync(join(root, 'dist/lab/index.html'), page)
-  // The package ships only this copy.
-  writeFileSync(join(root, 'dist/lab/index.html.gz'), gzipSync(page, { level: 9 }))
 }

@@ -6,9 +6,13 @@ import { join } from 'node:path'
 
 function licenceOf(folder) {
   const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
-  const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
-  if (file === undefined) throw new Error(`${name} is bundled, but has no licence file`)
-  return `${name} ${version}\n\n${readFileSync(join(folder, file), 'utf8').trim()}\n`
+  const files = readdirSync(folder)
+    .filter((entry) => /^(licen[cs]e|notice)/i.test(entry))
+    .sort()
+  if (!files.some((file) => /^licen/i.test(file)))
+    throw new Error(`${name} is bundled, but has no licence file`)
+  const texts = files.map((file) => readFileSync(join(folder, file), 'utf8').trim())
+  return `${name} ${version}\n\n${texts.join('\n\n')}\n`
 }
 
 export function licences() {

@@ -2,7 +2,6 @@
  * Turns a file of released SQL into a module, so that the package reads no file at run time and can be bundled.
  * CONTRIBUTING.md has the format.
  */
-import { deflateSync } from 'node:zlib'
 
 /** Drops a byte order mark and the `-- |` comments, and splits at the lines that hold only `;`. Every other character is kept. */
 export function parseSql(path, source) {
@@ -28,21 +27,16 @@ export function parseSql(path, source) {
   return statements
 }
 
-/** Stored routines repeat themselves, and would be a twentieth of the package. Shorter files stay readable. */
-const compressedLengthMin = 4_000
+/** A template keeps the line breaks, so that users can read and search the SQL in the package. */
+const templateOf = (text) =>
+  `\`${text.replace(/[\\`]|\$(?=\{)/g, '\\$&').replaceAll('\r', '\\r')}\``
 
 /** `src/runtime/migrations/sql-files.d.ts` declares the exports. */
 export function sqlModule(path, source) {
-  const statements = parseSql(path, source)
-  const exportsOf = (value) =>
-    statements.length === 1
-      ? `export const script = ${value};\nexport const statements = [script];\n`
-      : `export const statements = ${value};\n`
-  const json = JSON.stringify(statements.length === 1 ? statements[0] : statements)
-  if (json.length < compressedLengthMin) return exportsOf(json)
-  const bytes = `Buffer.from("${deflateSync(json, { level: 9 }).toString('base64')}", "base64")`
-  const value = `/* @__PURE__ */ (() => JSON.parse(inflateSync(${bytes})))()`
-  return `import { Buffer } from "node:buffer";\nimport { inflateSync } from "node:zlib";\n${exportsOf(value)}`
+  const templates = parseSql(path, source).map(templateOf)
+  return templates.length === 1
+    ? `export const script = ${templates[0]};\nexport const statements = [script];\n`
+    : `export const statements = [${templates.join(',\n')}];\n`
 }
 
 /** The plugin for Vitest, and for tsdown where it bundles `src`. */

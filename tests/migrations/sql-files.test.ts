@@ -29,7 +29,7 @@ test.each(['; ', '  ;', '; -- why', ';\n;', ';\n\n;'])(
 )
 
 test.each([1, 1_000])('the module keeps special characters in %i lines', async (lines) => {
-  const text = 'select `a`, "b", \'$&\\n\' -- é\n'.repeat(lines)
+  const text = 'select `a`, "b", \'$&\\n\' -- é \x24{a} \r.\n'.repeat(lines)
   const code = sqlModule('a.sql', `${text}\n;\n`)
   const loaded = await import(`data:text/javascript,${encodeURIComponent(code)}`)
   expect({ ...loaded }).toEqual({ script: text, statements: [text] })

@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { bundledPackages } from '../../scripts/build/package/layout.mjs'
 import { root } from './installed-package.ts'
 import { manifest } from './toolchains.ts'
 
@@ -22,6 +23,7 @@ it('declares every package that the library imports, also for types', () => {
       [...readFileSync(join(root, 'dist', path), 'utf8').matchAll(imports)]
         .map(([, statement, call]) => /^(@[^/]+\/)?[^/]+/.exec(statement ?? call)[0])
         .filter((name) => !/^(\.|node:|holdfast$)/.test(name) && !Object.hasOwn(declared, name))
+        .filter((name) => path.endsWith('.d.ts') || !bundledPackages.includes(name))
         .map((name) => `${path}: ${name}`),
     )
   expect(undeclared).toEqual([])
@@ -31,7 +33,8 @@ it('gives every dependency a version range, except the stemmers, whose output is
   const pinned = Object.entries({ ...dependencies, ...optionalDependencies }).filter(
     ([, range]) => !/^[~^]/.test(range),
   )
-  expect(pinned.map(([name]) => name)).toEqual(['@orama/stemmers', 'porter2'])
+  expect(pinned.map(([name]) => name)).toEqual(['porter2'])
+  expect(manifest.devDependencies['@orama/stemmers']).toMatch(/^\d/)
 })
 
 it('makes every peer optional, without an upper limit on its version', () => {

@@ -5,6 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { chunkName, programs } from '../../scripts/build/package/layout.mjs'
 import {
@@ -105,7 +106,6 @@ it('installs itself and the packages that it stands on, no more', () => {
   expect(installed.map(([name]) => name).sort()).toEqual([
     '@nats-io/jetstream',
     '@noble/hashes',
-    '@orama/stemmers',
     '@photostructure/sqlite',
     'croner',
     'devalue',
@@ -115,9 +115,67 @@ it('installs itself and the packages that it stands on, no more', () => {
     'jose',
     'lru-cache',
     'porter2',
-    'pprof-format',
     'standardwebhooks',
   ])
+})
+
+describe('what the build copies into the chunks', () => {
+  const esm = () => join(folder, 'node_modules/holdfast/dist/esm')
+  const chunkWith = (module: string) =>
+    readdirSync(esm())
+      .map((name) => join(esm(), name))
+      .find((path) => modulesIn(path).includes(module))
+
+  /** Runs `code` with the exports of a module as `loaded`: from its chunk, and from the checkout, which has the real packages. */
+  function expectSameOutput(module: string, code: string): void {
+    const [packed, single] = [chunkWith(module), join(root, 'dist', module)].map((path) => {
+      installed.write({ 'copy.mjs': `import * as loaded from '${pathToFileURL(path)}'\n${code}` })
+      return installed.run('copy.mjs')
+    })
+    expect(single.stdout, single.stderr).not.toBe('')
+    expect(packed).toEqual(single)
+  }
+
+  it('stems as the stemmers do', () => {
+    const words =
+      'nationalities häusern continuellement hablando kitaplarımız taloissa книгами ανθρώπων المكتبات लड़कियों மரங்கள் գրքերի'
+    expectSameOutput(
+      'data/search/stemmers.js',
+      `for (const stem of Object.values(loaded.stemmers)) console.log('${words}'.split(' ').map((word) => stem(word)))`,
+    )
+  })
+
+  it('encodes a profile as pprof-format does', () => {
+    const frames = [-1, 0].map((parent) => ({
+      parent,
+      name: 'main',
+      file: 'a.js',
+      line: 1,
+      self: 5,
+    }))
+    const tree = JSON.stringify({ kind: 'cpu', startedAtMs: 1, durationMs: 2, frames })
+    expectSameOutput(
+      'observability/profiling/pprof.js',
+      `console.log((await loaded.pprofOf(${tree})).join())`,
+    )
+  })
+
+  it('has their licences and notices', () => {
+    const text = readFileSync(join(esm(), 'THIRD-PARTY-LICENSES.txt'), 'utf8')
+    for (const file of [
+      '@orama/stemmers/LICENSE.md',
+      'pprof-format/LICENSE',
+      'pprof-format/NOTICE',
+    ]) {
+      expect(text).toContain(readFileSync(join(root, 'node_modules', file), 'utf8').trim())
+    }
+  })
+
+  it('has SQL as readable text', () => {
+    const texts = readdirSync(esm()).map((name) => readFileSync(join(esm(), name), 'utf8'))
+    const line = '\ncreate table if not exists holdfast_job_announcement (\n'
+    expect(texts.some((text) => text.includes(line))).toBe(true)
+  })
 })
 
 it('every export resolves and loads', () => {
@@ -155,7 +213,7 @@ describe('the chunks that Node loads', () => {
     expect(JSON.parse(manifest)).toEqual({ type: 'module', sideEffects: false })
   })
 
-  it('are all that a queue on SQLite needs', () => {
+  it('are all that the first program needs', () => {
     installed.write({ ...loadRecorder, 'loaded.txt': '' })
     const { status, stderr } = installed.run('first.mjs', { flags: ['--import=./register.mjs'] })
     expect(status, stderr).toBe(0)
@@ -163,7 +221,7 @@ describe('the chunks that Node loads', () => {
       .split('\n')
       .filter((url) => url.includes('/holdfast/dist/'))
     expect(loaded.filter((url) => !url.includes('/dist/esm/'))).toEqual([])
-    expect(loaded).toContainEqual(expect.stringMatching(/\/esm\/messaging\.js$/))
+    expect(loaded).toContainEqual(expect.stringMatching(/\/esm\/jobs\.js$/))
   })
 })
 

@@ -5,8 +5,16 @@
 import { dirname, isAbsolute, join, relative } from 'node:path'
 import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
-import { finishChunk, removeIndentation } from './finish-chunk.mjs'
-import { chunkName, entryFiles, isExternal, programs, scenarioRegistry } from './layout.mjs'
+import { licences } from '../licences.mjs'
+import { finishChunk } from './finish-chunk.mjs'
+import {
+  bundledPackages,
+  chunkName,
+  entryFiles,
+  isExternal,
+  programs,
+  scenarioRegistry,
+} from './layout.mjs'
 
 /** It shares nothing with other code of its thread, so it becomes one file; see `start-worker.ts`. */
 const sqliteProgram = 'runtime/nodejs/sqlite/thread/sqlite-worker.js'
@@ -134,7 +142,8 @@ export async function buildChunks(dist) {
   const options = {
     cwd: dirname(dist),
     platform: 'node',
-    external: isExternal,
+    external: (id) =>
+      isExternal(id) && !bundledPackages.some((name) => `${id}/`.startsWith(`${name}/`)),
     makeAbsoluteExternalsRelative: false,
     plugins: [ownUrls(dist), keptCommonJs(dist)],
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
@@ -148,6 +157,7 @@ export async function buildChunks(dist) {
         join(dist, path),
       ]),
     ),
+    plugins: [...options.plugins, licences()],
     preserveEntrySignatures: 'allow-extension',
     output: {
       // The package leaves out the scenarios, by this prefix.
@@ -160,22 +170,20 @@ export async function buildChunks(dist) {
       codeSplitting: { groups: [{ name: grouping(dist) }], includeDependenciesRecursively: false },
     },
   })
-  requireNoCycle(library.output)
+  const chunks = library.output.filter(({ type }) => type === 'chunk')
+  const assets = library.output.filter(({ type }) => type === 'asset')
+  requireNoCycle(chunks)
   const worker = await build({
     ...options,
     input: join(dist, sqliteProgram),
     output: { format: 'cjs', strict: true, entryFileNames: '[name].cjs', comments: false },
   })
   return [
-    ...library.output.map(({ fileName, code, moduleIds }) => [
+    ...chunks.map(({ fileName, code, moduleIds }) => [
       fileName,
-      moduleIds.some(isScenario)
-        ? code
-        : finishChunk(
-            fileName,
-            removeIndentation(fileName, code.replace(/^\/\/#endregion\n/gm, '')),
-          ),
+      moduleIds.some(isScenario) ? code : finishChunk(fileName, code),
     ]),
+    ...assets.map(({ fileName, source }) => [fileName, source]),
     ...worker.output.map(({ fileName, code }) => [fileName, code]),
   ]
 }

@@ -31,7 +31,6 @@ export async function buildCommonJs(chunks) {
     output: {
       format: 'cjs',
       strict: true,
-      minify: { mangle: { keepNames: true }, compress: false },
       chunkFileNames: 'dependency-[name]-[hash].js',
       comments: { legal: true, annotation: false, jsdoc: false },
     },

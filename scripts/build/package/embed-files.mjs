@@ -4,7 +4,6 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { gzipSync } from 'node:zlib'
 import { build } from 'rolldown'
 import { licences } from '../licences.mjs'
 import { replaceFile } from './layout.mjs'
@@ -59,9 +58,6 @@ export async function embedFiles(dist) {
   writeModule(
     join(dist, 'console/server/embedded-page.js'),
     'embeddedPage',
-    readdirSync(page).map((name) => [
-      name,
-      gzipSync(readFileSync(join(page, name))).toString('base64'),
-    ]),
+    readdirSync(page).map((name) => [name, readFileSync(join(page, name), 'utf8')]),
   )
 }

@@ -4,7 +4,7 @@
  * `sideEffects: false` lets a bundler drop whole files only. Within a chunk it keeps every statement that might have an
  * effect, such as a call or a template string, and all that it refers to. So top-level constants are marked as pure.
  */
-import { parseSync, Visitor } from 'rolldown/utils'
+import { parseSync } from 'rolldown/utils'
 
 const pure = '/* @__PURE__ */'
 
@@ -82,16 +82,6 @@ function applyEdits(code, edits) {
     position = end
   }
   return result + code.slice(position)
-}
-
-/** Indentation is a twentieth of the code. Names and line breaks stay, so stack traces are readable. */
-export function removeIndentation(fileName, code) {
-  const isText = new Uint8Array(code.length)
-  const markText = ({ start, end }) => isText.fill(1, start, end)
-  new Visitor({ Literal: markText, TemplateElement: markText }).visit(
-    parseSync(fileName, code).program,
-  )
-  return code.replace(/(?<=\n)\t+/g, (tabs, index) => (isText[index] ? tabs : ''))
 }
 
 export function finishChunk(fileName, code) {

@@ -61,3 +61,6 @@ export function replaceFolder(folder, files) {
     if (!texts.has(name)) rmSync(join(folder, name), { recursive: true, force: true })
   }
 }
+
+/** Large packages of which one rare feature uses a small part. That part is copied into its chunk, so users do not install them. */
+export const bundledPackages = ['@orama/stemmers', 'pprof-format']

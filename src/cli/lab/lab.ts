@@ -8,15 +8,13 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
-import { gunzipSync } from 'node:zlib'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { stopRequested } from '../stop-request.ts'
 
-const pageUrl = new URL('../../lab/index.html.gz', import.meta.url)
-const readPage = async (): Promise<Uint8Array> => gunzipSync(await readFile(pageUrl))
+const pageUrl = new URL('../../lab/index.html', import.meta.url)
 
 export async function saveLab(path: string, fragment: string): Promise<void> {
-  await writeFile(path, await readPage()).catch((cause: NodeJS.ErrnoException) => {
+  await writeFile(path, await readFile(pageUrl)).catch((cause: NodeJS.ErrnoException) => {
     throw new InvalidArgumentError(
       `--out is "${path}" (${cause.code}); expected a file that can be written`,
       { cause },
@@ -27,7 +25,7 @@ export async function saveLab(path: string, fragment: string): Promise<void> {
 
 /** Serves until SIGINT or SIGTERM. */
 export async function serveLab(listen: string, fragment: string): Promise<void> {
-  const page = await readPage()
+  const page = await readFile(pageUrl)
   const server = createServer((request, response) => {
     if (request.url?.split('?')[0] !== '/') response.writeHead(404).end()
     else response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page)

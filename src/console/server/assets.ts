@@ -4,7 +4,6 @@
  */
 
 import { readFile } from 'node:fs/promises'
-import { gunzipSync } from 'node:zlib'
 import { packageFile } from '../../runtime/nodejs/package-files/location.ts'
 
 const contentTypes: Readonly<Record<string, string>> = {
@@ -42,8 +41,7 @@ export function resolveAsset(path: string): string | undefined {
 async function readAsset(file: string): Promise<string | undefined> {
   const path = packageFile(`console/page/${file}`)
   if (path !== undefined) return readFile(path, 'utf8').catch(() => undefined)
-  const compressed = (await import('./embedded-page.ts')).embeddedPage[file]
-  return compressed && gunzipSync(Buffer.from(compressed, 'base64')).toString()
+  return (await import('./embedded-page.ts')).embeddedPage[file]
 }
 
 /** @param base the URL prefix of the files that the page references. */

@@ -1,5 +1,5 @@
 /**
- * The files of the console's page by name, gzipped and in base64, for bundled programs.
- * `scripts/build/package/embed-files.mjs` fills this in when the package is built.
+ * The files of the console's page by name, for bundled programs. `scripts/build/package/embed-files.mjs` fills this in when the
+ * package is built.
  */
 export const embeddedPage: Readonly<Record<string, string>> = {}
