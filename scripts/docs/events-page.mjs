@@ -68,8 +68,8 @@ Words in *italics* are fields of the event, and a part whose field is missing is
 \`warn\` means that the node continues, but something is wrong.
 
 - By default, warnings, errors and recoveries are written to standard error. Of identical events, the first five in ten seconds are
-  written and the rest are counted. The write is that of \`console.error\`, so a pipe that is not read can block the process.
-- \`holdfast({ observe: [logger(pino())] })\` sends all events to your logger, with their fields. \`observe: []\` turns logging off.
+  written and the rest are counted. Background tasks that meet one slow store share one warning and a summary. The write is that of \`console.error\`, so a pipe that is not read can block the process.
+- \`holdfast({ observe: [logger(pino())] })\` sends all events to your logger, with their fields. A failure that another background task has just reported gets the level \`debug\`. \`observe: []\` turns logging off.
 - An observer that throws affects neither the work nor the other observers.
 - Regardless of \`observe\`, each event is published on \`node:diagnostics_channel\` as \`holdfast:EVENT\`, and each span on the
   \`TracingChannel\` \`holdfast:SPAN\`.

@@ -19,7 +19,7 @@ export function table(head, rows) {
 }
 
 export const defaultOf = (option) =>
-  option.isOptional ? (option.defaultValue ?? 'not set') : 'required'
+  option.defaultValue ?? (option.isOptional ? 'not set' : 'required')
 
 export const metricRow = ({ name, type, labels, text }) => [
   code(`holdfast_${name}`),
