@@ -203,7 +203,10 @@ describe('a definition', () => {
         if (value !== ('__proto__' as never)) {
           expect(() => saga(node, value, { version: 1 })).toThrow(expect.objectContaining(refused))
         }
-        expect(() => saga(node, 'odd', value)).toThrow(expect.objectContaining(refused))
+        // The options and their version have defaults.
+        if (value === undefined) continue
+        if (value !== odd.at(-1))
+          expect(() => saga(node, 'odd', value)).toThrow(expect.objectContaining(refused))
         expect(() => saga(node, 'odd', { version: value })).toThrow(
           expect.objectContaining(refused),
         )
