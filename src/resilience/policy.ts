@@ -20,12 +20,12 @@ import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
 import { reportDeferredOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import { checkCallOptions } from '../ports/options/signal-option.ts'
+import { trackCalls } from '../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { mergeAdmissions } from './admission.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
-import { trackInFlight } from './in-flight.ts'
 
 const runNames = optionNames<RunOptions<unknown>>({
   signal: true,
@@ -107,7 +107,8 @@ function policyPart(
   const { runtime } = node
   const observer = withPolicyName(node.observer, name)
   const policyScope = new AttemptScope({}, 1)
-  const running = trackInFlight(runtime.timers)
+  const subject = `the policy "${name}"`
+  const running = trackCalls(node, subject)
   const executors = rules.map((rule) =>
     'execute' in rule ? foreignExecutor(rule) : rule.executor({ runtime, observer }, rule.options),
   )
@@ -119,10 +120,9 @@ function policyPart(
     inFlight: running.count,
     rules: rules.map((rule) => ('execute' in rule ? 'foreign' : rule.rule)),
   }))
-  const subject = `the policy "${name}"`
   const runSubject = `run() of ${subject}`
   const lifecycle = createLifecycle(subject, {
-    drain: running.drained,
+    drain: running.drain,
     close(reason) {
       withdraw()
       policyScope.abort(reason)
@@ -146,28 +146,28 @@ function policyPart(
     }
   }
 
+  function execute<Result>(
+    work: (attempt: Attempt) => Promise<Result>,
+    options: RunOptions<Result>,
+  ): Promise<Result> {
+    requireFunction(`work of the policy "${name}"`, work)
+    requireOptions('options', options)
+    checkCallOptions(node, runSubject, options, runNames)
+    const { signal, fallback, singleCall = false } = options
+    if (fallback !== undefined) requireFunction('fallback', fallback)
+    requireBoolean('singleCall', singleCall)
+    if (lifecycle.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
+    const wrapped = singleCall ? work : withEscapedErrors(work)
+    const caller = signal === undefined ? defaultCaller : new PolicyCaller(signal, policyScope)
+    const result = observer.span(spanName, noOptions, () => executor.execute(wrapped, caller))
+    return fallback === undefined
+      ? result
+      : result.catch((error) => runFallback(error, fallback, caller))
+  }
+
   return {
     ...lifecycle.running,
-    async run(work, options = noOptions) {
-      requireFunction(`work of the policy "${name}"`, work)
-      requireOptions('options', options)
-      checkCallOptions(node, runSubject, options, runNames)
-      const { signal, fallback, singleCall = false } = options
-      if (fallback !== undefined) requireFunction('fallback', fallback)
-      requireBoolean('singleCall', singleCall)
-      if (lifecycle.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
-      const wrapped = singleCall ? work : withEscapedErrors(work)
-      const caller = signal === undefined ? defaultCaller : new PolicyCaller(signal, policyScope)
-      running.begin()
-      try {
-        return await observer.span(spanName, noOptions, () => executor.execute(wrapped, caller))
-      } catch (error) {
-        if (fallback === undefined) throw error
-        return await runFallback(error, fallback, caller)
-      } finally {
-        running.end()
-      }
-    },
+    run: (work, options = noOptions) => running.run(() => execute(work, options)),
   }
 }
 

@@ -18,14 +18,18 @@ import type {
   RateChange,
   RateStore,
 } from '../../ports/rate-store.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { timeoutExecutor } from '../timeout.ts'
 import { outageRetryMs } from './outage.ts'
 
 export interface GuardedRates extends Part {
-  /** @throws only `invalid` errors, or if the node has stopped. */
-  take(requests: readonly RateAsk[]): Promise<RateAnswer | 'away' | 'overloaded'>
+  /**
+   * @param leftMs shortens the wait for the store to open, but not below the time that a response may take.
+   * @throws only `invalid` errors, or if the node has stopped.
+   */
+  take(requests: readonly RateAsk[], leftMs?: number): Promise<RateAnswer | 'away' | 'overloaded'>
   /** Fails as `take` does. */
   refund(request: RateAsk): Promise<undefined | 'away' | 'overloaded'>
   /** This and `count` have no fallback, so they wait longer, and throw every failure. */
@@ -47,7 +51,9 @@ export function getRates(node: HoldfastNode): GuardedRates {
 function ratesPart(node: HoldfastNode): GuardedRates {
   const { runtime } = node
   const { clock } = runtime
-  const { running, signal } = createLifecycle('the rate store of the node')
+  const subject = 'the rate store of the node'
+  const calls = trackCalls(node, subject)
+  const { running, signal, stopping } = createLifecycle(subject, { drain: calls.drain })
   const health = trackOutage(node, {
     task: 'the rate store',
     failedEvent: 'ratesLost',
@@ -63,7 +69,8 @@ function ratesPart(node: HoldfastNode): GuardedRates {
   let store: RateStore | undefined
   let failure: { readonly end: 'away' | 'overloaded'; retryAtMs: number } | undefined
 
-  async function open(): Promise<RateStore> {
+  async function open(leftMs = openTimeoutMs): Promise<RateStore> {
+    const caller = { remainingMs: () => Math.max(takeTimeoutMs, leftMs) }
     store ??= await openTimeout.execute(async () => {
       const opened = await node.port('rates')
       await opened.prepare?.().catch((error: unknown) => {
@@ -72,7 +79,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
         health.failed(error)
       })
       return opened
-    })
+    }, caller)
     return store
   }
 
@@ -87,27 +94,31 @@ function ratesPart(node: HoldfastNode): GuardedRates {
 
   async function optional<T>(
     call: (store: RateStore) => Promise<T>,
+    leftMs?: number,
   ): Promise<T | 'away' | 'overloaded'> {
-    if (signal.aborted) throw signal.reason
+    stopping.throwIfAborted()
     if (failure !== undefined) {
       const nowMs = clock.monotonicMs()
       if (nowMs < failure.retryAtMs) return failure.end
       // This call probes the store. Others keep failing fast meanwhile.
       failure.retryAtMs = nowMs + outageRetryMs
     }
+    const end = calls.begin()
     try {
-      const opened = store ?? (await open())
+      const opened = store ?? (await open(leftMs))
       const result = await takeTimeout.execute(() => call(opened))
       health.recovered()
       failure = undefined
       return result
     } catch (error) {
       return onFailure(error)
+    } finally {
+      end()
     }
   }
 
   async function required<T>(call: (store: RateStore) => Promise<T>): Promise<T> {
-    if (signal.aborted) throw signal.reason
+    stopping.throwIfAborted()
     if (stall !== undefined) {
       const nowMs = clock.monotonicMs()
       if (nowMs < stall.retryAtMs) throw notResponding(stall.cause)
@@ -115,6 +126,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
     }
     let opened = store
     const responsesBefore = responses
+    const end = calls.begin()
     try {
       opened ??= await open()
       const result = await requiredTimeout.execute(call.bind(undefined, opened))
@@ -130,6 +142,8 @@ function ratesPart(node: HoldfastNode): GuardedRates {
       const isSilent = isTimeout && responses === responsesBefore
       stall = isSilent ? { cause, retryAtMs: clock.monotonicMs() + outageRetryMs } : undefined
       throw isTimeout && opened === undefined ? notResponding(cause) : cause
+    } finally {
+      end()
     }
   }
 
@@ -143,7 +157,7 @@ function ratesPart(node: HoldfastNode): GuardedRates {
         onFailure(error)
       }
     },
-    take: (requests) => optional((opened) => opened.take(requests)),
+    take: (requests, leftMs) => optional((opened) => opened.take(requests), leftMs),
     refund: (request) =>
       optional(async (opened) => void (await changeIn(opened, { kind: 'refund', ...request }))),
     change: (change) => required((opened) => changeIn(opened, change)),

@@ -5,7 +5,7 @@
  * happens then.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
+import { ClosedError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireInteger,
   requireList,
@@ -21,6 +21,7 @@ import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { type RateAsk, type RateLeft, rateDurationMaxMs } from '../../ports/rate-store.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { type GuardedRates, getRates } from './guarded-rates.ts'
 import { Fallback, type Outage } from './outage.ts'
@@ -90,7 +91,7 @@ export interface BlockOptions {
 
 export interface WaitOptions extends TakeOptions, Waiting {
   /**
-   * The longest wait. 0 to 86_400_000.
+   * The longest wait. A request to the engine still gets a second, after which `outage` decides. 0 to 86_400_000.
    * @defaultValue until `signal` aborts
    */
   readonly waitMs?: number
@@ -211,8 +212,15 @@ function limiterPart(
       checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
-      await waitQueues.run(key, { waitMs, signal }, async () => ({
-        ...(await takeFrom([[part, key, options]], options)),
+      const undo = ({ allowed, counted }: Allowance): unknown =>
+        allowed &&
+        counted &&
+        part.refund(key, { cost: request.cost, rate: options?.rate }).catch(ignoreClosed)
+      const limit = { subject: subjects.wait, signal, outcome: 'not-applied', undo } as const
+      await waitQueues.run(key, { waitMs, signal }, async (leftMs) => ({
+        ...(await limitCall(node.runtime, limit, () =>
+          takeFrom([[part, key, options]], options, leftMs),
+        )),
         isBlocked: fallback.blockedMs(request.key, clock.monotonicMs()) > 0,
       }))
     },
@@ -285,6 +293,7 @@ export async function takeAll(
 async function takeFrom(
   pairs: readonly (readonly [Limiter, key: string, options?: LimitOptions | undefined])[],
   options: TakeOptions | undefined,
+  leftMs?: number,
 ): Promise<Allowance> {
   const cost = costOf(options)
   const limits = pairs.map((pair) => {
@@ -299,7 +308,10 @@ async function takeFrom(
   if (rates === undefined || limits.some((limit) => limit.rates !== rates)) {
     throw new InvalidArgumentError('the limits belong to different nodes; expected one node')
   }
-  const result = await rates.take(limits.map(({ request }) => request))
+  const result = await rates.take(
+    limits.map(({ request }) => request),
+    leftMs,
+  )
   if (typeof result === 'object') {
     limits.forEach(({ request, fallback, clock }, index) => {
       const blockedMs = result.limits[index]?.blockedMs
@@ -318,6 +330,11 @@ async function takeFrom(
   }
   tally(limits, allowed)
   return toAllowance(left, allowed, false)
+}
+
+/** A stopping node takes no refund, and the limit refills by itself. */
+function ignoreClosed(error: unknown): void {
+  if (!(error instanceof ClosedError)) throw error
 }
 
 function tally(limits: readonly Pick<LimiterInternals, 'counts'>[], allowed: boolean): void {

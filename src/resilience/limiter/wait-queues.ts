@@ -13,7 +13,7 @@ export interface WaitQueues {
   run(
     key: string,
     limits: { readonly waitMs: number | undefined; readonly signal: AbortSignal | undefined },
-    attempt: () => Promise<{
+    attempt: (leftMs: number) => Promise<{
       readonly allowed: boolean
       readonly retryAfterMs: number
       readonly isBlocked: boolean
@@ -80,7 +80,7 @@ export function createWaitQueues(
           await pause(Number.POSITIVE_INFINITY)
         }
         for (;;) {
-          const { allowed, retryAfterMs, isBlocked } = await attempt()
+          const { allowed, retryAfterMs, isBlocked } = await attempt(endMs - clock.monotonicMs())
           if (allowed) return
           await pause(Math.max(1, retryAfterMs), isBlocked ? blockPollMs : undefined)
         }

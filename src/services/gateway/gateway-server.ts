@@ -6,11 +6,12 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError } from '../../errors.ts'
 import { httpServerSpan } from '../../observability/tracing/conventions.ts'
 import { type TraceHeaders, traceHeaders } from '../../observability/tracing/propagation.ts'
-import { trackInFlight } from '../../resilience/in-flight.ts'
 import type { Limiter } from '../../resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
 import type { HttpExchange, HttpServer, HttpServerOptions } from '../../runtime/http/exchange.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { subscribers } from '../../runtime/notifier.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import type { HealthState } from '../api-endpoints/grpc/health-state.ts'
 import { networkOf } from '../http/client-address.ts'
 import { corsPolicy, isPreflight } from '../http/cors.ts'
@@ -55,7 +56,7 @@ export async function gatewayServer(
   const { runtime, observer, backends, isServed } = context
   const { listen, tls, proxyHops = 0, requestsMax = 4_096 } = options
   const { connectionsMax = 10_000, bodyBytesMax = 16_777_216 } = options
-  const requests = trackInFlight(runtime.timers)
+  const requests = trackCalls(context, `the gateway "${name}"`)
   const tooLarge = problem(413, 'too-large', 'invalid', `The body is over ${bodyBytesMax} bytes.`)
   const failures = gatewayFailures(observer, name, context.documentOf)
   const { fail } = failures
@@ -75,11 +76,10 @@ export async function gatewayServer(
   }
 
   function accept(exchange: HttpExchange): void {
-    requests.begin()
     const path = pathOf(exchange.target)
     const match = path === undefined ? undefined : current.find(path)
     if (match !== undefined) match.counts.requests += 1
-    exchange.onOver(() => requests.end())
+    exchange.onOver(requests.begin())
     void httpServerSpan(observer, exchange, (span) =>
       new Promise<void>((resolve) => {
         exchange.onOver(resolve)
@@ -187,7 +187,8 @@ export async function gatewayServer(
       health.changes.notify()
       const endMs = runtime.clock.monotonicMs() + drainMs
       await server.drain(Math.min(drainMs, idleGraceMs))
-      await requests.drained(Math.max(0, Math.round(endMs - runtime.clock.monotonicMs())))
+      const leftMs = Math.max(0, Math.round(endMs - runtime.clock.monotonicMs()))
+      await settledWithin(runtime.timers, leftMs, requests.idle())
       if (requests.count > 0) {
         const error = `the shutdown cut off what was still in flight after ${drainMs} ms (requests: ${requests.count})`
         observer.event('gatewayRequestFailed', { gateway: name, error })

@@ -83,9 +83,7 @@ function gatewayPart(node: HoldfastNode, name: string, options: GatewayOptions):
     async start() {
       if (lifecycle.stopping.aborted) return
       opening = import('./node-gateway.ts').then((code) =>
-        withoutContext(node.runtime.timers, () =>
-          code.nodeGateway(node, name, { ...options, routes }),
-        ),
+        code.nodeGateway(node, name, { ...options, routes }),
       )
       address = (await opening).address
     },

@@ -8,6 +8,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type RetryBudget, retryBudget } from '../../resilience/retry-budget.ts'
 import type { ForwardEnd, HttpExchange } from '../../runtime/http/exchange.ts'
+import { runIsolated } from '../../runtime/lifecycle/async-context.ts'
 import {
   createDeadlines,
   type Deadline,
@@ -157,7 +158,10 @@ class ProxiedRequest implements Deadline {
       path: this.#exchange.target,
       header: (name) => this.#exchange.header(name.toLowerCase()),
     })
-    return this.#shared.pool.pick(tried, key, undefined, prefers)
+    const { pool } = this.#shared
+    if (prefers === undefined) return pool.pick(tried, key)
+    // A context that `prefer` enters would otherwise stay on the connection.
+    return runIsolated(() => pool.pick(tried, key, undefined, prefers))
   }
 
   #armDeadline(nowMs: number): void {

@@ -2,7 +2,7 @@
  * A rollout as a part of its node: its five methods, its kind of decision, and its snapshot and requests for the console.
  */
 
-import { KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
+import { KeyReusedError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
@@ -13,6 +13,8 @@ import { withStoreRetries } from '../../primitives/decision/conditional-write.ts
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { byRelease } from '../endpoint.ts'
@@ -47,7 +49,9 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
   const { runtime, observer } = node
   const prefix = `rollout/${name}/`
   const subject = `the rollout "${name}"`
+  const calls = trackCalls(node, subject)
   const lifecycle = createLifecycle(subject, {
+    drain: calls.drain,
     close() {
       withdrawSnapshot()
       waiters.close()
@@ -65,10 +69,10 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     prefix,
     concurrency: 4,
     ttlMs: 5_000,
-    accepts: (state) => !lifecycle.signal.aborted && (state === null || state.format === 1),
+    accepts: (state) => !lifecycle.stopping.aborted && (state === null || state.format === 1),
     async work(ownership) {
       const [records, runner] = [await node.port('records'), await shared.runner()]
-      const isLeaving = (): boolean => lifecycle.signal.aborted || runner.isDraining
+      const isLeaving = (): boolean => lifecycle.stopping.aborted || runner.isDraining
       const listedAs = serviceOf(ownership.state)
       const found = endpointsOf(listedAs)
       if (found !== endpoints) await found.start?.()
@@ -116,19 +120,55 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     return instance
   }
 
+  function write<Result>(work: () => Promise<Result>): Promise<Result> {
+    lifecycle.stopping.throwIfAborted()
+    const limit = {
+      subject: `a change of ${subject}`,
+      signal: lifecycle.signal,
+      outcome: 'unknown',
+    } as const
+    return calls.run(() => limitCall(runtime, limit, work))
+  }
+
+  async function cancel(id: string, reason: string): Promise<boolean> {
+    const key = keyOf(id)
+    requireText('reason', reason, 1_000)
+    const { stored } = await openStores()
+    await stored.decide(key, { status: 'rolled-back', reason }, { followUp: true })
+    const end = await readEnd(key).catch((cause: unknown) => {
+      throw new OutcomeUnknownError(
+        `the rollout "${id}" has ended, but the traffic split may not be updated yet`,
+        { cause },
+      )
+    })
+    waiters.onFinished(key, end)
+    return end?.status === 'rolled-back'
+  }
+
   const verbs: RolloutPart['verbs'] = {
-    async begin(input, options) {
+    async begin(input, options?: BeginOptions & Waiting) {
       requireObject(`input of the rollout "${name}"`, input)
       requireText('release', input.release, 200)
       requireOptions('options', options)
       checkCallOptions(node, `begin() or run() of ${subject}`, options, runNames)
-      const { id = runtime.random.id('rollout') } = options ?? {}
+      const { id = runtime.random.id('rollout'), signal } = options ?? {}
       requireText('id', id, 200)
       const state = {
         ...initialState(input.release, percents, runtime.random.id('rollout')),
         service,
       }
-      const begun = await (await runner()).open(kind, id, () => state)
+      const limit = {
+        subject: `the start of the rollout "${id}"`,
+        signal,
+        outcome: 'unknown',
+      } as const
+      const begun = await limitCall(runtime, limit, () =>
+        write(async () => (await runner()).open(kind, id, () => state)),
+      ).catch((cause: unknown) => {
+        throw signal?.aborted && outcomeOf(cause) === 'unknown'
+          ? leftError(id, 'may have begun', cause)
+          : cause
+      })
       const first = begun.status === 'found' ? begun.decision.state?.release : undefined
       if (first === undefined || first === input.release) return { id }
       throw new KeyReusedError(
@@ -138,10 +178,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     async run(input, options) {
       const { id } = await verbs.begin(input, options)
       return waiters.wait(keyOf(id), options?.signal).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(`stopped waiting for the rollout "${id}", which continues`, {
-          cause,
-          details: { id },
-        })
+        throw leftError(id, 'continues', cause)
       })
     },
     async wait(id, options) {
@@ -156,20 +193,7 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
       const view = { name, id, steps: state === null ? [] : stepsOf(state, end) }
       return end === undefined ? { ...view, status: 'running' } : { ...view, status: 'ended', end }
     },
-    async cancel(id, reason) {
-      const key = keyOf(id)
-      requireText('reason', reason, 1_000)
-      const { stored } = await openStores()
-      await stored.decide(key, { status: 'rolled-back', reason }, { followUp: true })
-      const end = await readEnd(key).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(
-          `the rollout "${id}" has ended, but the traffic split may not be updated yet`,
-          { cause },
-        )
-      })
-      waiters.onFinished(key, end)
-      return end?.status === 'rolled-back'
-    },
+    cancel: async (id, reason) => write(() => cancel(id, reason)),
   }
 
   const withdrawSnapshot = observer.snapshot(`rollouts/${name}`, async () => {
@@ -195,6 +219,13 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     ...lifecycle.running,
     start: async () => (await runner()).start(),
   }
+}
+
+function leftError(id: string, state: string, cause: unknown): OutcomeUnknownError {
+  return new OutcomeUnknownError(`stopped waiting for the rollout "${id}", which ${state}`, {
+    cause,
+    details: { id },
+  })
 }
 
 function releasesOf(endpoints: Endpoints): readonly string[] {

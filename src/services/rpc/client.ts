@@ -8,10 +8,10 @@ import { type Observer, type Span, silentObserver } from '../../observability/ob
 import { rpcAttributes } from '../../observability/tracing/conventions.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
-import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { NetworkTls } from '../../runtime/tls/credentials.ts'
 import type { Picker } from '../balancing/picker.ts'
+import { openWithin } from '../discovery/opening-limit.ts'
 import type { EndpointSource } from '../endpoint.ts'
 import { headerReader, type Preference } from '../health/preference.ts'
 import { createChannels } from './client/channels.ts'
@@ -70,13 +70,13 @@ export interface RpcClientOptions {
   readonly retry?: RetryPolicy
   /** How long a call waits for an endpoint or a connection instead of failing fast. Default 0. */
   readonly waitForReadyMs?: number
-  /** Gives a promise while `source` is not open. The call waits for it, and `timeoutMs` counts from its end. */
+  /** Gives a promise while `source` is not open. The call waits for it, as `openWithin` says. */
   readonly openSource?: () => Promise<void> | undefined
   /** The certificate of a server must have the name of the service. */
   readonly tls?: NetworkTls | undefined
   readonly observer?: Observer
   /** Counts the output streams that are open: they outlive their calls. */
-  readonly openStreams?: { begin(): void; end(): void }
+  readonly openStreams?: { begin(): () => void }
   /** An input that the format would damage is an error instead of a warning. */
   readonly strict?: boolean | undefined
   readonly codec?: Codec
@@ -221,10 +221,16 @@ export function rpcClient<P extends Procedures>(
   function send(callOptions: CallOptions, plan: CallPlan): Promise<RpcResponse> {
     const opening = callOptions.signal?.aborted ? undefined : options.openSource?.()
     if (opening === undefined) return run(callOptions, plan)
-    return untilAborted(opening, callOptions.signal).then(() => {
+    const subject = `a call of ${plan.service}/${plan.procedure}`
+    const limit = {
+      subject,
+      signal: callOptions.signal,
+      timeoutMs: callOptions.timeoutMs ?? options.timeoutMs,
+    }
+    return openWithin(runtime, limit, () => opening).then(({ leftMs }) => {
       if (closed) throw new ClosedError('the client was closed')
       const nowMs = clock.monotonicMs()
-      const deadlineMs = nowMs + timeLeftMs(callOptions)
+      const deadlineMs = nowMs + Math.min(leftMs, timeLeftMs(callOptions))
       const readyUntilMs = Math.min(deadlineMs, nowMs + waitForReadyMs)
       return run(callOptions, { ...plan, deadlineMs, readyUntilMs })
     })

@@ -18,8 +18,8 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { recordMismatch } from '../../ports/schema.ts'
 import { nextPauseMs } from '../../resilience/backoff.ts'
-import { trackInFlight } from '../../resilience/in-flight.ts'
 import { retryBudget } from '../../resilience/retry-budget.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Balancer, powerOfTwo } from '../balancing/balancer.ts'
 import type { Endpoints } from '../discovery/discovery.ts'
@@ -211,10 +211,16 @@ function clientPart<P extends Procedures>(
   const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
   const endpointsMax = subsetSize(node, 'client of', name, { ...options, balancer })
   const queues = callQueues(runtime, name)
-  const calls = trackInFlight(runtime.timers)
-  const lifecycle = createLifecycle(`the client of "${name}"`, {
+  const owner = `the client of "${name}"`
+  const calls = trackCalls(node, owner)
+  // A stream may be endless, so the node's other parts do not wait for it.
+  const { callGate, timers } = runtime
+  const streams = trackCalls({ runtime: { timers }, observer }, owner)
+  const lifecycle = createLifecycle(owner, {
     async drain(drainMs) {
-      await calls.drained(drainMs)
+      const endMs = runtime.clock.monotonicMs() + drainMs
+      await calls.drain(drainMs)
+      await streams.drain(Math.max(0, Math.round(endMs - runtime.clock.monotonicMs())))
       rpc.close()
     },
   })
@@ -236,7 +242,7 @@ function clientPart<P extends Procedures>(
     openSource: () => (source.isFollowed() ? undefined : source.follow()),
     tls: node.endpoint.tls,
     observer,
-    openStreams: calls,
+    openStreams: streams,
     strict: node.strict,
     retry: {
       attemptsMax: options.attemptsMax ?? 3,
@@ -256,26 +262,33 @@ function clientPart<P extends Procedures>(
           : { ...callOptions, queuePlace: order.placeOf(callOptions?.key) }
       return rpc[procedure as keyof P](input as never, placed)
     }
+    function intercept(
+      input: unknown,
+      callOptions?: CallOptions,
+      order?: CallOrder,
+    ): Promise<unknown> {
+      if (options.interceptors === undefined) return send(input, callOptions, order)
+      requireCall(callOptions)
+      // Before the interceptors, which may take longer for one call than for the next.
+      if (callOptions?.key !== undefined) order?.placeOf(callOptions.key)
+      const call = { ...callOptions, service: service.name, procedure, input }
+      return interceptCall(options.interceptors, call, (last) => send(last.input, last, order))
+    }
     async function method(input: unknown, callOptions?: CallOptions): Promise<unknown> {
-      if (lifecycle.stopping.aborted) throw new ClosedError(`the client of "${name}" was stopped`)
+      if (lifecycle.stopping.aborted) throw new ClosedError(`${owner} was stopped`)
       checkCallOptions(node, subject, callOptions, callNames)
-      calls.begin()
+      // `calls.run` would cost each call another promise.
+      const end = calls.begin()
       const order = isOrdered ? callOrder(queues, subject) : undefined
+      const work = (): Promise<unknown> => intercept(input, callOptions, order)
       try {
-        if (options.interceptors === undefined) return await send(input, callOptions, order)
-        requireCall(callOptions)
-        // Before the interceptors, which may take longer for one call than for the next.
-        if (callOptions?.key !== undefined) order?.placeOf(callOptions.key)
-        const call = { ...callOptions, service: service.name, procedure, input }
-        return await interceptCall(options.interceptors, call, (last) =>
-          send(last.input, last, order),
-        )
+        return await (callGate === undefined ? work() : callGate.within(work))
       } catch (error) {
         recordMismatch(error, input)
         throw error
       } finally {
         order?.end()
-        calls.end()
+        end()
       }
     }
     // `remoteBranch` takes the name as its address.

@@ -7,14 +7,15 @@ import { isLoopback } from '../../runtime/tls/credentials.ts'
 import { type Balancer, consistentHash, powerOfTwo } from '../balancing/balancer.ts'
 import type { KeyLeases } from '../rpc/ordering/key-lock.ts'
 import type { Procedures, Service } from '../rpc/service.ts'
+import { serviceHost } from './service-host.ts'
 
 export function hasOrdered({ procedures }: Service<Procedures>): boolean {
   return Object.values(procedures).some(({ ordered }) => ordered)
 }
 
 /**
- * All versions of a service share the keys. The holder is never closed: each call releases its own lease, and a handler
- * that outlasts the shutdown must keep its key.
+ * All versions of a service share the keys. Each call releases its own lease. A handler that outlasts its service keeps its
+ * key until the node stops, after which nothing would renew it.
  */
 export async function keyLeases(
   node: HoldfastNode,
@@ -32,6 +33,7 @@ export async function keyLeases(
     lost: (path, { message }) =>
       node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
   })
+  serviceHost(node).keyHolders.add(holder)
   return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(prefix + key, { signal }) }
 }
 

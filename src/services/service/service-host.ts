@@ -3,8 +3,9 @@
  * stopped everything that its handlers may use.
  */
 
+import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
+import type { LeaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { recentCalls } from '../rpc/server/response-cache.ts'
@@ -12,6 +13,8 @@ import { type RpcServer, rpcServer } from '../rpc/server.ts'
 
 export interface ServiceHost {
   server(): Promise<RpcServer>
+  /** The holders of the keys of ordered calls. They close with the server. */
+  readonly keyHolders: Set<LeaseHolder>
 }
 
 export function serviceHost(node: HoldfastNode): ServiceHost {
@@ -22,23 +25,27 @@ function hostPart(node: HoldfastNode): ServiceHost & Part {
   const { runtime, observer, strict, endpoint, namespace } = node
   const { listen: address, tls } = endpoint
   const server = openOnce(() =>
-    withoutContext(runtime.timers, () =>
-      rpcServer(runtime, {
-        address,
-        tls,
-        namespace,
-        observer,
-        strict,
-        idempotency: recentCalls(runtime),
-      }),
-    ),
+    rpcServer(runtime, {
+      address,
+      tls,
+      namespace,
+      observer,
+      strict,
+      idempotency: recentCalls(runtime),
+    }),
   )
+  const keyHolders = new Set<LeaseHolder>()
   const lifecycle = createLifecycle('the RPC server of the node', {
-    close: async (_, drainMs) =>
-      (await server.settled())?.drain({ timeoutMs: Math.min(drainMs, 3_600_000) }),
+    async close(reason, drainMs) {
+      await (await server.settled())?.drain({ timeoutMs: Math.min(drainMs, 3_600_000) })
+      await Promise.all(
+        [...keyHolders].map((holder) => holder.close(new ClosedError(reason.message))),
+      )
+    },
   })
   return {
     ...lifecycle.running,
+    keyHolders,
     server: () => (lifecycle.signal.aborted ? Promise.reject(lifecycle.signal.reason) : server()),
   }
 }

@@ -6,14 +6,15 @@ import type { Fields } from '../../observability/observer.ts'
 import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
-import { trackInFlight } from '../../resilience/in-flight.ts'
 import { reportsOutcome } from '../../runtime/http/client.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import type { Endpoints } from '../discovery/discovery.ts'
+import { openWithin } from '../discovery/opening-limit.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
 import { tlsOf } from '../gateway/route-options.ts'
 import { resultOfHttpStatus } from '../http/response-result.ts'
@@ -100,14 +101,12 @@ function upstreamPart(
   const continueMs = Math.min(250, options.timeoutMs / attemptsMax / 2)
   const tls = tlsOf(options)
   const subject = `the upstream "${service}"`
-  const calls = trackInFlight(timers)
+  const calls = trackCalls(node, subject)
   const lifecycle = createLifecycle(subject, {
-    drain: (drainMs, reason) =>
-      settledWithin(
-        timers,
-        drainMs,
-        calls.drained(drainMs).then(() => http.current?.drain(reason)),
-      ),
+    async drain(drainMs, reason) {
+      const bodies = calls.idle().then(() => http.current?.drain(reason))
+      await Promise.all([calls.drain(drainMs), settledWithin(timers, drainMs, bodies)])
+    },
     close: async (reason) => (await http.settled())?.close(reason),
   })
   const endpoints =
@@ -137,12 +136,13 @@ function upstreamPart(
     if (signal?.aborted) throw abortedWaitError(signal)
     const beganMs = clock.monotonicMs()
     let outcome = 'ok'
-    calls.begin()
     try {
-      const context =
-        (source.isFollowed() && shared.current) || (await untilAborted(open(), signal))
+      const { opened: context, leftMs } =
+        source.isFollowed() && shared.current
+          ? { opened: shared.current, leftMs: timeoutMs }
+          : await openWithin(node.runtime, { subject, signal, timeoutMs }, open)
       const deadlineMs =
-        clock.monotonicMs() + Math.min(timeoutMs, (signal && remainingMsOf(signal)) ?? timeoutMs)
+        clock.monotonicMs() + Math.min(leftMs, (signal && remainingMsOf(signal)) ?? leftMs)
       const result = await observer.span(span, { kind: 'client', attributes }, (span) =>
         send(context, { span, deadlineMs }),
       )
@@ -152,7 +152,6 @@ function upstreamPart(
       outcome = outcomeOf(error)
       throw error
     } finally {
-      calls.end()
       observer.count('upstreamCalls', { service, outcome })
       observer.measure('upstreamCallMs', clock.monotonicMs() - beganMs, { service, outcome })
     }
@@ -161,7 +160,7 @@ function upstreamPart(
   const part: Upstream & Part = {
     ...lifecycle.running,
     async quiesce() {
-      while (calls.count > 0 && !lifecycle.stopping.aborted) await calls.drained(1_000)
+      await calls.idle()
       // Response bodies outlast their calls, and the drain closes those that nobody has begun to read.
       await sleep(timers, 10_000, { signal: lifecycle.stopping, background: true }).catch(() => {})
       if (lifecycle.stopping.aborted) return
@@ -172,54 +171,56 @@ function upstreamPart(
       if (network.httpClient !== undefined) await http()
       await open()
     },
-    async fetch(input, given) {
-      const init = given ?? {}
-      requireOptions('options of fetch()', init.signal === null ? {} : init)
-      requireCall(init)
-      const request = fetchRequest({ service, isSecure: tls !== undefined, random }, input, init)
-      const { method, target, signal } = request
-      return call({
-        span: `${method} ${service}`,
-        attributes: {
-          'peer.service': service,
-          'http.request.method': method,
-          'url.path': target.split('?', 1)[0]?.slice(0, 256),
-        },
-        timeoutMs: init.timeoutMs,
-        signal,
-        async send(context, scope) {
-          const whole = request.hasFiniteStream ? await withBufferedBody(request) : request
-          const response = await balancedFetch(
-            context,
-            scope,
-            http.current ?? (await http()),
-            whole,
-            init,
-          )
-          scope.span.set('http.response.status_code', response.status)
-          if (response.status >= 500) scope.span.set('error.type', String(response.status))
-          return response
-        },
-        isError: ({ status }) => resultOfHttpStatus(status).isError,
-      }).catch((error: unknown) => {
-        throw signal?.aborted && outcomeOf(error) !== 'unknown' ? signal.reason : error
-      })
-    },
-    async run(work, runOptions = {}) {
-      requireFunction('work of run()', work)
-      requireOptions('options of run()', runOptions)
-      requireCall(runOptions)
-      checkCallOptions(node, `run() of ${subject}`, runOptions, runNames)
-      const { timeoutMs, signal, headers } = runOptions
-      if (headers !== undefined) requireHeaders(headers)
-      return call({
-        span: `call ${service}`,
-        attributes: { 'peer.service': service },
-        timeoutMs,
-        signal,
-        send: (context, scope) => balancedRun(context, scope, work, runOptions),
-      })
-    },
+    fetch: (input, given) =>
+      calls.run(() => {
+        const init = given ?? {}
+        requireOptions('options of fetch()', init.signal === null ? {} : init)
+        requireCall(init)
+        const request = fetchRequest({ service, isSecure: tls !== undefined, random }, input, init)
+        const { method, target, signal } = request
+        return call({
+          span: `${method} ${service}`,
+          attributes: {
+            'peer.service': service,
+            'http.request.method': method,
+            'url.path': target.split('?', 1)[0]?.slice(0, 256),
+          },
+          timeoutMs: init.timeoutMs,
+          signal,
+          async send(context, scope) {
+            const whole = request.hasFiniteStream ? await withBufferedBody(request) : request
+            const response = await balancedFetch(
+              context,
+              scope,
+              http.current ?? (await http()),
+              whole,
+              init,
+            )
+            scope.span.set('http.response.status_code', response.status)
+            if (response.status >= 500) scope.span.set('error.type', String(response.status))
+            return response
+          },
+          isError: ({ status }) => resultOfHttpStatus(status).isError,
+        }).catch((error: unknown) => {
+          throw signal?.aborted && outcomeOf(error) !== 'unknown' ? signal.reason : error
+        })
+      }),
+    run: (work, runOptions = {}) =>
+      calls.run(() => {
+        requireFunction('work of run()', work)
+        requireOptions('options of run()', runOptions)
+        requireCall(runOptions)
+        checkCallOptions(node, `run() of ${subject}`, runOptions, runNames)
+        const { timeoutMs, signal, headers } = runOptions
+        if (headers !== undefined) requireHeaders(headers)
+        return call({
+          span: `call ${service}`,
+          attributes: { 'peer.service': service },
+          timeoutMs,
+          signal,
+          send: (context, scope) => balancedRun(context, scope, work, runOptions),
+        })
+      }),
   }
   Object.defineProperty(part.fetch, reportsOutcome, { value: true })
   return part

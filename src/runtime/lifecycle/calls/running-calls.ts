@@ -28,7 +28,12 @@ export interface RunningCalls {
 
 /** @param subject for messages: `the lock "invoice"`. */
 export function trackCalls(
-  { runtime, observer }: Pick<HoldfastNode, 'runtime' | 'observer'>,
+  {
+    runtime,
+    observer,
+  }: Pick<HoldfastNode, 'observer'> & {
+    readonly runtime: Pick<HoldfastNode['runtime'], 'timers' | 'callGate'>
+  },
   subject: string,
 ): RunningCalls {
   const { callGate, timers } = runtime

@@ -80,7 +80,7 @@ export function createStreamPlan(
   input: unknown,
   signal: AbortSignal | undefined,
   responder: CallPlan['responder'],
-  openStreams: { begin(): void; end(): void } | undefined,
+  openStreams: { begin(): () => void } | undefined,
 ): StreamPlan | undefined {
   if (!(target.flags & streamFlags)) return undefined
   const streamsInput = (target.flags & requestFlag.streamsInput) !== 0
@@ -112,13 +112,13 @@ export function createStreamPlan(
       }
     },
     outputOpened() {
-      openStreams?.begin()
+      const endStream = openStreams?.begin()
       let ended: (error: Error | undefined) => void
       this.outputEnd = new Promise((resolve) => {
         ended = resolve
       })
       return (error) => {
-        openStreams?.end()
+        endStream?.()
         // Leaving is the ordinary end of an endless stream.
         const hasLeft = signal?.aborted || cancellation.signal.aborted
         ended(hasLeft ? undefined : error)
