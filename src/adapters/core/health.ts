@@ -7,6 +7,7 @@
 import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { jsonReply, raceTimeout, type Step } from './exchange.ts'
 
@@ -26,6 +27,7 @@ export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
   const check = trackOutage(node, { task: 'readiness check', responseTimeoutMs: probeTimeoutMs })
   const { ready = () => true } = options ?? {}
   requireFunction('ready', ready)
+  const calls = trackCalls(node, 'the readiness check')
   const part = node.part('health', 'probes', {}, () => ({
     hasBegun: false,
     signal: node.signal,
@@ -40,7 +42,7 @@ export function healthStep(node: HoldfastNode, options?: HealthOptions): Step {
     if (!part.hasBegun) return false
     // A repeated start waits for all parts, and throws once the node is stopping.
     await node.start()
-    return check.track((async () => ready())())
+    return check.track(calls.run(ready))
   }
 
   return async (exchange) => {

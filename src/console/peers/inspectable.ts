@@ -8,6 +8,11 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { type CommandTransport, runLocalCommand } from '../../node/commands.ts'
+import {
+  type CommandRequest,
+  type CommandResult,
+  commandFailure,
+} from '../../observability/publications.ts'
 import { requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -16,10 +21,13 @@ import {
   requireAdvertised,
 } from '../../primitives/registration/advertised-address.ts'
 import { nodeSession } from '../../primitives/registration/node-session.ts'
+import { type RunningCalls, trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { requireLoopback } from '../../runtime/tls/credentials.ts'
+import { openWithin } from '../../services/discovery/opening-limit.ts'
 import { rpcServer } from '../../services/rpc/server.ts'
 import { offerOperatorCommands } from '../publishing/operator-commands.ts'
 import { publishActivity } from '../publishing/publish-activity.ts'
@@ -54,10 +62,21 @@ export interface InspectableOptions {
 export interface InspectablePart extends CommandTransport {
   /** Opens the directory on first use. */
   directory(): Promise<PeerDirectory>
+  /** The requests and commands that a stop waits for. */
+  readonly calls: RunningCalls
+  readonly stopping: AbortSignal
 }
 
 type Settings = HoldfastNode['endpoint'] & { readonly secret: string | undefined }
 
+type TrackCommand = (
+  request: CommandRequest,
+  work: () => Promise<CommandResult>,
+) => Promise<CommandResult>
+
+/** A recording or a breakpoint can last for minutes, so a stop does not wait for it. */
+const openEndedCommands = /^(?:profile|inspector)\//
+const lastResponsesMs = 100
 const ttlMs = 10_000
 const deregisterMsMax = 2_000
 const knownOptions = optionNames<InspectableOptions>({
@@ -128,9 +147,14 @@ function createPart(node: HoldfastNode, settings: Settings): InspectablePart {
   ]
   let serving: Promise<() => Promise<void>> | undefined
   const openDirectory: OpenOnce<PeerDirectory> = openOnce(() =>
-    openPeerDirectory(node, settings.secret, lifecycle.signal),
+    withoutContext(runtime.timers, () =>
+      openPeerDirectory(node, settings.secret, lifecycle.signal),
+    ),
   )
-  const lifecycle = createLifecycle('the inspection of this process', {
+  const subject = 'the inspection of this process'
+  const calls = trackCalls(node, subject)
+  const lifecycle = createLifecycle(subject, {
+    drain: calls.drain,
     async close() {
       for (const dispose of disposers) dispose()
       await Promise.allSettled([
@@ -145,17 +169,26 @@ function createPart(node: HoldfastNode, settings: Settings): InspectablePart {
     return openDirectory()
   }
 
+  const track: TrackCommand = async ({ name }, work) => {
+    lifecycle.stopping.throwIfAborted()
+    return openEndedCommands.test(name) ? work() : calls.run(work)
+  }
+
   return {
     // This role stops after consumers and services have drained, and before the registry session ends.
     role: 'worker',
     ...lifecycle.running,
     directory,
-    async ask(process, request, signal) {
-      const client = (await directory()).client(process)
-      return client.run(request, { timeoutMs: request.timeoutMs, ...(signal && { signal }) })
-    },
+    calls,
+    stopping: lifecycle.stopping,
+    ask: (process, request, signal) =>
+      track(request, async () => {
+        const limit = { subject: `"${request.name}"`, signal, timeoutMs: request.timeoutMs }
+        const { opened, leftMs } = await openWithin(runtime, limit, directory)
+        return opened.client(process).run(request, { timeoutMs: leftMs, ...(signal && { signal }) })
+      }),
     async start() {
-      serving = servePeers(node, settings, lifecycle.signal)
+      serving = servePeers(node, settings, lifecycle.signal, track)
       await serving
     },
   }
@@ -166,6 +199,7 @@ async function servePeers(
   node: HoldfastNode,
   { secret, listen, advertise }: Settings,
   signal: AbortSignal,
+  track: TrackCommand,
 ): Promise<() => Promise<void>> {
   const { runtime } = node
   const session = nodeSession(node, ttlMs)
@@ -176,7 +210,8 @@ async function servePeers(
   try {
     server.serve(peerService, {
       read: () => node.publications.read(),
-      run: (request, call) => runLocalCommand(node, request, call.signal),
+      run: (request, call) =>
+        track(request, () => runLocalCommand(node, request, call.signal)).catch(commandFailure),
     })
     const instance = runtime.identity.process
     const address = advertisedAddress(advertise, server.address)
@@ -190,7 +225,8 @@ async function servePeers(
     await registration.registered(signal)
     return async () => {
       await settledWithin(runtime.timers, deregisterMsMax, registration.leave())
-      await server.close()
+      // The responses of drained commands may not have been written yet.
+      await server.drain({ timeoutMs: lastResponsesMs })
     }
   } catch (error) {
     await server.close()

@@ -56,6 +56,7 @@ export async function openPeerDirectory(
 
   const watch = watchRegistry(runtime, await node.port('registry'), {
     prefix: peerPrefix,
+    report: { observer: node.observer, task: 'the list of inspectable processes' },
     onUpdate(update) {
       members.apply(update, runtime.clock.monotonicMs())
       keepOnly(members.present())
@@ -73,6 +74,11 @@ export async function openPeerDirectory(
         .map(({ value }) => value),
     client(instance) {
       const entry = present.get(instance)
+      if (entry === undefined && watch.state === 'starting') {
+        throw new UnavailableError(
+          `the registry has not responded, so "${instance}" cannot be found`,
+        )
+      }
       if (entry === undefined) {
         throw new UnavailableError(
           `no process "${instance}" is registered; has it called inspectable(node)?`,

@@ -3,10 +3,12 @@
  * (`?file=page.js`, `?api=stream`), so it works under any prefix, whether or not a framework or proxy strips it.
  */
 
+import { AsyncResource } from 'node:async_hooks'
 import { errorFields } from '../../errors/describe-error.ts'
 import { requireFunction, requireNode, requireObject } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { isForged } from '../../services/access/cross-site.ts'
@@ -79,7 +81,8 @@ export function dashboard<Native = unknown>(
     request: Request,
     native: unknown,
   ): Promise<Pick<Session, 'access' | 'user'> | undefined> {
-    const decision = await allow(request, native as Native)
+    if (part.stopping.aborted) return undefined
+    const decision = await part.calls.run(() => allow(request, native as Native))
     if (decision === true) return { access: 'act' }
     if (decision === 'view') return { access: 'view' }
     const { access, user } = Object(decision)
@@ -92,6 +95,13 @@ export function dashboard<Native = unknown>(
   }
 
   async function handle(request: Request, native: unknown): Promise<Response> {
+    if (part.stopping.aborted) return stoppedResponse()
+    // The part decides whether a stop waits for a command.
+    const isCommand = new URL(request.url).searchParams.get('api') === 'ask'
+    return isCommand ? respond(request, native) : part.calls.run(() => respond(request, native))
+  }
+
+  async function respond(request: Request, native: unknown): Promise<Response> {
     const { searchParams: query, host } = new URL(request.url)
     const header = (name: string) => request.headers.get(name) ?? undefined
     const forged = isForged({ method: request.method, header }, header('host') ?? host, undefined)
@@ -100,7 +110,7 @@ export function dashboard<Native = unknown>(
       refused += 1
       return errorResponse(403, 'forbidden', 'this request may not use the console')
     }
-    if (part.signal.aborted) return errorResponse(503, 'closed', 'the node was stopped')
+    if (part.signal.aborted) return stoppedResponse()
     const route = query.get('api')
     if (route === null) {
       const file = query.get('file')
@@ -109,7 +119,9 @@ export function dashboard<Native = unknown>(
     if (node.singleton) views ??= viewsByPart.get(part)
     if (views === undefined) {
       const failures = trackOutage(node, { task: 'the console', signal: part.signal })
-      views = createLiveViews({ ...createPeerViews(node, part), idleMs, outage: failures })
+      views = withoutContext(node.runtime.timers, () =>
+        createLiveViews({ ...createPeerViews(node, part), idleMs, outage: failures }),
+      )
       part.signal.addEventListener('abort', views.close)
       viewsByPart.set(part, views)
     }
@@ -118,8 +130,9 @@ export function dashboard<Native = unknown>(
       ask: part.ask,
       work,
       session: { ...access, guard: 'allow', refused },
-      isStillAllowed: async () =>
-        (await authorize(request, native).catch(reportAllowError)) !== undefined,
+      isStillAllowed: AsyncResource.bind(
+        async () => (await authorize(request, native).catch(reportAllowError)) !== undefined,
+      ),
     })
   }
 
@@ -136,6 +149,8 @@ export function dashboard<Native = unknown>(
     return sendResponse(response as NodeResponse, result)
   }) as Dashboard
 }
+
+const stoppedResponse = (): Response => errorResponse(503, 'closed', 'the node was stopped')
 
 function errorResponse(status: number, code: string, message: string): Response {
   return jsonResponse({ error: { code, message, outcome: 'not-applied' } }, status)

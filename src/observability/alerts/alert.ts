@@ -8,6 +8,7 @@
 
 import { errorText } from '../../errors/describe-error.ts'
 import {
+  drainMsOf,
   requireBoolean,
   requireFunction,
   requireInteger,
@@ -20,6 +21,7 @@ import {
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Timer, Timers } from '../../runtime/clock.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -141,16 +143,22 @@ export function alert(node: HoldfastNode, name: string, options: AlertOptions): 
   }
   requireBoolean(`shared ${of}`, options.shared ?? true)
   const rule = { ...options, clearAt, clearForMs, everyMs }
-  return node.part('alert', name, options, () => alertPart(node, name, rule))
+  return node.part('alert', name, options, () => alertPart(node, name, rule)).handle
 }
 
 type Rule = AlertOptions & Thresholds & { readonly everyMs: number }
 
-function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
+function alertPart(
+  node: HoldfastNode,
+  name: string,
+  rule: Rule,
+): Part & { readonly handle: Running } {
   const { observer, runtime } = node
   const { clock, timers } = runtime
   const { above, forMs } = rule
-  const lifecycle = createLifecycle(`the alert "${name}"`, {
+  const subject = `the alert "${name}"`
+  const calls = trackCalls(node, subject)
+  const lifecycle = createLifecycle(subject, {
     async close(_reason, drainMs) {
       timer?.cancel()
       withdraw()
@@ -162,7 +170,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
     task: `reading of alert "${name}"`,
     signal: lifecycle.signal,
   })
-  const read = createReader(timers, rule.when)
+  const read = createReader(timers, () => calls.run(rule.when))
   const outgoing = rule.notify && createNotifications(node, name, rule.notify)
   let state: AlertState = { isRaised: false }
   let reading: Reading = {}
@@ -215,6 +223,7 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
   }
 
   async function evaluate(): Promise<void> {
+    if (lifecycle.signal.aborted) return
     const { thrown, ...result } = await read()
     reading = result
     if (lifecycle.signal.aborted) return
@@ -228,7 +237,13 @@ function alertPart(node: HoldfastNode, name: string, rule: Rule): Part {
     await outgoing?.flush()
   }
 
+  /** The node waits for a reading as for any call. Waiting in the part would let one that hangs use up the workers' time. */
+  const stop: Running['stop'] = async (options) => {
+    await Promise.all([calls.drain(drainMsOf(options)), lifecycle.running.stop(options)])
+  }
+
   return {
+    handle: { signal: lifecycle.signal, stop, [Symbol.asyncDispose]: () => stop() },
     // It stops before its webhook does, and before the things that it reads.
     role: 'source',
     ...lifecycle.running,

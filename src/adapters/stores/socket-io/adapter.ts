@@ -172,9 +172,10 @@ function withDiscovery(node: HoldfastNode, channel: Channel) {
       if (error) throw error
       // Another server may have opened this namespace just now, with its greeting still on the way.
       const asked = this.#servers()
+      const catchUpMs = Math.min(catchUpMsMax, options.flags?.timeout || catchUpMsMax)
       const [sockets] = await Promise.all([
         super.fetchSockets(options),
-        settledWithin(node.runtime.timers, catchUpMsMax, channel.catchUp()),
+        settledWithin(node.runtime.timers, catchUpMs, channel.catchUp()),
       ])
       const missedOne = [...(this.#servers() ?? [])].some((server) => !asked?.has(server))
       return missedOne ? super.fetchSockets(options) : sockets

@@ -4,6 +4,7 @@
 import { InvalidArgumentError, StoreBusyError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
+import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import {
   batchKey,
@@ -136,7 +137,7 @@ export function createChannelSender(
     send(message) {
       signal.throwIfAborted()
       enqueue(batches, message)
-      flushing ??= flush()
+      flushing ??= withoutContext(node.runtime.timers, flush)
     },
   }
 }

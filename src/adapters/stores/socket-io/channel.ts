@@ -4,6 +4,7 @@
 import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter'
 import { errorFields } from '../../../errors/describe-error.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
+import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import { type ChannelPeers, createChannelPeers, type PeerMessage } from './channel-peers.ts'
@@ -77,7 +78,7 @@ export function createChannel(node: HoldfastNode, name: string): Channel {
       }
       for (const subscriber of subscribers.get(message.nsp) ?? []) {
         try {
-          subscriber.receive(message)
+          withoutContext(runtime.timers, () => subscriber.receive(message))
         } catch (error) {
           observer.event('broadcastListenerFailed', { name, ...errorFields(error) })
         }
