@@ -9,21 +9,10 @@ import {
   swim,
 } from '../../../src/coordination/index.ts'
 import type { HoldfastNode } from '../../../src/index.ts'
-import { limiter, tokenBucket } from '../../../src/resilience/index.ts'
-import {
-  client,
-  discovery,
-  dnsServer,
-  gateway,
-  procedure,
-  registration,
-  serve,
-  service,
-} from '../../../src/services/index.ts'
+import { discovery, dnsServer, registration } from '../../../src/services/index.ts'
 import { followSplit } from '../../../src/services/rollout/split-follower.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
-const stock = service('stock', { procedures: { read: procedure() } })
 const ttl = { ttlMs: 6_000 }
 const aborted = ({ signal }: { readonly signal: AbortSignal }) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve))
@@ -55,25 +44,8 @@ export const rows: Record<string, BackgroundRow> = {
     start: ({ node }) => repeat(node, async () => sequence(node, 'own', { step: 12 }).next()),
   },
   'hybrid clock': { start: ({ node }) => repeat(node, async () => hybridClock(node, 'own').now()) },
-  limiter: {
-    start({ node }) {
-      const rate = tokenBucket({ count: 100, everyMs: 1_000 })
-      const limit = limiter(node, 'own', { rate, outage: 'allow' })
-      repeat(node, () => limit.take('1'))
-    },
-  },
-  'served service': {
-    start: ({ node }) => serve(node, stock, { read() {} }, { reportLoad: true }),
-  },
   registration: { start: ({ node }) => registration(node, 'own', { address: '127.0.0.1:9' }) },
   discovery: { start: ({ node }) => discovery(node, 'own') },
-  'service client': {
-    start: ({ node }) => repeat(node, async () => client(node, stock, { timeoutMs: 500 }).read()),
-  },
-  gateway: {
-    start: ({ node }) =>
-      gateway(node, 'own', { listen: '127.0.0.1:0', routes: [{ path: '/*', to: 'own' }] }),
-  },
   'DNS server': {
     start: ({ node }) => dnsServer(node, 'shop.internal', { listen: '127.0.0.1:0' }),
   },

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict'
+import { promisify } from 'node:util'
+import {
+  expressRateLimitStore,
+  expressSessionStore,
+  fastifyRateLimitStore,
+  fastifySessionStore,
+  keyvStore,
+  throttlerStorage,
+} from '../../../../src/adapters/stores/index.ts'
+import { probe } from '../../probe.ts'
+
+const shared = {
+  name: 'key-value stores and their adapters',
+  engines: ['redis'],
+  keys: 'repeatable',
+} as const
+const hourMs = 3_600_000
+
+export const probes = [
+  probe({
+    ...shared,
+    variant: 'Keyv',
+    covers: ['keyvStore'],
+    define: ({ node }) => keyvStore(node, 'pages'),
+    run: (pages, { key, id }, { version }) => pages.set(key, id, hourMs * version),
+    reads: { get: (pages, key) => pages.get(key), has: (pages, key) => pages.has(key) },
+    register: {
+      write: (pages, key, value) => pages.set(key, value),
+      remove: (pages, key) => pages.delete(key),
+      read: (pages, key) => pages.get(key),
+    },
+  }),
+  probe({
+    ...shared,
+    variant: 'session stores',
+    covers: ['expressSessionStore', 'fastifySessionStore'],
+    define: ({ node, version }) => ({
+      express: expressSessionStore(node, 'express', { idleMs: hourMs * version }),
+      fastify: fastifySessionStore(node, 'fastify', { idleMs: hourMs * version }),
+    }),
+    run: ({ express, fastify }, { key, id }) =>
+      Promise.all([express.set(key, { id, cookie: {} }), promisify(fastify.set)(key, { id })]),
+    reads: {
+      get: ({ fastify }, key) => promisify(fastify.get)(key),
+      all: ({ express }) => express.all(),
+    },
+    register: {
+      write: ({ express }, key, value) => express.set(key, { value, cookie: {} }),
+      remove: ({ express }, key) => express.destroy(key),
+      read: async ({ express }, key) => (await express.get(key))?.value,
+    },
+  }),
+  probe({
+    ...shared,
+    variant: 'rate limit stores',
+    covers: ['expressRateLimitStore', 'fastifyRateLimitStore', 'throttlerStorage'],
+    engines: ['redis', 'postgres'],
+    define: ({ node, version }) => ({
+      express: expressRateLimitStore(node, 'api'),
+      fastify: new (fastifyRateLimitStore(node, 'api'))({
+        timeWindow: hourMs * version,
+        max: 1_000,
+      }),
+      nest: throttlerStorage(node, 'api'),
+    }),
+    async run({ express, fastify, nest }, { key }) {
+      const counts = await Promise.all([
+        express.increment(key),
+        promisify(fastify.incr).call(fastify, key),
+        nest.increment(key, hourMs, 1_000, 0, 'default'),
+      ])
+      assert(counts.every((count) => (count.totalHits ?? count.current) > 0))
+    },
+    reads: { get: ({ express }, key) => express.get(key) },
+    register: {
+      write: ({ express }, key, length) =>
+        Promise.all([
+          express.resetKey(key),
+          ...Array.from({ length }, () => express.increment(key)),
+        ]),
+      remove: ({ express }, key) => express.resetKey(key),
+      read: async ({ express }, key) => (await express.get(key))?.totalHits,
+    },
+  }),
+]
