@@ -1,7 +1,9 @@
 /**
  * `allJobs()`: reads the jobs and workflow runs of every name.
  */
+
 import { InvalidArgumentError } from '../errors.ts'
+import { limitListing, limitRead } from '../messaging/dispatch/limited-reads.ts'
 import { requireNode, requireOneOf, requireOptions } from '../ports/arguments.ts'
 import type { JobKind, JobName } from '../ports/jobs/job-store.ts'
 import type { StoredJob } from '../ports/jobs/stored-job.ts'
@@ -98,9 +100,10 @@ export function allJobs(node: HoldfastNode): AllJobs {
       const { signal } = check('find', options, findNames)
       if (isInvalidId(id)) return undefined
       requireKey('id of find() of allJobs', id)
-      const { store, names, summarize } = await open(options)
+      const { store, names, summarize } = await limitRead(node, signal, () => open(options))
       const found: NamedJobSummary[] = []
-      for await (const [name, [job]] of readNames(names, signal, (one) => store.get(one, [id])))
+      const reads = readNames(names, signal, (one) => store.get(one, [id]))
+      for await (const [name, [job]] of limitListing(node, signal, reads))
         if (job !== undefined) found.push(summarize(name, job))
       if (found.length <= 1) return found[0]
       const owners = found.map(({ name }) => name)
@@ -112,14 +115,15 @@ export function allJobs(node: HoldfastNode): AllJobs {
     async *list(filter = {}) {
       const query = check('list', filter)
       const after = parseCursor(filter.after)
-      const source = await open(filter)
+      const source = await limitRead(node, query.signal, () => open(filter))
       const nowMs = node.runtime.clock.wallMs()
-      for await (const { name, job, cursor } of listByCreation(source, query, after, nowMs))
+      const matches = listByCreation(source, query, after, nowMs)
+      for await (const { name, job, cursor } of limitListing(node, query.signal, matches))
         yield { ...source.summarize(name, job), cursor }
     },
     async count(filter = {}) {
       const query = check('count', filter)
-      return countJobs(await open(filter), query)
+      return limitRead(node, query.signal, async () => countJobs(await open(filter), query))
     },
   }
 }

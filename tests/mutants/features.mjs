@@ -297,9 +297,8 @@ export const features = [
     'message-told-sent-early',
     'queue',
     'src/messaging/queue/sender.ts',
-    'return publish(toSend).then((published) =>',
-    `publish(toSend).catch(() => {})
-    return Promise.resolve('stored').then((published) =>`,
+    'await publish(ready?.then(() => toSend) ?? toSend)',
+    `void publish(toSend).catch(() => {})`,
     'a message is told to be sent while it is being stored',
   ),
   mutant(

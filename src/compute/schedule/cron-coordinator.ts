@@ -4,8 +4,10 @@
  * node-cron asks only once, so a run is lost if its replica crashes or the store is unreachable. `schedule` repeats such a
  * run.
  */
+
 import { requireInteger, requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { putOrFind } from '../../transactions/idempotency/key-attempt.ts'
 
 export interface CronCoordinator {
@@ -27,17 +29,20 @@ const retainMsMin = 3_600_000
  */
 export function cronCoordinator(node: HoldfastNode): CronCoordinator {
   requireNode(node)
+  const calls = trackCalls(node, 'the cron coordinator')
   return {
     async shouldRun(key, ttlMs) {
       requireText('key of the run', key, 512)
       requireInteger('ttlMs', ttlMs, 1, 365 * 86_400_000)
-      const claim = await putOrFind(await node.port('records'), {
-        space: 'cron-run',
-        key,
-        value: JSON.stringify(node.runtime.random.id('cron-run')),
-        expected: 'absent',
-        expiresInMs: Math.max(ttlMs, retainMsMin),
-      })
+      const claim = await calls.run(async () =>
+        putOrFind(await node.port('records'), {
+          space: 'cron-run',
+          key,
+          value: JSON.stringify(node.runtime.random.id('cron-run')),
+          expected: 'absent',
+          expiresInMs: Math.max(ttlMs, retainMsMin),
+        }),
+      )
       return 'version' in claim
     },
   }

@@ -5,6 +5,7 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { type ClosedError, outcomeOf } from '../../errors.ts'
+import { trackWrites } from '../../messaging/dispatch/pending-writes.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { isBackfill } from '../../primitives/cron/backfill.ts'
@@ -54,11 +55,12 @@ export function createSchedulePart(
   const lifecycle = createLifecycle(`the schedule "${name}"`, {
     async drain(drainMs, reason) {
       hadRuns ||= runs !== undefined && !runs.isIdle()
+      const endMs = runtime.clock.monotonicMs() + drainMs
       // An engine that does not answer must not hold up the shutdown.
       if (polling) await settledWithin(timers, Math.max(drainMs, lastWriteMs), polling)
       if (!runs || !claim) return
       hadRuns ||= !runs.isIdle()
-      await settledWithin(timers, drainMs, runs.allEnded())
+      await settledWithin(timers, Math.max(0, endMs - runtime.clock.monotonicMs()), runs.allEnded())
       const written = runs
         .abort(reason)
         .then(claim.leave)
@@ -92,7 +94,11 @@ export function createSchedulePart(
     }
   }
 
-  async function control(action: ControlAction): Promise<void> {
+  const writes = trackWrites(node, `the schedule "${name}"`)
+  const control = (action: ControlAction): Promise<void> =>
+    writes.run(name, action, action, storeControl)
+
+  async function storeControl(action: ControlAction): Promise<void> {
     const { line, missed } = definition
     const stored = openScheduleRecord(await node.port('records'), name, line, missed)
     await stored.control(action, Math.floor(runtime.clock.wallMs()))

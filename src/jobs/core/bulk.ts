@@ -1,8 +1,10 @@
 /**
  * `cancelAll`, `retryAll` and `discardAll`: one command for each job that `list` finds, in batches.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
@@ -48,9 +50,10 @@ export async function applyToAll(
   requireConditions(subject, filter)
   const status = selectStatuses(client, subject, command, filter)
   const calledAtMs = node.runtime.clock.wallMs()
-  const store = await client.open()
+  const store = await limitRead(node, filter.signal, client.open)
   const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
   let count = 0
+  let isWriting = false
 
   function list(changes: Filter): AsyncIterable<StoredJob> {
     const options = { ...filter, status, ...changes }
@@ -67,7 +70,9 @@ export async function applyToAll(
     apply: BulkCommand['apply'],
   ): Promise<void> {
     if (signal?.aborted) throw abortedWaitError(signal)
+    isWriting = jobs.length > 0
     const results = await Promise.allSettled(jobs.map((job) => apply(job, status)))
+    isWriting = false
     count += results.filter((result) => result.status === 'fulfilled' && result.value).length
     const errors = results.flatMap((result) =>
       result.status === 'rejected' ? [result.reason] : [],
@@ -119,7 +124,7 @@ export async function applyToAll(
     createdAtMs <= newestMs &&
     hasAll(startedAtMs === undefined ? unstarted : command.statuses)
 
-  try {
+  async function applyInPasses(): Promise<number> {
     const delivery = { node, name, open: client.open, signal: client.internals.closed }
     const hasUnstarted = unstarted.some((one) => status.includes(one))
     // The outbox is read first, so that a job which is relayed between the two reads is not missed.
@@ -148,8 +153,12 @@ export async function applyToAll(
       )
     }
     return count
+  }
+
+  try {
+    return await limitRead(node, signal, () => client.writes.calls.run(applyInPasses))
   } catch (cause) {
-    if (count === 0 && outcomeOf(cause) !== 'unknown') throw cause
+    if (count === 0 && !isWriting && outcomeOf(cause) !== 'unknown') throw cause
     const message = `${subject} has changed at least ${count} and then stopped; call it again: ${errorMessage(cause)}`
     throw new OutcomeUnknownError(message, { cause, details: { count } })
   }

@@ -2,6 +2,7 @@
  * The internal interfaces on which jobs and workflows are built. `JobClient` accesses the stored jobs of one name, and a
  * `Claim` is one job that a worker has leased.
  */
+import type { PendingWrites } from '../../messaging/dispatch/pending-writes.ts'
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type {
@@ -56,6 +57,8 @@ export interface JobClient {
   /** Names the definition in messages, for example `job "export"`. */
   readonly subject: string
   readonly values: JobValues
+  /** Tracks and orders the user's calls. The methods of this client do neither. */
+  readonly writes: PendingWrites
   /** Opens the port and declares the name. */
   open(): Promise<JobStore>
   readonly internals: {
@@ -123,13 +126,13 @@ export interface JobClient {
   /** @throws {InvalidArgumentError} there is no such job. */
   wait(id: string, options?: Waiting): Promise<JobEnd<unknown>>
   /** `add` and `wait`. An error of the wait has the outcome `unknown`, because the job is stored. */
-  run(job: NewJob, options?: Waiting): Promise<JobEnd<unknown>>
+  run(job: NewJob, options?: Waiting, onStored?: (id: string) => void): Promise<JobEnd<unknown>>
   watch(id: string, options?: Waiting): AsyncIterable<JobUpdate<unknown, StoredStatus>>
   /** Yields whenever the job may have changed, and last when it has ended. It throws as `watch` does. */
   changes(id: string, options?: Waiting): AsyncIterable<JobSnapshot>
 
   /** Rejects pending waits. Call it when the feature stops, after its workers have stopped. */
-  close(reason: Error): Promise<void>
+  close(reason: Error, drainMs?: number): Promise<void>
 }
 
 /** The part of a write that the holder of a lease chooses. */

@@ -12,6 +12,7 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
+import { trackWrites } from '../../messaging/dispatch/pending-writes.ts'
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../ports/jobs/stored-job.ts'
@@ -117,6 +118,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
     options,
     subject,
     values,
+    writes: trackWrites(node, subject),
     open,
     internals: {
       poller,
@@ -191,11 +193,12 @@ export function createJobClient(options: JobClientOptions): JobClient {
       localNotifications.notify('ready')
     },
     wait: (id, waiting) => wait(waitContext, id, waiting),
-    run: (job, waiting) => run(waitContext, job, waiting),
+    run: (job, waiting, onStored) => run(waitContext, job, waiting, onStored),
     watch: (id, waiting) => watch(waitContext, id, waiting),
     changes: (id, waiting) => changes(waitContext, id, waiting),
-    async close(reason) {
+    async close(reason, drainMs = 0) {
       closed.abort(reason)
+      await client.writes.calls.drain(drainMs)
       await Promise.all([retention.close(), recorder.flush()])
     },
   }

@@ -1,5 +1,5 @@
 /**
- * `pause` of a job or workflow.
+ * `pause` and `resume` of a job or workflow.
  */
 import { CapabilityMissingError } from '../../errors.ts'
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
@@ -13,7 +13,17 @@ const names = optionNames<PauseOptions>(
   { ms: 'forMs', durationMs: 'forMs', delayMs: 'forMs', ttlMs: 'forMs' },
 )
 
-export async function pauseName(client: JobClient, options?: PauseOptions): Promise<void> {
+/** No job has this id. */
+const wholeName = ''
+
+export const resumeName = (client: JobClient): Promise<void> =>
+  client.writes.run(wholeName, 'resume', false, () => client.pause(false))
+
+/** Pauses may overlap, because none shortens another. */
+export const pauseName = (client: JobClient, options?: PauseOptions): Promise<void> =>
+  client.writes.run(wholeName, 'pause', true, () => pause(client, options))
+
+async function pause(client: JobClient, options?: PauseOptions): Promise<void> {
   const { node, name, kind } = client.options
   const subject = `pause() of ${client.subject}`
   // Other arguments are ignored, because programs of 0.4 may pass this method as a listener.

@@ -2,8 +2,11 @@
  * The methods that enqueue a job or workflow run: `begin`, `beginAll`, `beginIn` and `run`. They validate the options and the
  * input, and build the job that the store adds.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
+import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import { requireList, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { NewJob } from '../../ports/jobs/job-store.ts'
@@ -76,7 +79,7 @@ export function createProducer(
   client: JobClient,
   { schema, version, timeoutMs }: ProducerOptions,
 ): Producer {
-  const { subject, values } = client
+  const { subject, values, writes } = client
   const { node, kind } = client.options
   const transactional = createTransactionalProducer(client)
   const { names, aliases } = beginOptionNames[kind]
@@ -115,7 +118,15 @@ export function createProducer(
     async begin(input, options) {
       if (options !== undefined) checkNames(beginSubject, options, beginNames)
       const job = prepare(input, options ?? {})
-      return client.add(job instanceof Promise ? await job : job)
+      const key = options && orderKey(options)
+      if (key !== undefined || job instanceof Promise)
+        return writes.run(key, 'add', job, client.add)
+      const end = writes.calls.begin()
+      try {
+        return await client.add(job)
+      } finally {
+        end()
+      }
     },
     async beginAll(jobs) {
       if (Array.isArray(jobs) && jobs.length === 0) return []
@@ -128,7 +139,8 @@ export function createProducer(
         return job
       })
       const isReady = prepared.every((job) => !(job instanceof Promise))
-      return addAll(client, isReady ? (prepared as NewJob[]) : await Promise.all(prepared))
+      const validated = isReady ? (prepared as NewJob[]) : Promise.all(prepared)
+      return addAll(client, validated, jobs.map(orderKey))
     },
     beginIn(tx, input, options = {}) {
       const write = (): Joined<typeof tx, BegunInTransaction> => {
@@ -144,14 +156,46 @@ export function createProducer(
     },
     async run(input, options = {}) {
       checkNames(runSubject, options, runNames)
-      const job = prepare(input, options)
-      return client.run(job instanceof Promise ? await job : job, options)
+      const { signal } = options
+      const [job, validation] = prepareAndValidate(input, options)
+      const validated = validation instanceof Promise ? validation.then(() => job) : job
+      let { id } = job
+      const ending = writes.run(orderKey(options), 'add', validated, (_, end) =>
+        client.run(job, options, (storedId) => {
+          id = storedId
+          end()
+        }),
+      )
+      if (signal === undefined || signal.aborted) return ending
+      return limitRead(node, signal, () => ending).catch((error: unknown) => {
+        throw signal.aborted ? withUnknownOutcome(error, { id }) : error
+      })
     },
   }
   return { methods, prepare, start: transactional.start }
 }
 
-async function addAll(client: JobClient, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
+/** No other call can know a generated id before the job is stored. */
+const orderKey = ({ id, debounce }: BeginOptions): string | undefined => id ?? debounce?.key
+
+async function addAll(
+  client: JobClient,
+  validated: readonly NewJob[] | Promise<readonly NewJob[]>,
+  keys: readonly (string | undefined)[],
+): Promise<readonly Begun[]> {
+  const isLate = catchRejection(validated, () => {}) // it is thrown below
+  const writes = [...new Set(keys)].map((key) =>
+    client.writes.begin(key, isLate ? undefined : 'add'),
+  )
+  try {
+    for (const { ready } of writes) if (ready !== undefined) await ready
+    return await storeAll(client, validated instanceof Promise ? await validated : validated)
+  } finally {
+    for (const { end } of writes) end()
+  }
+}
+
+async function storeAll(client: JobClient, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
   const results = await Promise.allSettled(jobs.map(client.add))
   const failed = results.flatMap((result, index) =>
     result.status === 'rejected' ? [{ index, error: result.reason }] : [],

@@ -1,9 +1,12 @@
 /**
  * Cancels, retries and reschedules stored jobs. These commands need no handler, so the console uses them too.
  */
+
 import { HoldfastError, isHoldfastError } from '../../errors.ts'
+import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { JobMove, JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
+import type { NewJob } from '../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
@@ -119,11 +122,11 @@ export function skipIfKeyHeld({ options }: JobClient, id: string, error: unknown
 
 type Reschedule = Extract<JobMove, { to: 'reschedule' }>
 
-async function toRescheduleMove(
+function toRescheduleMove(
   client: JobClient,
   method: string,
   changes: RescheduleOptions<unknown>,
-): Promise<Reschedule> {
+): Reschedule {
   const subject = `${method}() of ${client.subject}`
   requireObject(`changes of ${subject}`, changes)
   checkOptionNames(
@@ -134,7 +137,6 @@ async function toRescheduleMove(
   )
   checkTiming(client.subject, changes)
   const { delayMs, dueAtMs, priority } = changes
-  requireAdmin(await client.open(), subject)
   return { to: 'reschedule', inMs: delayMs, atMs: dueAtMs, priority }
 }
 
@@ -147,12 +149,21 @@ export async function rescheduleJob(
   changes: RescheduleOptions<unknown>,
 ): Promise<boolean> {
   requireKey(`id of ${client.subject}`, id)
+  const move = toRescheduleMove(client, 'reschedule', changes)
   // Encode synchronously, so that the caller may change the input afterwards.
-  const preparing = changes?.input === undefined ? undefined : prepare(changes.input, { id })
-  const [next, move] = await Promise.all([
-    preparing,
-    toRescheduleMove(client, 'reschedule', changes),
-  ])
+  const preparing = changes.input === undefined ? undefined : prepare(changes.input, { id })
+  return client.writes.run(id, undefined, preparing, (next) =>
+    rescheduleWithInput(client, id, move, next),
+  )
+}
+
+async function rescheduleWithInput(
+  client: JobClient,
+  id: string,
+  move: Reschedule,
+  next: NewJob | undefined,
+): Promise<boolean> {
+  requireAdmin(await client.open(), `reschedule() of ${client.subject}`)
   if (next === undefined) return reschedule(client, id, move)
   const stored = await client.get(id)
   if (stored === undefined || hasEnded(stored.status)) return false
@@ -185,7 +196,9 @@ export function createBulkMethods(
       }),
     discardAll: (filter) => applyToAll(client, filter, discardCommand(client)),
     async rescheduleAll(filter, changes) {
-      const move = await toRescheduleMove(client, 'rescheduleAll', changes)
+      const move = toRescheduleMove(client, 'rescheduleAll', changes)
+      const store = await limitRead(client.options.node, filter?.signal, client.open)
+      requireAdmin(store, `rescheduleAll() of ${client.subject}`)
       return applyToAll(client, filter, {
         method: 'rescheduleAll',
         statuses: queuedStatuses,

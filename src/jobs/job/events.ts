@@ -42,7 +42,7 @@ export function markListenersStale(node: HoldfastNode, name: string): void {
   for (const event of listeners.keys()) stale.add(event)
 }
 
-export function createJobEmitter({ subject, options }: JobClient): JobEmitter {
+export function createJobEmitter({ subject, options, writes }: JobClient): JobEmitter {
   const { node } = options
   const { listeners, stale } = listenersOf(node, options.name)
 
@@ -71,11 +71,11 @@ export function createJobEmitter({ subject, options }: JobClient): JobEmitter {
       if (subscriptions === undefined || subscriptions.size === 0) return
       const event = make()
       for (const { listener } of [...subscriptions]) {
-        const finished = (async () => listener(event as never))().catch((error: unknown) =>
-          node.observer.event('listenerFailed', { event: name, ...errorFields(error) }),
-        )
-        // Run it as a task, so that a graceful shutdown waits for it.
-        node.runtime.tasks.spawn(`a listener of ${subject}`, async () => void (await finished))
+        writes.calls
+          .run(() => listener(event as never))
+          .catch((error: unknown) =>
+            node.observer.event('listenerFailed', { event: name, ...errorFields(error) }),
+          )
       }
     },
   }

@@ -20,7 +20,7 @@ import {
   sharedOptionNames,
 } from '../core/options.ts'
 import { withAliasFallback } from '../core/outbox/aliases.ts'
-import { pauseName } from '../core/pause.ts'
+import { pauseName, resumeName } from '../core/pause.ts'
 import { createProducer } from '../core/producer.ts'
 import { targets } from '../core/targets.ts'
 import type { PauseOptions } from '../core/types.ts'
@@ -83,6 +83,7 @@ function createJob(
   const { methods, prepare, start } = createProducer(client, options)
   const events = createJobEmitter(client)
   const cancel: Job<unknown>['cancel'] = (id, cancelOptions) => cancelJob(client, id, cancelOptions)
+  const { ordered } = client.writes
   let consumerCount = 0
   let upgrades: ReturnType<typeof resolveUpgrades> | undefined
 
@@ -114,15 +115,15 @@ function createJob(
     stats: client.stats,
     history: client.history,
     workers: client.workers,
-    cancel: withAliasFallback(client, cancel),
-    retry: withAliasFallback(client, (id) => retryJob(client, id)),
-    discard: withAliasFallback(client, client.discard),
+    cancel: ordered(withAliasFallback(client, cancel)),
+    retry: ordered(withAliasFallback(client, (id) => retryJob(client, id))),
+    discard: ordered(withAliasFallback(client, client.discard)),
     reschedule: withAliasFallback(client, (id, changes) =>
       rescheduleJob({ client, prepare }, id, changes),
     ),
     ...createBulkMethods(client),
     pause: (timing?: PauseOptions) => pauseName(client, timing),
-    resume: () => client.pause(false),
+    resume: () => resumeName(client),
     ...lifecycle.running,
     start,
   }

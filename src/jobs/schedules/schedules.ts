@@ -3,6 +3,8 @@
  */
 
 import { CapabilityMissingError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
+import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
+import { trackWrites } from '../../messaging/dispatch/pending-writes.ts'
 import {
   requireInteger,
   requireNode,
@@ -29,10 +31,8 @@ import {
 } from '../../primitives/cron/control.ts'
 import { describeAmbiguity, requireTimeZone } from '../../primitives/cron/cron-dialects.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
-import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { attemptAliases, attemptNames, durationMaxMs, requireKey } from '../core/options.ts'
 import { getTarget } from '../core/targets.ts'
@@ -154,6 +154,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
     )
   })
 
+  const writes = trackWrites(node, subject)
   const registerOnce = openOnce(async () => register(config, await open()))
 
   /** A compare-and-set loop. `change` returns `undefined` on a conflict, and is then called again. */
@@ -172,7 +173,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
     throw new StoreBusyError(`"${key}" of ${subject} keeps being changed by other processes`)
   }
 
-  async function control(key: string, action: ControlAction): Promise<boolean> {
+  const control = writes.ordered(async (key: string, action: ControlAction): Promise<boolean> => {
     requireKey(`key of ${subject}`, key)
     return updateRecord(key, async (stored, records) => {
       if (stored === undefined) return false
@@ -184,7 +185,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
       const version = await records.put({ space, key, expected: stored.version, ...change })
       return version === undefined ? undefined : true
     })
-  }
+  })
 
   return {
     name,
@@ -196,18 +197,19 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
     trigger: (key) => control(key, 'run-now'),
     async set(key, entry) {
       requireKey(`key of ${subject}`, key)
-      const desired = await toStoredSchedule(config, entry)
-      await registerOnce()
-      await updateRecord(key, (stored, records) =>
-        storeSchedule(config, records, key, desired, stored),
-      )
+      await writes.run(key, undefined, toStoredSchedule(config, entry), async (desired) => {
+        await registerOnce()
+        await updateRecord(key, (stored, records) =>
+          storeSchedule(config, records, key, desired, stored),
+        )
+      })
     },
     async find(key) {
       requireKey(`key of ${subject}`, key)
       const stored = await (await open()).get(space, key)
       return stored && toScheduleView(config, stored)
     },
-    async delete(key) {
+    delete: writes.ordered(async (key) => {
       requireKey(`key of ${subject}`, key)
       return updateRecord(key, async (stored, records) => {
         if (stored === undefined) return false
@@ -216,14 +218,14 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
         const version = await records.put({ space, key, expected: stored.version, expiresInMs: 0 })
         return version === undefined ? undefined : true
       })
-    },
+    }),
     async *list(page) {
       requirePage(page)
-      const records = await open()
       for (let { after = '', limit: left = Number.POSITIVE_INFINITY } = page ?? {}; left > 0; ) {
         const limit = Math.min(left, 200)
-        if (page?.signal?.aborted) throw abortedWaitError(page.signal)
-        const stored = await records.list(space, { ...(after !== '' && { after }), limit })
+        const stored = await limitRead(node, page?.signal, async () =>
+          (await open()).list(space, { ...(after !== '' && { after }), limit }),
+        )
         const readable = stored.flatMap((record) => toViewIfReadable(config, record))
         yield* readable
         if (stored.length < limit) return
@@ -237,7 +239,7 @@ function createScheduleSet(config: ScheduleSetConfig): Schedules<unknown> & Part
       const [records, { runSchedules }] = await Promise.all([open(), loadRunner()])
       await registerOnce()
       if (running !== undefined) return
-      const loop = withoutContext(timers, () => runSchedules(config, records, lifecycle.stopping))
+      const loop = runSchedules(config, records, lifecycle.stopping)
       running = loop
       tasks.spawn(`the runner of ${subject}`, () => loop)
     },

@@ -299,9 +299,9 @@ function getOrCreateVersions(
       )
     }
     const { running } = createLifecycle(client.subject, {
-      close(reason) {
+      close(reason, drainMs) {
         runner?.close()
-        return client.close(reason)
+        return client.close(reason, drainMs)
       },
     })
     return { ...running, client, definitions }

@@ -4,12 +4,13 @@
 
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
-import type { Page } from '../../ports/node.ts'
+import type { HoldfastNode, Page } from '../../ports/node.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { QueueInspection, DeadLetter as StoredLetter } from '../../ports/queue-store.ts'
 import { sleep } from '../../runtime/index.ts'
 import { checkPage } from '../dispatch/dead-letter-page.ts'
+import { limitListing } from '../dispatch/limited-reads.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import type { Payloads } from './payloads.ts'
 
@@ -59,6 +60,20 @@ async function requireInspection(queue: LazyQueue): Promise<QueueInspection> {
   )
 }
 
+/** An abort between two letters throws the signal's own reason, on which programs may depend. */
+export async function* limitDeadLetters(
+  node: HoldfastNode,
+  page: Page | undefined,
+  letters: AsyncIterable<DeadLetter>,
+): AsyncIterable<DeadLetter> {
+  const signal = page?.signal
+  signal?.throwIfAborted()
+  for await (const letter of limitListing(node, signal, letters)) {
+    yield letter
+    signal?.throwIfAborted()
+  }
+}
+
 /** Yields dead letters, oldest first, up to `limit`. */
 export async function* listDeadLetters(
   queue: LazyQueue,
@@ -66,7 +81,7 @@ export async function* listDeadLetters(
   page?: Page,
 ): AsyncIterable<DeadLetter> {
   checkPage(queue.node, page)
-  const { after, limit = Number.POSITIVE_INFINITY, signal } = page ?? {}
+  const { after, limit = Number.POSITIVE_INFINITY } = page ?? {}
   const inspection = await requireInspection(queue)
   let remaining = limit
   let last = after
@@ -74,10 +89,7 @@ export async function* listDeadLetters(
     const size = Math.min(remaining, pageMax)
     const from = last === undefined ? { limit: size } : { limit: size, after: last }
     const letters = await inspection.deadLetters(queue.name, from)
-    for (const letter of letters) {
-      signal?.throwIfAborted()
-      yield await toDeadLetter(letter, payloads)
-    }
+    for (const letter of letters) yield await toDeadLetter(letter, payloads)
     last = letters.at(-1)?.position
     remaining = letters.length < size ? 0 : remaining - size
   }

@@ -49,7 +49,8 @@ export interface MessageOptions {
 export interface RoomOptions extends Waiting {
   /**
    * How long to wait for capacity in a full queue before failing with `limit-exceeded`. Calls that wait at the same time
-   * do not keep their order. 0 to 86_400_000.
+   * do not keep their order. If it is above 0 and the server has not answered a second later, the call fails with
+   * `outcome-unknown`. 0 to 86_400_000.
    * @defaultValue 0
    */
   readonly waitMs?: number

@@ -22,6 +22,7 @@ import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
+import { trackWrites } from '../dispatch/pending-writes.ts'
 import { senders } from '../dispatch/senders.ts'
 import {
   type ConsumeAllOptions,
@@ -36,6 +37,7 @@ import {
 import { createConsumer } from './consumer.ts'
 import {
   type DeadLetter,
+  limitDeadLetters,
   listDeadLetters,
   type Redriven,
   type RedriveOptions,
@@ -196,9 +198,15 @@ function createQueue<Payload>(
   options: QueueOptions<Payload>,
 ): Queue<Payload> & Part {
   const lazy = createLazyQueue(node, name, options)
-  const lifecycle = createLifecycle(`queue "${name}"`, { close: lazy.close })
+  const writes = trackWrites(node, `queue "${name}"`)
+  const lifecycle = createLifecycle(`queue "${name}"`, {
+    close(_, drainMs) {
+      lazy.close()
+      return writes.calls.drain(drainMs)
+    },
+  })
   const payloads = createPayloads(node, `queue "${name}"`, options)
-  const { send, sendAll } = createSender<Payload>(lazy, payloads, lifecycle.signal)
+  const { send, sendAll } = createSender<Payload>(lazy, payloads, writes, lifecycle.signal)
   let consumers = 0
 
   function consume(
@@ -238,14 +246,18 @@ function createQueue<Payload>(
       const work = createBatchInvoker(lazy, payloads, handler)
       return consume(handler, consumeOptions, { work, inFlightMax, callsMax: 1, isBatch: true })
     },
-    async cancel(id) {
+    cancel: writes.ordered(async (id) => {
       requireText(`id of a message of queue "${name}"`, id, 200)
       const { store } = await lazy.open()
       requireSupport(name, store.capabilities, 'cancel', 'cancel()')
       return store.cancel(name, id)
+    }),
+    deadLetters: (page) => limitDeadLetters(node, page, listDeadLetters(lazy, payloads, page)),
+    redrive(selector, rate) {
+      const move = (): Promise<number> => redrive(lazy, payloads, selector, rate, lifecycle.signal)
+      // With a rate it can take days, and ends early at a shutdown.
+      return rate === undefined ? writes.calls.run(move) : move()
     },
-    deadLetters: (page) => listDeadLetters(lazy, payloads, page),
-    redrive: (selector, rate) => redrive(lazy, payloads, selector, rate, lifecycle.signal),
     async stats() {
       const { store } = await lazy.open()
       const { ready, delayed, blocked, inFlight, dead, oldestMs } = await store.stats(name)

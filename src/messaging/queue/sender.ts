@@ -19,7 +19,9 @@ import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import type { PendingWrites } from '../dispatch/pending-writes.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import {
   buildHeaders,
@@ -46,11 +48,14 @@ export interface Sender<Payload> {
 type MaybePromise<Value> = Value | Promise<Value>
 
 const capacityBackoff = { baseMs: 50, capMs: 1_000, jitter: 'equal' } as const
+/** How long after `waitMs` the last try may still be answered. */
+const lastTryMs = 1_000
 
 /** @param closeSignal ends all waits for capacity. */
 export function createSender<Payload>(
   queue: LazyQueue,
   payloads: Payloads<unknown>,
+  writes: PendingWrites,
   closeSignal: AbortSignal,
 ): Sender<Payload> {
   const { name, node } = queue
@@ -74,20 +79,46 @@ export function createSender<Payload>(
     return stored
   }
 
-  /** Resolves when the message is stored, or is found to be a duplicate. */
-  function store(toSend: MaybePromise<QueueMessage>, options: RoomOptions): Promise<void> {
-    return publish(toSend).then((published) =>
-      published === 'full' ? storeWhenFree(toSend, options) : undefined,
-    )
+  /** Makes one try. A full queue is an error, unless the caller waits for capacity. */
+  async function tryStore(
+    toSend: MaybePromise<QueueMessage>,
+    ownId: string | undefined,
+    mayWait: boolean,
+  ): Promise<Published> {
+    if (toSend instanceof Promise) toSend.catch(() => {}) // `publish` throws it, but may get it later
+    const { ready, end } = writes.begin(ownId, 'send')
+    try {
+      // Behind a `cancel` of its id, it keeps its place among the other messages.
+      const published = await publish(ready?.then(() => toSend) ?? toSend)
+      if (published === 'full' && !mayWait) throw queueFullError(queue)
+      return published
+    } finally {
+      end()
+    }
   }
 
-  async function storeWhenFree(
+  /** Resolves when the message is stored, or is found to be a duplicate. */
+  function store(
     toSend: MaybePromise<QueueMessage>,
+    ownId: string | undefined,
+    options: RoomOptions,
+  ): Promise<unknown> {
+    return options.waitMs || options.signal
+      ? storeWithin(toSend, ownId, options)
+      : tryStore(toSend, ownId, false)
+  }
+
+  async function storeWithin(
+    toSend: MaybePromise<QueueMessage>,
+    ownId: string | undefined,
     { waitMs = 0, signal }: RoomOptions,
   ): Promise<void> {
-    let published: Published = 'full'
     const endMs = runtime.clock.monotonicMs() + waitMs
-    for (let tries = 1; published === 'full'; tries++) {
+    for (let tries = 1; ; tries++) {
+      const leftMs = Math.max(0, Math.round(endMs - runtime.clock.monotonicMs()))
+      const timeoutMs = waitMs === 0 ? undefined : leftMs + lastTryMs
+      const limit = { subject: sendSubject, signal, timeoutMs, outcome: 'unknown' } as const
+      if ((await limitCall(runtime, limit, () => tryStore(toSend, ownId, true))) !== 'full') return
       const remainingMs = endMs - runtime.clock.monotonicMs()
       if (remainingMs <= 0) throw queueFullError(queue)
       const pauseMs = Math.min(
@@ -98,7 +129,6 @@ export function createSender<Payload>(
       await sleep(runtime.timers, pauseMs, { signal: stopSignal }).catch((error: unknown) => {
         throw closeSignal.aborted ? closeSignal.reason : error
       })
-      published = await publish(toSend)
     }
   }
 
@@ -122,7 +152,7 @@ export function createSender<Payload>(
           body instanceof Body
             ? buildMessage(id, body, options, span)
             : body.then((checked) => buildMessage(id, checked, options, span))
-        return store(toSend, options)
+        return store(toSend, options.id, options)
       },
     )
   }
@@ -160,7 +190,11 @@ export function createSender<Payload>(
         const stored = listed.map((item, index) => {
           const build = (bodies: readonly Body[]): QueueMessage =>
             buildMessage(ids[index] ?? '', bodies[index] as Body, item, span)
-          return store(checked instanceof Promise ? checked.then(build) : build(checked), options)
+          return store(
+            checked instanceof Promise ? checked.then(build) : build(checked),
+            item.id,
+            options,
+          )
         })
         const results = await Promise.allSettled(stored)
         const failed = results.flatMap((result, index) =>

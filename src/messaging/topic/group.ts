@@ -9,6 +9,7 @@ import type { HoldfastNode, Page, Part, Running } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import {
@@ -17,7 +18,12 @@ import {
   groupConsumeNames,
   resolveConsumerOptions,
 } from '../queue/consume-options.ts'
-import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
+import {
+  type DeadLetter,
+  limitDeadLetters,
+  type Redriven,
+  type RedriveOptions,
+} from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import { createDeadQueue } from './dead-letters/dead-queue.ts'
 import { createGroupConsumer } from './group-consumer.ts'
@@ -94,7 +100,8 @@ export function checkGroup(
 export function createGroup<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
   const { log, name, label } = definition
   const { node } = log
-  const lifecycle = createLifecycle(`group "${label}"`)
+  const calls = trackCalls(node, `group "${label}"`)
+  const lifecycle = createLifecycle(`group "${label}"`, { drain: calls.drain })
   const resourcesFor = (claimed: string) => ({
     label: claimed,
     dead: createDeadQueue({ ...definition, label: claimed }),
@@ -107,6 +114,9 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
     node.part('group', claimed, {}, () => part)
     return resourcesFor(claimed)
   })
+  async function* listDeadLetters(page?: Page): AsyncIterable<DeadLetter> {
+    yield* (await openResources()).dead.list(page)
+  }
   let consumers = 0
   const part: Group<Payload> & Part = {
     consume(handler, given) {
@@ -138,10 +148,11 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
         createGroupConsumer({ ...definition, ...resolved, concurrency, handler }, resourceSource),
       )
     },
-    async *deadLetters(page) {
-      yield* (await openResources()).dead.list(page)
+    deadLetters: (page) => limitDeadLetters(node, page, listDeadLetters(page)),
+    redrive(selector, rate) {
+      const move = async (): Promise<number> => (await openResources()).dead.redrive(selector, rate)
+      return rate === undefined ? calls.run(move) : move()
     },
-    redrive: async (selector, rate) => (await openResources()).dead.redrive(selector, rate),
     async stats() {
       const [store, { dead }] = await Promise.all([log.open(), openResources()])
       const [{ waiting, oldestMs, members }, letters] = await Promise.all([

@@ -14,6 +14,7 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
+import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { buildHeaders, checkHeaders, copyOptions, messageId } from '../queue/message-options.ts'
 import { type Body, encodeAll, type Payloads } from '../queue/payloads.ts'
 import type { LazyLog } from './lazy-log.ts'
@@ -57,6 +58,7 @@ const listedEntryNames = optionNames<EntryToSend<unknown>>(
 export function createTopicSender<Payload>(
   log: LazyLog,
   payloads: Payloads<unknown>,
+  calls: RunningCalls,
   closeSignal: AbortSignal,
 ): TopicSender<Payload> {
   const { name, node } = log
@@ -119,52 +121,59 @@ export function createTopicSender<Payload>(
       check(options ?? {})
       if (closeSignal.aborted) throw closeSignal.reason
       const { headers, id = messageId(runtime) } = options ?? {}
-      const body = payloads.encode(payload)
       const attributes = messageAttributes('send', name, id)
-      await observer
-        .span(`send ${name}`, childSpanOptions(headers, 'producer', attributes), (span) =>
-          append(body, id, options ?? {}, span),
+      const body = payloads.encode(payload)
+      if (body instanceof Promise) body.catch(() => {}) // not left unhandled if the node refuses the call
+      const end = calls.begin()
+      try {
+        await observer.span(
+          `send ${name}`,
+          childSpanOptions(headers, 'producer', attributes),
+          (span) => append(body, id, options ?? {}, span),
         )
-        .catch((error: unknown) => {
-          throw outcomeOf(error) === 'unknown' ? unknownOutcomeError(name, [[0, id]], error) : error
-        })
+      } catch (error) {
+        throw outcomeOf(error) === 'unknown' ? unknownOutcomeError(name, [[0, id]], error) : error
+      } finally {
+        end()
+      }
       observer.count('topicSent', labels)
       return { id }
     },
 
-    async sendAll(messages) {
-      requireList(`messages for topic "${name}"`, messages, 1_000)
-      // All are checked before the first is stored.
-      for (const message of messages)
-        requireOptions(`a message for topic "${name}"`, message ?? null)
-      for (const message of messages) {
-        checkOptionNames(node, listedSubject, message, listedEntryNames)
-        check(message)
-      }
-      if (closeSignal.aborted) throw closeSignal.reason
-      const bodies = encodeAll(payloads, messages)
-      const bodyAt = (index: number): Body | Promise<Body> =>
-        bodies instanceof Promise
-          ? bodies.then((all) => all[index] as Body)
-          : (bodies[index] as Body)
-      const ids = messages.map(({ id }) => id ?? messageId(runtime))
-      const attributes = messageAttributes('send', name, messages.length)
-      await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
-        const stored = messages.map((message, index) =>
-          append(bodyAt(index), ids[index] ?? '', message, span),
-        )
-        const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
-          result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
-        )
-        const [first] = failed
-        if (first === undefined) return
-        const isDefinite = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
-        if (isDefinite && failed.length === ids.length) throw first.error
-        const affected = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
-        throw unknownOutcomeError(name, affected, first.error, isDefinite)
-      })
-      observer.count('topicSent', labels, ids.length)
-    },
+    sendAll: (messages) =>
+      calls.run(async () => {
+        requireList(`messages for topic "${name}"`, messages, 1_000)
+        // All are checked before the first is stored.
+        for (const message of messages)
+          requireOptions(`a message for topic "${name}"`, message ?? null)
+        for (const message of messages) {
+          checkOptionNames(node, listedSubject, message, listedEntryNames)
+          check(message)
+        }
+        if (closeSignal.aborted) throw closeSignal.reason
+        const bodies = encodeAll(payloads, messages)
+        const bodyAt = (index: number): Body | Promise<Body> =>
+          bodies instanceof Promise
+            ? bodies.then((all) => all[index] as Body)
+            : (bodies[index] as Body)
+        const ids = messages.map(({ id }) => id ?? messageId(runtime))
+        const attributes = messageAttributes('send', name, messages.length)
+        await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
+          const stored = messages.map((message, index) =>
+            append(bodyAt(index), ids[index] ?? '', message, span),
+          )
+          const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
+            result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
+          )
+          const [first] = failed
+          if (first === undefined) return
+          const isDefinite = failed.every(({ error }) => outcomeOf(error) !== 'unknown')
+          if (isDefinite && failed.length === ids.length) throw first.error
+          const affected = failed.map(({ index }) => [index, ids[index] ?? ''] as const)
+          throw unknownOutcomeError(name, affected, first.error, isDefinite)
+        })
+        observer.count('topicSent', labels, ids.length)
+      }),
   }
 }
 

@@ -20,6 +20,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Versioned } from '../../ports/schema.ts'
 import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
@@ -162,10 +163,11 @@ function createTopic<Payload>(
   name: string,
   options: TopicOptions<Payload>,
 ): Topic<Payload> & Part {
-  const lifecycle = createLifecycle(`topic "${name}"`)
+  const calls = trackCalls(node, `topic "${name}"`)
+  const lifecycle = createLifecycle(`topic "${name}"`, { drain: calls.drain })
   const log = createLazyLog(node, name, options)
   const payloads = createPayloads(node, `topic "${name}"`, options)
-  const sender = createTopicSender<Payload>(log, payloads, lifecycle.signal)
+  const sender = createTopicSender<Payload>(log, payloads, calls, lifecycle.stopping)
   internals.set(sender.send, { log, payloads, options })
   const part: Topic<Payload> & Part = {
     name,

@@ -1,6 +1,7 @@
 /**
  * `list` and `count` of a job or workflow.
  */
+import { limitListing, limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
 import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
@@ -28,27 +29,31 @@ export function createListMethods(
     return toQuery(call, statuses, page)
   }
 
+  const list: JobClient['list'] = async function* (page = {}) {
+    const query = check('list', page)
+    if (page.orderBy === 'created') {
+      const after = parseCursor(page.after)
+      const source = { store: await open(), names: [name] }
+      const nowMs = node.runtime.clock.wallMs()
+      for await (const { job, cursor } of listByCreation(source, query, after, nowMs))
+        yield { ...toListedJob(values, job, upgradeInput), cursor }
+      return
+    }
+    let { offset } = query
+    const limit = Math.min(Number.MAX_SAFE_INTEGER, offset + query.limit)
+    const withSkipped = offset === 0 ? page : { ...page, limit }
+    const pages = toPages(query.subject, statuses, withSkipped, page.after)
+    for await (const job of listMerged(await open(), name, pages, withSkipped))
+      if (--offset < 0) yield toListedJob(values, job, upgradeInput)
+  }
+
   return {
-    async *list(page = {}) {
-      const query = check('list', page)
-      if (page.orderBy === 'created') {
-        const after = parseCursor(page.after)
-        const source = { store: await open(), names: [name] }
-        const nowMs = node.runtime.clock.wallMs()
-        for await (const { job, cursor } of listByCreation(source, query, after, nowMs))
-          yield { ...toListedJob(values, job, upgradeInput), cursor }
-        return
-      }
-      let { offset } = query
-      const limit = Math.min(Number.MAX_SAFE_INTEGER, offset + query.limit)
-      const withSkipped = offset === 0 ? page : { ...page, limit }
-      const pages = toPages(query.subject, statuses, withSkipped, page.after)
-      for await (const job of listMerged(await open(), name, pages, withSkipped))
-        if (--offset < 0) yield toListedJob(values, job, upgradeInput)
-    },
+    list: (page) => limitListing(node, page?.signal, list(page)),
     async count(filter = {}) {
       const query = check('count', filter)
-      return countJobs({ store: await open(), names: [name] }, query)
+      return limitRead(node, query.signal, async () =>
+        countJobs({ store: await open(), names: [name] }, query),
+      )
     },
   }
 }

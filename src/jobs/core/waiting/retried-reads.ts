@@ -1,7 +1,9 @@
 /**
  * The reads of a caller that follows a job, and must outlast an outage of the engine.
  */
+
 import { outcomeOf } from '../../../errors.ts'
+import { limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
@@ -18,9 +20,9 @@ export async function readThroughOutage<Result>(
 ): Promise<Result> {
   const { closed } = internals
   try {
-    return await read()
+    return await limitRead(node, signal, read)
   } catch (first) {
-    if (isFinal(first)) throw first
+    if (isFinal(first) || signal?.aborted) throw first
     const stop = new AbortController()
     const abort = (): void => stop.abort()
     for (const source of [signal, closed]) source?.addEventListener('abort', abort)

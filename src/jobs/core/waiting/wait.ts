@@ -1,6 +1,7 @@
 /**
  * Implements `wait`, `run` and `watch` as subscriptions to the status poller.
  */
+
 import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
 import {
   InvalidArgumentError,
@@ -8,12 +9,13 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../../errors.ts'
+import { limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
 import type { JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Waiting } from '../../../ports/node.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
+import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../internal-types.ts'
 import { isInOutbox } from '../outbox/delivery.ts'
@@ -88,14 +90,15 @@ function subscribe(
     lookupAbort = new AbortController()
     const abort = (): void => lookupAbort?.abort()
     for (const source of [signal, closed]) source?.addEventListener('abort', abort)
+    const { signal: either } = lookupAbort
     try {
-      return (
-        (await untilAborted(
-          context.getAfterDelivery(id, lookupAbort.signal),
-          lookupAbort.signal,
-        )) ??
-        (await context.getIfZeroRetention(id)) ??
-        (await context.resolveAlias(id))
+      return await limitRead(
+        context.options.node,
+        either,
+        async () =>
+          (await context.getAfterDelivery(id, either)) ??
+          (await context.getIfZeroRetention(id)) ??
+          (await context.resolveAlias(id)),
       )
     } finally {
       for (const source of [signal, closed]) source?.removeEventListener('abort', abort)
@@ -186,10 +189,11 @@ async function subscribeAndRead(
   get = context.getStored,
 ): Promise<Subscription> {
   requireOptions('options', options)
-  if (options?.signal?.aborted) throw abortedWaitError(options.signal)
-  const subscription = subscribe(context, await context.open(), id, options?.signal)
+  const { node } = context.options
+  const signal = options?.signal
+  const subscription = subscribe(context, await limitRead(node, signal, context.open), id, signal)
   try {
-    const stored = await get(id)
+    const stored = await limitRead(node, signal, () => get(id))
     // Keep a state that a local worker has published meanwhile. It may be newer, and is published only once.
     if (!subscription.wasSeen()) subscription.listener.onSnapshot(stored)
   } catch (error) {
@@ -217,6 +221,7 @@ export async function run(
   context: WaitContext,
   job: NewJob,
   options?: Waiting,
+  onStored?: (id: string) => void,
 ): Promise<JobEnd<unknown>> {
   if (options?.signal?.aborted) throw abortedWaitError(options.signal)
   // Subscribe first, because a local worker may finish the job before `add` resolves.
@@ -226,6 +231,7 @@ export async function run(
   try {
     const onAdded = context.poller.beforeAdd(subscription.listener)
     const { id, isNew } = await context.add(job)
+    onStored?.(id)
     if (isNew) {
       subscription.listener.onSnapshot({
         id,
@@ -252,8 +258,10 @@ export async function* changes(
   id: string,
   options?: Waiting,
 ): AsyncIterable<JobSnapshot> {
-  const subscription = await subscribeAndRead(context, id, options)
+  if (options?.signal?.aborted) throw abortedWaitError(options.signal)
+  let subscription: Subscription | undefined
   try {
+    subscription = await subscribeAndRead(context, id, options)
     for (
       let snapshot: JobSnapshot | undefined;
       snapshot === undefined || !hasEnded(snapshot.status);
@@ -264,7 +272,7 @@ export async function* changes(
   } catch (error) {
     if (!options?.signal?.aborted) throw error // an aborted iteration just ends
   } finally {
-    subscription.stop()
+    subscription?.stop()
   }
 }
 

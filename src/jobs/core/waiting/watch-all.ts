@@ -1,7 +1,9 @@
 /**
  * Implements `watchAll`. There is no event log: it lists the ended jobs of a name, and reads the progress of the leased ones.
  */
+
 import { outcomeOf } from '../../../errors.ts'
+import { limitListing, limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
 import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
@@ -39,7 +41,10 @@ async function* streamChanges(
   const { node, name } = client.options
   const { clock, timers } = node.runtime
   const { closed, retention } = client.internals
-  const store = await client.open()
+  const store = await limitRead(node, signal, client.open).catch((error: unknown) => {
+    if (!signal?.aborted) throw error
+  })
+  if (store === undefined) return
   const admin = requireAdmin(store, `watchAll() of ${client.subject}`)
   const health = trackOutage(node, { task: `watching ${client.subject}`, signal: closed })
   const [wake, cooldown] = [notifier(timers), notifier(timers)]
@@ -49,8 +54,8 @@ async function* streamChanges(
   let reader: EndedJobReader | undefined
   let progress = new Map<string, string | undefined>()
 
-  async function* pollOnce(): AsyncIterable<Change> {
-    reader ??= await createReader(client, store, start)
+  async function* pollOnce(opened: JobStore): AsyncIterable<Change> {
+    reader ??= await createReader(client, opened, start)
     const before = progress
     const leases = await admin.leases(name, true)
     progress = new Map(leases.map((job) => [job.id, job.progress]))
@@ -69,7 +74,7 @@ async function* streamChanges(
       const beganMs = clock.monotonicMs()
       let cooldownMs: number = pause.afterFailureMs
       try {
-        for await (const change of pollOnce()) {
+        for await (const change of limitListing(node, signal, pollOnce(store))) {
           if (signal?.aborted) return
           yield change
         }
@@ -77,6 +82,7 @@ async function* streamChanges(
         // Pause, so that frequent notifications cannot keep the store busy.
         cooldownMs = Math.min(pause.maxMs, pause.minMs + clock.monotonicMs() - beganMs)
       } catch (error) {
+        if (signal?.aborted) return
         if (closed.aborted || outcomeOf(error) === 'invalid') throw error
         health.failed(error)
       }

@@ -12,7 +12,6 @@ import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import type { Part, Running } from '../../../ports/node.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
-import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
@@ -103,28 +102,26 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
     },
     async start() {
       const [store] = await Promise.all([client.open(), options.open?.()])
-      await withoutContext(timers, async () => {
-        if (lifecycle.stopping.aborted || drained !== undefined || running !== undefined) return
-        announced.id = newWorkerId(node.runtime)
-        announced.startedAtMs = Math.floor(clock.wallMs())
-        running = startWorker(client, options, store, { task, signal: lifecycle.signal, announced })
-        const { executor } = running
-        const snapshot = () => ({
-          kind,
-          name,
-          inFlight: executor.slotsInUse,
-          concurrency: announced.concurrency,
-        })
-        unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
-        // Start the counters at 0. Prometheus's `increase()` misses the first increment of a new series, which may be a rare
-        // job's only failure.
-        node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
-        node.observer.count('jobLeasesExpired', { name }, 0)
-        // `retainedMax` may have been lowered.
-        for (const status of endStatuses) client.internals.retention.trimSoon?.(status)
-        presence = store.admin && getPresence(node, store.admin, store.pollMs)
-        if (presence) await settledWithin(timers, announceMs, presence.set(announced))
+      if (lifecycle.stopping.aborted || drained !== undefined || running !== undefined) return
+      announced.id = newWorkerId(node.runtime)
+      announced.startedAtMs = Math.floor(clock.wallMs())
+      running = startWorker(client, options, store, { task, signal: lifecycle.signal, announced })
+      const { executor } = running
+      const snapshot = () => ({
+        kind,
+        name,
+        inFlight: executor.slotsInUse,
+        concurrency: announced.concurrency,
       })
+      unpublish = node.observer.snapshot(`job-workers/${name}`, snapshot)
+      // Start the counters at 0. Prometheus's `increase()` misses the first increment of a new series, which may be a rare
+      // job's only failure.
+      node.observer.count(`${kind}sEnded`, { name, status: 'failed' }, 0)
+      node.observer.count('jobLeasesExpired', { name }, 0)
+      // `retainedMax` may have been lowered.
+      for (const status of endStatuses) client.internals.retention.trimSoon?.(status)
+      presence = store.admin && getPresence(node, store.admin, store.pollMs)
+      if (presence) await settledWithin(timers, announceMs, presence.set(announced))
     },
     resize(concurrency) {
       requireInteger(`concurrency of ${client.subject}`, concurrency, 0, 10_000)

@@ -2,12 +2,14 @@
  * The public methods of one version of a workflow. They validate their arguments, and call the job client or a command.
  */
 
+import { limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import {
   requireInteger,
   requireObject,
   requireOptions,
   requireText,
 } from '../../../ports/arguments.ts'
+import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
 import {
   checkOptionNames,
@@ -19,7 +21,7 @@ import { applyToAll, discardCommand } from '../../core/bulk.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { requireKey } from '../../core/options.ts'
 import { withAliasFallback } from '../../core/outbox/aliases.ts'
-import { pauseName } from '../../core/pause.ts'
+import { pauseName, resumeName } from '../../core/pause.ts'
 import type { Producer } from '../../core/producer.ts'
 import { targets } from '../../core/targets.ts'
 import type { BeginOptions, PauseOptions } from '../../core/types.ts'
@@ -39,7 +41,7 @@ import type {
 } from '../types.ts'
 import { cancelCommand, cancelRun, forceRun, rollBackRun, skipStep } from './commands.ts'
 import { encodeMessage, type Message, sendSignal, signalOrBegin } from './messages.ts'
-import { createRequestSender } from './requests.ts'
+import { createRequestSender, unansweredError } from './requests.ts'
 import { readStream } from './streams.ts'
 import { findRun } from './view.ts'
 
@@ -51,6 +53,11 @@ const signalOrBeginNames = optionNames<SignalOrBeginOptions>(
   { id: true, priority: true, group: true, delayMs: true, dueAtMs: true, tags: true },
   { idempotencyKey: 'id', signalId: 'id' },
 )
+
+interface Prepared {
+  readonly job: NewJob
+  readonly entry: JournalEntry
+}
 
 /** Calls `next` synchronously unless the value is a promise, so that calls keep their order. */
 const andThen = <Value, Next>(
@@ -71,7 +78,7 @@ export function createWorkflowMethods(
   { signals, requests }: WorkflowOptions,
 ): Workflow<unknown, unknown> {
   const { node, name } = client.options
-  const { subject } = client
+  const { subject, writes } = client
   const sendRequest = createRequestSender(client)
 
   function checkOptions<Options extends object>(
@@ -113,7 +120,9 @@ export function createWorkflowMethods(
     return andThen(parsed, (payload) => encodeMessage(client, id, { ...message, payload }))
   }
 
-  const resumeById = withAliasFallback(client, async (id: string) => resumeRun(client, checkId(id)))
+  const resumeById = writes.ordered(
+    withAliasFallback(client, async (id: string) => resumeRun(client, checkId(id))),
+  )
   const workflow: Workflow<unknown, unknown> = {
     name,
     version,
@@ -129,15 +138,21 @@ export function createWorkflowMethods(
     async signal(id, signal, ...[payload, options]) {
       const signalId = checkOptions('signal', options, signalNames).id
       const entry = prepareMessage(id, { kind: 'signal', name: signal, payload, id: signalId })
-      await andThen(entry, (stored) => sendSignal(client, id, stored))
+      await writes.run(id, 'message', entry, (stored) => sendSignal(client, id, stored))
     },
     async signalOrBegin(id, signal, payload, input, rawOptions) {
       const options = checkOptions('signalOrBegin', rawOptions, signalOrBeginNames)
       const message = { kind: 'signal', name: signal, payload, id: options.id } as const
-      const isNew = await andThen(prepareMessage(id, message), (entry) =>
-        andThen(prepare(input, toBeginOptions(id, options), { entry: () => entry }), (job) =>
-          signalOrBegin(client, job, entry),
-        ),
+      const prepared = andThen(prepareMessage(id, message), (entry) =>
+        andThen(prepare(input, toBeginOptions(id, options), { entry: () => entry }), (job) => ({
+          job,
+          entry,
+        })),
+      ) as Prepared | Promise<Prepared>
+      // The first of a burst runs alone, so that the others find the run that it may have begun.
+      const kind = writes.has(id) ? 'message' : undefined
+      const isNew = await writes.run(id, kind, prepared, ({ job, entry }) =>
+        signalOrBegin(client, job, entry),
       )
       return { id, isNew }
     },
@@ -145,14 +160,19 @@ export function createWorkflowMethods(
       const options = checkOptions('ask', rawOptions, askOptionNames)
       const { id: requestId = node.runtime.random.id('workflow-request') } = options
       const signal = checkAbortSignal(`signal of ask() of ${subject}`, options.signal)
-      const entry = prepareMessage(id, {
-        kind: 'request',
-        name: request,
-        payload,
-        id: requestId,
-        hasOwnId: options.id !== undefined,
-      })
-      return (await andThen(entry, (stored) => sendRequest(id, stored, requestId, signal))) as never
+      const hasOwnId = options.id !== undefined
+      const message = { kind: 'request', name: request, payload, id: requestId, hasOwnId } as const
+      const askRun = async (to: string): Promise<unknown> =>
+        writes.run(to, 'message', prepareMessage(to, message), (stored, onStored) =>
+          sendRequest(to, stored, requestId, signal, onStored),
+        )
+      const ask = withAliasFallback(client, askRun, () => false)
+      const isSent = !signal?.aborted
+      try {
+        return (await limitRead(node, signal, () => ask(id))) as never
+      } catch (error) {
+        throw isSent && signal?.aborted ? unansweredError(error, { id, requestId }) : error
+      }
     },
     async *stream(id, stream, rawOptions) {
       const options = checkOptions('stream', rawOptions, streamNames)
@@ -166,12 +186,14 @@ export function createWorkflowMethods(
       requireText(`before in fork() of ${subject}`, before as string, nameLengthMax)
       requireInteger(`number in fork() of ${subject}`, number, 1, callsMax)
       const copy = { ...options }
-      const { forkRun } = await loadRunner()
-      return { id: await forkRun(client, checkId(id), copy) }
+      return writes.calls.run(async () => {
+        const { forkRun } = await loadRunner()
+        return { id: await forkRun(client, checkId(id), copy) }
+      })
     },
     async export(options) {
       requireOptions(`options of export() of ${subject}`, options)
-      return exportRuns(client, options)
+      return limitRead(node, options?.signal, () => exportRuns(client, options))
     },
     cancel: async (id) => cancelRun(client, checkId(id)),
     retry: async (id) => retryRun(client, checkId(id), true),
@@ -192,7 +214,7 @@ export function createWorkflowMethods(
     discardAll: (filter) => applyToAll(client, filter, discardCommand(client)),
     pause: (timing?: PauseOptions) => pauseName(client, timing),
     resume: ((id?: unknown) =>
-      typeof id === 'string' ? resumeById(id) : client.pause(false)) as Workflow<
+      typeof id === 'string' ? resumeById(id) : resumeName(client)) as Workflow<
       unknown,
       unknown
     >['resume'],
@@ -212,17 +234,17 @@ function withAliases(
   client: JobClient,
   workflow: Workflow<unknown, unknown>,
 ): Workflow<unknown, unknown> {
+  const { ordered } = client.writes
   return {
     ...workflow,
     find: withAliasFallback(client, workflow.find),
     signal: withAliasFallback(client, workflow.signal, () => false),
     signalOrBegin: withAliasFallback(client, workflow.signalOrBegin),
-    ask: withAliasFallback(client, workflow.ask, () => false) as typeof workflow.ask,
-    cancel: withAliasFallback(client, workflow.cancel),
-    retry: withAliasFallback(client, workflow.retry),
-    skip: withAliasFallback(client, workflow.skip),
-    rollBack: withAliasFallback(client, workflow.rollBack),
-    force: withAliasFallback(client, workflow.force),
-    discard: withAliasFallback(client, workflow.discard),
+    cancel: ordered(withAliasFallback(client, workflow.cancel)),
+    retry: ordered(withAliasFallback(client, workflow.retry)),
+    skip: ordered(withAliasFallback(client, workflow.skip)),
+    rollBack: ordered(withAliasFallback(client, workflow.rollBack)),
+    force: ordered(withAliasFallback(client, workflow.force)),
+    discard: ordered(withAliasFallback(client, workflow.discard)),
   }
 }

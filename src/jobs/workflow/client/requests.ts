@@ -37,6 +37,7 @@ export type SendRequest = (
   request: JournalEntry,
   requestId: string,
   signal: AbortSignal | undefined,
+  onStored?: () => void,
 ) => Promise<unknown>
 
 const backoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
@@ -59,19 +60,18 @@ export function createRequestSender(client: JobClient): SendRequest {
     return reader.wait(key, from, signal)
   }
 
-  async function send(...[id, request, requestId, signal]: Parameters<SendRequest>) {
+  async function send(...[id, request, requestId, signal, onStored]: Parameters<SendRequest>) {
     if (signal?.aborted) throw abortedWaitError(signal)
     const key = request.key as string
     const details = { id, requestId }
     const throwUnknown = (cause: unknown): never => {
-      const code = isHoldfastError(cause) && cause.code === 'cancelled' ? cause.code : undefined
-      const message = `the request may have been handled; ask again with the id "${requestId}": ${errorMessage(cause)}`
-      throw new HoldfastError(code ?? 'outcome-unknown', 'unknown', message, { cause, details })
+      throw unansweredError(cause, details)
     }
     const written = await appendMessage(client, id, request).catch((error: unknown) => {
       if (outcomeOf(error) !== 'unknown') throw error
       return throwUnknown(error)
     })
+    onStored?.()
     if (written.outcome === 'absent') throw notRunningError(client, id, 'unknown', 'request')
     const from =
       written.outcome === 'applied' ? { at: written.entries - 1, entry: request } : undefined
@@ -88,8 +88,8 @@ export function createRequestSender(client: JobClient): SendRequest {
     return result
   }
 
-  return async (id, request, requestId, signal) => {
-    let reply = await send(id, request, requestId, signal)
+  return async (id, request, requestId, signal, onStored) => {
+    let reply = await send(id, request, requestId, signal, onStored)
     for (let number = 2; reply.isWithdrawn; number++) {
       const key = request.key?.replace('request:', `request:try${number}:`)
       const entry = client.values.decodeEntry(id, request) as RequestEntry
@@ -105,6 +105,15 @@ export function createRequestSender(client: JobClient): SendRequest {
     if (error.outcome !== 'unknown' || error.isLateRefusal) throw restoreError(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details: { id, requestId } })
   }
+}
+
+export function unansweredError(
+  cause: unknown,
+  details: { readonly id: string; readonly requestId: string },
+): HoldfastError {
+  const code = isHoldfastError(cause) && cause.code === 'cancelled' ? cause.code : undefined
+  const message = `the request may have been handled; ask again with the id "${details.requestId}": ${errorMessage(cause)}`
+  return new HoldfastError(code ?? 'outcome-unknown', 'unknown', message, { cause, details })
 }
 
 /** The replies that precede a `resume`. The callers of unread requests may have been told that these had no effect. */

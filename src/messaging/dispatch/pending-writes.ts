@@ -1,0 +1,106 @@
+/**
+ * The unfinished writes of a queue, job or schedule. A graceful shutdown waits for them, and those with one id take effect in
+ * the order of the calls. Unlike `orderByKey`, it lets consecutive writes of one kind overlap, so that they still share a batch.
+ */
+import type { HoldfastNode } from '../../ports/node.ts'
+import { type RunningCalls, trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
+import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+
+export interface PendingWrite {
+  /** Resolves when the earlier writes of its id have ended. It is `undefined` if there were none. */
+  readonly ready: Promise<void> | undefined
+  /** Idempotent. */
+  end(): void
+}
+
+export interface PendingWrites {
+  /** For calls that need no order. */
+  readonly calls: RunningCalls
+  has(id: string): boolean
+  /**
+   * Call it before any `await`.
+   * @param id `undefined` if no other call can know it yet.
+   * @param kind names writes that keep their order by themselves. A write without one runs alone.
+   * @throws {ClosedError} the node takes no new calls.
+   */
+  begin(id: string | undefined, kind?: string): PendingWrite
+  /** Runs `write` in its turn. It may call `end` early, before an open-ended wait. */
+  run<Value, Result>(
+    id: string | undefined,
+    kind: string | undefined,
+    value: Value | Promise<Value>,
+    write: (value: Value, end: () => void) => Promise<Result>,
+  ): Promise<Result>
+  /** Wraps a method, so that each call runs alone among the writes of its id. */
+  ordered<Rest extends unknown[], Result>(
+    method: (id: string, ...rest: Rest) => Promise<Result>,
+  ): (id: string, ...rest: Rest) => Promise<Result>
+}
+
+/** Consecutive writes of one id and kind. */
+interface Group {
+  readonly kind: string | undefined
+  readonly ready: Promise<void> | undefined
+  size: number
+  startNext: (() => void) | undefined
+}
+
+export function trackWrites(node: HoldfastNode, subject: string): PendingWrites {
+  const calls = trackCalls(node, subject)
+  const lastGroups = new Map<string, Group>()
+
+  function groupFor(id: string, kind: string | undefined): Group {
+    const last = lastGroups.get(id)
+    if (kind !== undefined && last?.kind === kind) return last
+    const ready =
+      last &&
+      new Promise<void>((resolve) => {
+        last.startNext = resolve
+      })
+    const group: Group = { kind, ready, size: 0, startNext: undefined }
+    lastGroups.set(id, group)
+    return group
+  }
+
+  const begin: PendingWrites['begin'] = (id, kind) => {
+    const endCall = calls.begin()
+    if (id === undefined) return { ready: undefined, end: endCall }
+    const group = groupFor(id, kind)
+    let hasEnded = false
+    group.size += 1
+    return {
+      ready: group.ready,
+      end() {
+        if (hasEnded) return
+        hasEnded = true
+        endCall()
+        if (--group.size > 0) return
+        if (group.startNext === undefined) lastGroups.delete(id)
+        else group.startNext()
+      },
+    }
+  }
+
+  const run: PendingWrites['run'] = async (id, kind, value, write) => {
+    // An asynchronous schema takes any time, so a later write could overtake this one. Its failure is thrown below.
+    const isLate = value instanceof Promise && catchRejection(value, () => {})
+    const { ready, end } = begin(id, isLate ? undefined : kind)
+    try {
+      if (ready !== undefined) await ready
+      return await write(value instanceof Promise ? await value : value, end)
+    } finally {
+      end()
+    }
+  }
+
+  return {
+    calls,
+    has: (id) => lastGroups.has(id),
+    begin,
+    run,
+    ordered:
+      (method) =>
+      (id, ...rest) =>
+        run(id, undefined, id, () => method(id, ...rest)),
+  }
+}

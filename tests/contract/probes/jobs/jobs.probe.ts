@@ -1,0 +1,92 @@
+import { allJobs, job } from '../../../../src/jobs/index.ts'
+import { check, names } from '../../harness/checks.ts'
+import { probe } from '../../probe.ts'
+import {
+  finishesAtStop,
+  first,
+  idOf,
+  inOrder,
+  jobReads,
+  jobWaits,
+  pauseThenResume,
+  payloadOf,
+  versioned,
+} from './shared.ts'
+
+const options = { concurrency: 8, ttlMs: 60_000 }
+const delayMs = 3_600_000
+const beginLater = (jobs, id) => jobs.begin('first', { id, delayMs })
+
+export const probes = [
+  probe({
+    name: 'jobs',
+    covers: ['job', 'allJobs'],
+    callback: 'worker',
+    hasBackgroundWork: true,
+    define({ node, version, callback, observe }) {
+      const jobs = job(node, 'export', versioned(version))
+      jobs.consume((input, { signal }) => callback(idOf(version, input), signal), {
+        ...options,
+        backoff: ({ id }) => observe(id) ?? 200,
+      })
+      for (const event of ['started', 'completed', 'attemptFailed'])
+        jobs.on(event, ({ id }) => observe(id))
+      return { ...jobs, all: allJobs(node), reminders: job(node, 'remind') }
+    },
+    run: (jobs, { id }, { version }) => jobs.begin(payloadOf(version, id), { id }),
+    waits: {
+      ...jobWaits,
+      'watchAll: signal': (jobs, _, limit) => first(jobs.watchAll(limit)),
+      'rescheduleAll: signal': (jobs, _, limit) => jobs.rescheduleAll(limit, { delayMs }),
+      'allJobs.find: signal': ({ all }, key, limit) => all.find(key, limit),
+      'allJobs.list: signal': ({ all }, _, limit) => first(all.list(limit)),
+      'allJobs.count: signal': ({ all }, _, limit) => all.count(limit),
+    },
+    reads: { ...jobReads, 'allJobs.names': ({ all }) => all.names() },
+    register: {
+      write: ({ reminders }, key, value) =>
+        reminders.begin(value, { debounce: { key, delayMs }, tags: { key } }),
+      read: async ({ reminders }, key) => (await first(reminders.list({ tags: { key } }))).input,
+    },
+    cases: {
+      'shutdown/batches': finishesAtStop((jobs) =>
+        Promise.all(names('repeat', 12).map(() => beginLater(jobs, 'later'))),
+      ),
+      async 'isolation/backlog'(scene) {
+        const own = await scene.define()
+        await own.feature.beginAll(names('large', 100).map((input) => ({ input, group: 'large' })))
+        await own.feature.begin('small', { group: 'small' })
+        await own.node.start()
+        const position = scene.calls.indexOf(await scene.entered('small'))
+        check(position < 50, `a small tenant waited behind ${position} jobs of a large one`)
+      },
+      'order/commands': inOrder(
+        [beginLater, (jobs, id) => jobs.cancel(id), (jobs, id) => jobs.discard(id), beginLater],
+        async (jobs, id, results) => results[3].isNew && (await jobs.find(id)).status === 'delayed',
+      ),
+      'order/reschedule': inOrder(
+        [
+          beginLater,
+          (jobs, id) => jobs.reschedule(id, { input: 'second', priority: 1 }),
+          (jobs, id) => jobs.reschedule(id, { priority: 2 }),
+        ],
+        async (jobs, id) => (await jobs.find(id)).priority === 2,
+      ),
+      'order/pause': pauseThenResume,
+    },
+  }),
+  probe({
+    name: 'jobs',
+    variant: 'listener',
+    covers: [],
+    engines: ['redis'],
+    callback: 'worker',
+    define({ node, callback }) {
+      const jobs = job(node, 'export')
+      jobs.consume(() => {}, options)
+      jobs.on('completed', ({ id }) => callback(id))
+      return jobs
+    },
+    run: (jobs, { id }) => jobs.begin(id, { id }),
+  }),
+]

@@ -1,0 +1,89 @@
+import { refuse } from '../../../../src/index.ts'
+import { workflow } from '../../../../src/jobs/index.ts'
+import { probe } from '../../probe.ts'
+import { finishesAtStop, first, inOrder, jobReads, jobWaits, pauseThenResume } from './shared.ts'
+
+const ttlMs = 60_000
+const common = {
+  name: 'workflows',
+  callback: 'worker',
+  callers: 70,
+  run: (orders, { id }) => orders.begin(id, { id }),
+} as const
+
+/** Version 2 adds a step, and keeps version 1 defined for its runs. */
+const defineVersions = ({ node, version: latest }, run) =>
+  [1, 2]
+    .slice(0, latest)
+    .map((version) =>
+      workflow(node, 'order', { version, ttlMs }, async (id, flow) => {
+        if (version === 2) await flow.step('check', () => {})
+        return run(id, flow)
+      }),
+    )
+    .at(-1)
+
+const beginLater = (orders, id) => orders.begin(id, { id, delayMs: 3_600_000 })
+
+export const probes = [
+  probe({
+    ...common,
+    covers: ['workflow'],
+    hasBackgroundWork: true,
+    define: (setup) =>
+      defineVersions(setup, async (id, flow) => {
+        setup.observe(id)
+        await flow.step('pay', ({ signal }) => setup.callback(id, signal))
+        setup.observe(id)
+        await flow.step('ship', () => setup.observe(id))
+      }),
+    waits: {
+      ...jobWaits,
+      'ask: signal': (orders, key, limit) => orders.ask(key, 'total', undefined, limit),
+      'stream: signal': (orders, key, limit) => first(orders.stream(key, 'lines', limit)),
+      'export: signal': (orders, _, limit) => orders.export(limit),
+    },
+    reads: jobReads,
+    cases: {
+      'shutdown/commands': finishesAtStop((orders) =>
+        Promise.all([
+          beginLater(orders, 'later'),
+          orders.signal('later', 'note'),
+          orders.cancel('later'),
+        ]),
+      ),
+      'order/signals': inOrder(
+        [
+          beginLater,
+          (orders, id) => orders.signal(id, 'note', 1),
+          (orders, id) => orders.signalOrBegin(id, 'note', 2, id),
+          (orders, id) => orders.signal(id, 'note', 3),
+          (orders, id) => orders.signal(id, 'note', 4),
+        ],
+        async (orders, id) =>
+          (await orders.find(id)).signals.map(({ payload }) => payload).join() === '1,2,3,4',
+      ),
+      'order/commands': inOrder(
+        [
+          beginLater,
+          (orders, id) => orders.force(id, 'a mistake'),
+          (orders, id) => orders.discard(id),
+        ],
+        async (orders, id) => (await orders.find(id)) === undefined,
+      ),
+      'order/pause': pauseThenResume,
+    },
+  }),
+  probe({
+    ...common,
+    variant: 'compensation',
+    covers: [],
+    engines: ['redis'],
+    define: (setup) =>
+      defineVersions(setup, async (id, flow) => {
+        const compensate = (_, { signal }) => setup.callback(id, signal)
+        await flow.step('reserve', () => setup.observe(id), { compensate })
+        return refuse('sold out')
+      }),
+  }),
+]
