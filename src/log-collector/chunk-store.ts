@@ -3,11 +3,12 @@
  */
 
 import { errorMessage } from '../errors/describe-error.ts'
-import { CancelledError, UnavailableError } from '../errors.ts'
+import { DeadlineExceededError, UnavailableError } from '../errors.ts'
 import type { HoldfastNode } from '../ports/node.ts'
 import type { SearchConditions, SearchShard } from '../ports/search/search-store.ts'
-import type { Timers } from '../runtime/clock.ts'
+import { limitCall } from '../runtime/lifecycle/calls/call-limit.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { Batch } from './batch-reader.ts'
 import {
   type ChunkSummary,
@@ -52,40 +53,28 @@ const unranked = {
 
 /** A timeout or abort ends the wait, but does not cancel the work. */
 export function waitForStore<Result>(
-  timers: Timers,
+  runtime: Runtime,
   name: string,
   { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
   work: Promise<Result>,
   lastFailure?: () => unknown,
 ): Promise<Result> {
-  return new Promise((resolve, reject) => {
-    function end(): void {
-      timer.cancel()
-      signal?.removeEventListener('abort', abort)
-    }
-    function fail(error: unknown): void {
-      end()
-      reject(error)
-    }
-    const abort = (): void =>
-      fail(new CancelledError('the wait was aborted', { cause: signal?.reason }))
-    const timer = timers.schedule(timeoutMs, () => {
-      const message = `the store of the logs "${name}" needs more than ${timeoutMs} ms`
-      const cause = lastFailure?.()
-      if (cause === undefined) fail(new UnavailableError(message))
-      else fail(new UnavailableError(`${message}; last failure: ${errorMessage(cause)}`, { cause }))
-    })
-    if (signal?.aborted) abort()
-    else signal?.addEventListener('abort', abort)
-    work.then((result) => {
-      end()
-      resolve(result)
-    }, fail)
+  let hasFailed = false
+  work.catch(() => {
+    hasFailed = true
+  })
+  const limit = { subject: 'the wait', signal, timeoutMs, outcome: 'not-applied' } as const
+  return limitCall(runtime, limit, () => work).catch((error: unknown) => {
+    if (hasFailed || !(error instanceof DeadlineExceededError)) throw error
+    const message = `the store of the logs "${name}" needs more than ${timeoutMs} ms`
+    const cause = lastFailure?.()
+    if (cause === undefined) throw new UnavailableError(message)
+    throw new UnavailableError(`${message}; last failure: ${errorMessage(cause)}`, { cause })
   })
 }
 
 export function chunkStore(node: HoldfastNode, name: string, machine: string): ChunkStore {
-  const { clock, timers } = node.runtime
+  const { clock } = node.runtime
   const open = openOnce(async () => {
     const store = await node.port('search')
     const copies = store.capabilities.distributes ? 2 : 1
@@ -106,7 +95,7 @@ export function chunkStore(node: HoldfastNode, name: string, machine: string): C
   const read = <Result>(
     signal: AbortSignal | undefined,
     work: (shard: SearchShard) => Promise<Result>,
-  ) => waitForStore(timers, name, { signal, timeoutMs: readTimeoutMs }, withShard(work))
+  ) => waitForStore(node.runtime, name, { signal, timeoutMs: readTimeoutMs }, withShard(work))
 
   /**
    * An engine sorts all matches, so this queries one hour at a time. After empty results it widens the query to a day, and

@@ -262,8 +262,9 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       exporter?.open() ?? node.port('search'),
     ])
     if (running !== undefined || signal.aborted || files.length === 0) return
-    running = collector.run()
-    tasks.spawn(`logs ${name}`, async () => running)
+    running = new Promise((resolve) =>
+      tasks.spawn(`logs ${name}`, () => collector.run().finally(resolve)),
+    )
     if (!otlp) tasks.spawn(`retention ${name}`, () => expireLines(node, definition, store, signal))
   }
   const flushIfRunning = async (isFinal = false) =>
@@ -286,7 +287,7 @@ function logsPart(node: HoldfastNode, definition: Definition): Logs & Part {
       const { timeoutMs = minuteMs } = options
       requireInteger('timeoutMs', timeoutMs, 1, dayMs)
       const stored = start().then(() => flushIfRunning(options.final === true))
-      await waitForStore(timers, name, { ...options, timeoutMs }, stored, collector.failure)
+      await waitForStore(node.runtime, name, { ...options, timeoutMs }, stored, collector.failure)
       signal.throwIfAborted()
     },
     stats,

@@ -19,6 +19,7 @@ import {
 import type { HoldfastNode, Running } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import {
   createController,
@@ -198,22 +199,22 @@ function createGuardedMeter(
 ): Meter {
   const meter = load.meter()
   const fields = { name, load: load.load }
-  let [missed, pendingCalls] = [0, 0]
+  const calls = trackCalls({ runtime, observer }, `the autoscaler "${name}"`)
+  let missed = 0
   let reportedAtMs = Number.NEGATIVE_INFINITY
   let isReported = false
 
   async function measure(state: WorkloadState): Promise<Measurement> {
-    if (pendingCalls >= pendingCallsMax)
-      return { failure: { error: `${pendingCalls} calls have not returned` } }
+    if (calls.count >= pendingCallsMax)
+      return { failure: { error: `${calls.count} calls have not returned` } }
     let result: Measurement = { failure: { error: `no answer within ${everyMs} ms` } }
-    pendingCalls += 1
-    const measuring = meter(state)
+    const measuring = calls
+      .run(() => meter(state))
       .then(
         (need) => ({ need }),
         (error: unknown) => ({ failure: errorFields(error) }),
       )
       .then((measurement) => {
-        pendingCalls -= 1
         result = measurement
       })
     await settledWithin(runtime.timers, everyMs, measuring)

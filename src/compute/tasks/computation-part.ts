@@ -5,6 +5,7 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { CancelledError, KeyReusedError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions } from '../../ports/durable.ts'
 import type { Part } from '../../ports/node.ts'
@@ -14,6 +15,7 @@ import { completionWaiters } from '../../primitives/decision/completion-waiters.
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -48,6 +50,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       waiters.close()
     },
   })
+  const calls = trackCalls(node, `the ${subject}`)
   const shared = decisionRunnerOf(node)
   const { quiesce, drain } = createRunnerDrain()
   const tasks = openTaskTable(definition)
@@ -110,13 +113,23 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     return begun.status === 'found' ? begun.decision : undefined
   }
 
-  async function begin(rawInput: Given, options: BeginOptions = {}): Promise<{ id: string }> {
+  async function begin(
+    rawInput: Given,
+    options: BeginOptions = {},
+    signal?: AbortSignal,
+  ): Promise<{ id: string }> {
     const input = program.queryOf?.(rawInput) ?? validateInput(rawInput as Input)
     requireOptions(`options for the ${subject}`, options)
     checkOptionNames(node, `a job of the ${subject}`, options, callNames)
     reportDeferredOptions(node, rawInput)
     const { id = runtime.random.id('job-id') } = options
-    const existing = (await read(keyOf(id))) ?? (await create(id, input))
+    const existing = await limitRead(node, signal, () =>
+      calls.run(async () => (await read(keyOf(id))) ?? create(id, input)),
+    ).catch((cause: unknown) => {
+      if (!signal?.aborted) throw cause
+      const message = `the job "${id}" may go on, but the wait has ended: ${reasonOf(cause)}`
+      throw new OutcomeUnknownError(message, { cause, details: { id } })
+    })
     const stored = toStoredForm(input).input
     if (JSON.stringify(existing?.state?.plan?.input ?? stored) === JSON.stringify(stored))
       return { id }
@@ -138,18 +151,18 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     if (!program.queryOf || 'output' in result || result.failure.outcome !== 'not-applied')
       return result
     // A cancellation or a timeout does not wait for the engine, which may complete a write all the same.
-    const input = (await read(key))?.state?.plan?.input
+    const input = (await limitRead(node, signal, () => read(key)))?.state?.plan?.input
     if (input?.format !== 'sql' || !input.writes) return result
     const message = `${result.failure.message}; its statement may have taken effect`
     return { failure: { ...result.failure, outcome: 'unknown', message } }
   }
 
   return {
-    begin,
+    begin: (input, options) => begin(input, options),
     async run(input, options = {}) {
       requireWaiting(subject, options)
       if (options.signal?.aborted) throw new CancelledError('the job was aborted before it began')
-      const { id } = await begin(input, options)
+      const { id } = await begin(input, options, options.signal)
       const result = await waitForResult(id, options).catch((cause: unknown) => {
         if (outcomeOf(cause) === 'invalid') throw cause
         const message = `the job "${id}" goes on, but the wait has ended: ${reasonOf(cause)}`
@@ -176,7 +189,9 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       const result: Completion<Stored> = toFailure(
         new CancelledError(`the job was cancelled: ${reason}`),
       )
-      const decided = await (await stored()).decide(key, result, { followUp: true })
+      const decided = await calls.run(async () =>
+        (await stored()).decide(key, result, { followUp: true }),
+      )
       // A coordinator in another process notices at its next heartbeat.
       await runner
         ?.owned(key)

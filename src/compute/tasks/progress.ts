@@ -9,15 +9,18 @@ import type { Completion } from './task-table.ts'
 
 const everyMs = 1_000
 
-/** Writes a line whenever the progress changes, until the returned function is called. A fast computation writes nothing. */
+/**
+ * Writes a line whenever the progress changes, until the returned function is called. A fast computation writes nothing.
+ * @param write runs in the caller's async context, and must not throw.
+ */
 export function showProgress(
-  { timers, tasks }: Runtime,
+  { timers }: Runtime,
   read: () => Promise<StageProgress | undefined>,
   write: (text: string) => void,
 ): () => void {
   const stopping = new AbortController()
   const { signal } = stopping
-  tasks.spawn('job progress', async () => {
+  async function follow(): Promise<void> {
     let last = ''
     while (!signal.aborted) {
       const progress = await sleep(timers, everyMs, { signal })
@@ -27,7 +30,8 @@ export function showProgress(
       if (text !== last && !signal.aborted) write(text)
       last = text
     }
-  })
+  }
+  void follow()
   return () => stopping.abort()
 }
 

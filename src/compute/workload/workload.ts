@@ -11,6 +11,7 @@ import { InvalidArgumentError, LimitExceededError } from '../../errors.ts'
 import { requireInteger, requireNode, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { kubernetesYaml, type Scaling } from './kubernetes/manifests.ts'
@@ -138,7 +139,8 @@ function createWorkloadPart(
   copies: number,
 ): Workload & Part {
   const { runtime } = node
-  const lifecycle = createLifecycle(`the workload "${name}"`)
+  const calls = trackCalls(node, `the workload "${name}"`)
+  const lifecycle = createLifecycle(`the workload "${name}"`, { drain: calls.drain })
   const shared: WorkloadInternals = { specification }
   const address = { space: 'workload', key: name }
   const newRevision = () => runtime.random.id('workload-revision').slice(0, 16)
@@ -147,7 +149,7 @@ function createWorkloadPart(
   let wasStored = false
 
   function openRecords() {
-    lifecycle.signal.throwIfAborted()
+    lifecycle.stopping.throwIfAborted()
     return node.port('records')
   }
 
@@ -184,7 +186,9 @@ function createWorkloadPart(
     },
     async scale(wanted) {
       requireCopies(name, wanted)
-      await change((before) => ({ ...before, wanted, scaled: 'scale() was called' }))
+      await calls.run(() =>
+        change((before) => ({ ...before, wanted, scaled: 'scale() was called' })),
+      )
     },
     async status() {
       await openRecords()
@@ -192,18 +196,20 @@ function createWorkloadPart(
     },
     async restart() {
       const next = newRevision()
-      await change((before) => ({ ...before, revision: next }))
+      await calls.run(() => change((before) => ({ ...before, revision: next })))
     },
     async resume() {
       await openRecords()
-      await endQuarantine(node, name)
+      await calls.run(() => endQuarantine(node, name))
     },
     async remove() {
-      await changeRecord(
-        runtime,
-        await openRecords(),
-        address,
-        (value) => value && { value, expiresInMs: 0, wakes: true },
+      await calls.run(async () =>
+        changeRecord(
+          runtime,
+          await openRecords(),
+          address,
+          (value) => value && { value, expiresInMs: 0, wakes: true },
+        ),
       )
       wasStored = true
     },

@@ -1,0 +1,122 @@
+import { writeFileSync } from 'node:fs'
+import {
+  jsonLines,
+  linearRegression,
+  mapReduce,
+  sqlJob,
+  training,
+} from '../../../../src/compute/index.ts'
+import { files } from '../../../../src/drivers/files/index.ts'
+import { check, eventually, watch } from '../../harness/checks.ts'
+import { request } from '../../harness/scene.ts'
+import { probe } from '../../probe.ts'
+import { finishesAtStop, first } from '../jobs/shared.ts'
+import { pathOf, seesNoOtherContext } from './shared.ts'
+
+const ttlMs = 60_000
+
+function inputOf(scene, id) {
+  const path = pathOf(scene, `${id}.jsonl`)
+  writeFileSync(path, [1, 2, 3].map((cents) => `${JSON.stringify({ id, cents })}\n`).join(''))
+  return jsonLines(path)
+}
+
+const waitsWith = (input) => ({
+  'run: signal': (jobs, _, limit, { scene }) => jobs.run(input(scene, 'waited'), limit),
+  'wait: signal': (jobs, key, limit) => jobs.wait(key, limit),
+})
+
+/** `late` is begun during a stop, which ends an open-ended wait. */
+const runWith =
+  (verify) =>
+  async (jobs, { id }, { scene }) => {
+    await jobs.begin(inputOf(scene, id), { id })
+    if (id !== 'late') check(await verify(await jobs.wait(id)), 'the result is wrong')
+  }
+
+export const probes = [
+  probe({
+    name: 'MapReduce',
+    covers: ['mapReduce'],
+    engines: ['redis'],
+    callers: 20,
+    hasBackgroundWork: true,
+    define: ({ node, version, scene, observe }) =>
+      mapReduce(node, 'revenue', {
+        version,
+        ttlMs,
+        shuffle: files(pathOf(scene, 'shuffle')),
+        map: ({ id, cents }) => observe(id) ?? [[id, cents]],
+        reduce(id, cents) {
+          observe(id)
+          if (id === 'bad') throw new Error('the ledger is closed')
+          return Math.max(...cents)
+        },
+      }),
+    run: runWith(async (results) => (await first(results))[1] === 3),
+    waits: waitsWith(inputOf),
+    reads: { find: (jobs, key) => jobs.find(key) },
+    cases: {
+      'context/functions': seesNoOtherContext,
+      async 'isolation/failing job'(scene) {
+        const own = await scene.start()
+        const bad = watch(own.run('bad'))
+        await own.complete('good')
+        await eventually(
+          () => bad.error?.message.includes('the ledger is closed'),
+          'no error names the cause',
+        )
+      },
+    },
+  }),
+  probe({
+    name: 'learning',
+    covers: ['training'],
+    isExperimental: true,
+    engines: ['redis'],
+    define: ({ node, observe }) =>
+      training(node, 'price', {
+        ttlMs,
+        learner: linearRegression(),
+        features: ({ id, cents }) => observe(id) ?? [cents],
+        label: ({ cents }) => 2 * cents,
+      }),
+    run: runWith((model) => model.records === 3),
+    waits: waitsWith(inputOf),
+    cases: { 'context/functions': seesNoOtherContext },
+  }),
+  probe({
+    name: 'SQL jobs',
+    covers: ['sqlJob'],
+    isExperimental: true,
+    engines: ['redis'],
+    callback: 'worker',
+    callers: 6,
+    define({ node, scene, callback }) {
+      const engine = {
+        async *query({ parameters: [id] }, { signal }) {
+          await callback(id, signal)
+          yield [{ id }]
+        },
+      }
+      return sqlJob(node, 'reports', { engine, ttlMs, shuffle: files(pathOf(scene, 'shuffle')) })
+    },
+    run: (jobs, { id }) => jobs.begin({ sql: 'select ?', parameters: [id] }, { id }),
+    waits: waitsWith((_, id) => ({ sql: 'select ?', parameters: [id] })),
+    cases: {
+      'shutdown/begin': finishesAtStop((jobs) =>
+        jobs.begin({ sql: 'select ?', parameters: ['late'] }),
+      ),
+      async 'context/progress'(scene) {
+        const own = await scene.start()
+        const seen = []
+        const progress = { write: () => seen.push(request.getStore()) }
+        scene.block('slow')
+        await own.run('slow')
+        watch(request.run('the caller', () => own.feature.wait('slow', { progress })))
+        await eventually(() => seen.length > 0, 'no progress was written')
+        check(seen[0] === 'the caller', 'progress.write lost the context of its caller')
+      },
+    },
+  }),
+]
