@@ -182,8 +182,11 @@ export interface Partition {
 export interface Membership {
   /** Resolves when the group counts this member: with `begin: 'newest'`, what is appended from then on is read. */
   readonly joined: Promise<void>
-  /** Revokes all partitions, waits for `work`, and lets the others have them at once. Safe to repeat. */
-  leave(): Promise<void>
+  /**
+   * Revokes all partitions, waits for `work`, and lets the others have them at once. Safe to repeat.
+   * @param drained a driver that can do so renews the partitions with running work until this aborts, and so beyond `ttlMs`.
+   */
+  leave(drained?: AbortSignal): Promise<void>
 }
 
 export interface GroupStats {

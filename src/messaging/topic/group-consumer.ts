@@ -97,7 +97,7 @@ export function createGroupConsumer<Payload>(
   async function drain(drainMs: number, reason: Error): Promise<void> {
     leaving.abort(reason)
     removeSnapshot()
-    left ??= membership?.leave() ?? Promise.resolve()
+    left ??= membership?.leave(halted.signal) ?? Promise.resolve()
     await Promise.all([settledWithin(timers, drainMs, left), redriveConsumer?.stop({ drainMs })])
     halted.abort(reason)
     await settledWithin(timers, lastCommitsMs, left)

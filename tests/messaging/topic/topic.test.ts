@@ -240,6 +240,34 @@ describe('a topic', () => {
   )
 
   it(
+    'a handler keeps its partition through a drain that is longer than ttlMs',
+    withNode(async ({ node, another }) => {
+      const seen: string[] = []
+      const join = (member: HoldfastNode) => {
+        const slow = async (word: string, { signal }) => {
+          seen.push(word)
+          await passMs(member, 10_000)
+          seen.push(signal.aborted ? 'aborted' : 'ended')
+        }
+        topic<string>(member, 'words').group('g').consume(slow, { ttlMs: 2_000 })
+        return member.start()
+      }
+      await join(node)
+      await topic<string>(node, 'words').sendAll(
+        ['one', 'two'].map((payload) => ({ payload, key: 'k' })),
+      )
+      await passMs(node, 500)
+      const stopped = node.stop({ drainMs: 60_000 })
+      const heir = another()
+      await join(heir)
+      await stopped
+      await passMs(heir, 1_000)
+      expect(seen).toEqual(['one', 'ended', 'two'])
+      await heir.stop()
+    }),
+  )
+
+  it(
     'a message that only waited for its turn loses no attempt in a rebalance',
     withNode(async ({ node, another }) => {
       const attempts: number[] = []

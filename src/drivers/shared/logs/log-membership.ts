@@ -34,7 +34,9 @@ export interface ClosableMembership extends Membership {
 
 /** The partitions of one member, and the work that runs on them. */
 interface Assignment {
+  /** After the member has left, it renews the revoked partitions whose work still runs, and takes no new ones. */
   heartbeat(hasLeft: () => boolean): Promise<void>
+  hasWork(): boolean
   revokeAll(reason: Error): void
   /** Resolves when all work has ended. */
   ended(): Promise<void>
@@ -47,6 +49,8 @@ const pauseMs = 1_000
 /** Applies even with a long lease, so that an outage is noticed soon. */
 const heartbeatEveryMsMax = 5_000
 const heartbeatBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
+
+const isNotLost = ({ lost }: HeldPartition): boolean => !lost.signal.aborted
 
 function createAssignment(options: GroupOptions, member: string): Assignment {
   const { engine, runtime, log, group, join, read } = options
@@ -78,7 +82,7 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
     await release(toClaim(part)).catch(() => {})
   }
 
-  function accept(
+  function renew(
     response: HeartbeatResponse,
     keeps: readonly HeldPartition[],
     untilMs: number,
@@ -87,6 +91,10 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
       if (response.kept.includes(part.number)) part.untilMs = untilMs
       else held.lose(part)
     }
+    held.watchDeadlines()
+  }
+
+  function accept(response: HeartbeatResponse, untilMs: number): void {
     for (const { position, ...claim } of response.taken) {
       held.add(claim, untilMs, (part) => work(part, position))
     }
@@ -101,19 +109,23 @@ function createAssignment(options: GroupOptions, member: string): Assignment {
     async heartbeat(hasLeft) {
       const sentMs = clock.monotonicMs()
       const all = held.all()
-      const keeps = all.filter(isActive)
+      const isKept = hasLeft() ? isNotLost : isActive
+      const keeps = all.filter(isKept)
       const response = await engine.heartbeat(log, group, {
         member,
         ttlMs,
         begin: begin === 'newest' ? 'newest' : 'oldest',
         keeps: keeps.map(toClaim),
-        ends: all.filter((part) => !isActive(part)).map(toClaim),
+        ends: all.filter((part) => !isKept(part)).map(toClaim),
       })
-      if (!hasLeft()) accept(response, keeps, sentMs + ttlMs * (1 - leaseDriftMargin))
+      const untilMs = sentMs + ttlMs * (1 - leaseDriftMargin)
+      renew(response, keeps, untilMs)
+      if (!hasLeft()) accept(response, untilMs)
       else if (response.taken.length > 0) {
         await engine.release(log, group, response.taken.map(toClaim))
       }
     },
+    hasWork: () => held.all().some(isNotLost),
     revokeAll(reason) {
       for (const { revoked } of held.all()) revoked.abort(reason)
     },
@@ -175,13 +187,28 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
     resolveJoined()
     await engine.leave(log, group, member).catch(() => {}) // otherwise the member expires
   }
+
+  /** Only a heartbeat renews a partition. It also counts its sender as a member, which therefore leaves again at once. */
+  async function renewUntil(drained: AbortSignal, ended: Promise<void>): Promise<void> {
+    void ended.then(changed.notify)
+    changed.clear()
+    while (assigned.hasWork()) {
+      await changed.wait({ timeoutMs: ttlMs / 3, signal: drained, background: true })
+      if (drained.aborted || !assigned.hasWork()) return
+      // After a failure, the partition or the member expires.
+      await assigned.heartbeat(() => true).catch((error: unknown) => outage?.failed(error))
+      await engine.leave(log, group, member).catch(() => {})
+    }
+  }
   let left: Promise<void> | undefined
   return {
     joined,
-    async leave() {
+    async leave(drained) {
       left ??= leaveGroup(new ClosedError('the member is leaving its group'))
       await left
-      await assigned.ended()
+      const ended = assigned.ended()
+      if (drained !== undefined) await renewUntil(drained, ended)
+      await ended
     },
     async abandon() {
       left ??= leaveGroup(new ClosedError('the logs were closed'))

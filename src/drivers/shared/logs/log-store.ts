@@ -128,8 +128,8 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       members.add(member)
       return {
         joined: member.joined,
-        async leave() {
-          await member.leave()
+        async leave(drained) {
+          await member.leave(drained)
           members.delete(member)
         },
       }
