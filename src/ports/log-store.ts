@@ -149,7 +149,10 @@ export interface LogPage {
   readonly next: Position
   /** Entries between `after` and the first one here had outlived `retainMs` or `lengthMax`, and are gone. */
   readonly missed: boolean
-  /** The page is empty, but entries wait behind an open transaction or a quota. It is set only for reads without `waitMs`. */
+  /**
+   * The page is empty, but entries wait behind an open transaction or a quota. A read with `waitMs` sets it only after that
+   * has lasted ten seconds, and then ends early.
+   */
   readonly isHeldBack?: boolean
 }
 

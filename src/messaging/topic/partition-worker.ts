@@ -3,6 +3,7 @@
  * `concurrency`.
  */
 
+import { UnavailableError } from '../../errors.ts'
 import type { LogPage, LogStore, Partition, StoredEntry } from '../../ports/log-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
@@ -31,6 +32,15 @@ const storeBackoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 const unknownVersionMs = 5_000
 /** How long a rebalance may take beyond `ttlMs`. */
 const rebalanceMs = 60_000
+
+/** Entries that stay held back are a failure, so that the stalled partition is reported. */
+async function readPage(partition: Partition, isFailing: boolean): Promise<LogPage> {
+  const page = await partition.read({ limit: pageMax, waitMs: isFailing ? 0 : waitMs })
+  if (!page.isHeldBack) return page
+  throw new UnavailableError(
+    'its messages are held back by an open transaction or a quota on the server',
+  )
+}
 
 /**
  * @param halted aborts handlers that did not end in time when the consumer stops.
@@ -75,7 +85,7 @@ export function createPartitionWorker<Payload>(
       retryUntilDone(runtime, retry, call).catch(() => undefined)
     const read = (): Promise<LogPage | undefined> =>
       retryUntilDone(runtime, { ...retry, isLongRunning: true }, () =>
-        partition.read({ limit: pageMax, waitMs: storeOutage.isFailing ? 0 : waitMs }),
+        readPage(partition, storeOutage.isFailing),
       ).catch(() => undefined)
     const guard = createAttemptGuard(runtime, config.holdMaxMs, lost)
     const handle = createEntryHandler({

@@ -62,11 +62,14 @@ export async function openPartition(
       const revokedSignal = revoked.signal
       const signal =
         page.signal === undefined ? revokedSignal : anySignal([revokedSignal, page.signal])
-      const { entries, next, missed } = await partitions.read(number, after, { ...page, signal })
+      const { entries, next, missed, isHeldBack } = await partitions.read(number, after, {
+        ...page,
+        signal,
+      })
       const result = { entries, next, missed: missed && !isFirst }
       if (entries.length > 0) isFirst = false
       after = next
-      return result
+      return isHeldBack && entries.length === 0 ? { ...result, isHeldBack } : result
     },
     async commit(to) {
       requirePosition('position', to, engine.positionPattern)

@@ -16,6 +16,8 @@ const pollEveryMs = 5_000
 /** The backoff while an open transaction holds entries back. Its end causes no notification. */
 const heldBackMsMin = 5
 const heldBackMsMax = 1_000
+/** A read that is held back for this long ends, so that its caller can report the cause. */
+const stalledAfterMs = 10_000
 
 export type ReadPartition = (
   partition: number,
@@ -83,6 +85,7 @@ export function createLogReader(options: {
       waiting.add(changed.notify),
     ]
     let after = start
+    let heldSinceMs: number | undefined
     try {
       for (let polls = 0; !signal?.aborted; ) {
         changed.clear()
@@ -100,6 +103,8 @@ export function createLogReader(options: {
         const page = await poll({ partition, after, limit }, polls)
         polls += 1
         if (page.entries.length > 0) return page
+        heldSinceMs = page.isHeldBack ? (heldSinceMs ?? nowMs) : undefined
+        if (nowMs - (heldSinceMs ?? nowMs) >= stalledAfterMs) return page
         after = page.next
       }
       return { entries: [], next: after, missed: false }

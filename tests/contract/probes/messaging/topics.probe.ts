@@ -5,12 +5,13 @@ import { finishesAtStop, first, idOf, payloadOf, versioned } from '../jobs/share
 
 const options = { concurrency: 4, ttlMs: 60_000 }
 const inOnePartition =
-  'A partition is handled in order, so a message that hangs or is retried delays the other keys of its partition.'
+  'A partition is handled in order, so a message that hangs or is retried delays the other keys of its partition. On Postgres, an open transaction that has written delays all partitions.'
 
 export const probes = [
   probe({
     name: 'topics',
     covers: ['topic'],
+    engines: ['redis', 'postgres', 'mysql'],
     callback: 'worker',
     keys: 'exclusive',
     hasBackgroundWork: true,
