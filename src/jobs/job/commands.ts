@@ -152,7 +152,9 @@ export async function rescheduleJob(
   const move = toRescheduleMove(client, 'reschedule', changes)
   // Encode synchronously, so that the caller may change the input afterwards.
   const preparing = changes.input === undefined ? undefined : prepare(changes.input, { id })
-  return client.writes.run(id, undefined, preparing, (next) =>
+  // Only a new input needs a read before its write.
+  const kind = preparing === undefined ? 'reschedule' : undefined
+  return client.writes.run(id, kind, preparing, (next) =>
     rescheduleWithInput(client, id, move, next),
   )
 }

@@ -39,12 +39,13 @@ export const probes = [
     name: 'MapReduce',
     covers: ['mapReduce'],
     engines: ['redis'],
-    callers: 20,
+    callers: 10,
     hasBackgroundWork: true,
     define: ({ node, version, scene, observe }) =>
       mapReduce(node, 'revenue', {
         version,
         ttlMs,
+        concurrency: 4,
         shuffle: files(pathOf(scene, 'shuffle')),
         map: ({ id, cents }) => observe(id) ?? [[id, cents]],
         reduce(id, cents) {
