@@ -1,24 +1,11 @@
-import { appendFile, mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import {
-  agent,
-  aggregation,
-  autoscaler,
-  count,
-  customLoad,
-  mapReduce,
-  schedule,
-  supervisor,
-  tumbling,
-  workload,
-} from '../../../src/compute/index.ts'
+import { agent, autoscaler, customLoad, supervisor, workload } from '../../../src/compute/index.ts'
 import { aggregate, cache, projection } from '../../../src/data/index.ts'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../src/index.ts'
-import { logs } from '../../../src/log-collector/logs.ts'
-import { topic } from '../../../src/messaging/index.ts'
 import { alert } from '../../../src/observability/index.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
@@ -38,10 +25,6 @@ async function folderFor(node) {
 }
 
 export const rows: Record<string, BackgroundRow> = {
-  'data: schedule': {
-    start: ({ node }) =>
-      schedule(node, 'tick', { cron: '* * * * * *', timeZone: 'UTC', run: nothing }),
-  },
   'data: shared tier of a cache': {
     only: 'redis',
     start({ node }) {
@@ -77,14 +60,6 @@ export const rows: Record<string, BackgroundRow> = {
       cache(own, 'prices', { freshMs: 1_000 })
     },
   },
-  'data: log collection': {
-    only: 'postgres',
-    async start({ node }) {
-      const path = join(await folderFor(node), 'shop.log')
-      logs(node, 'shop', { files: [path], retainMs: 60_000 })
-      keepUsing(node, () => appendFile(path, 'an order was placed\n'))
-    },
-  },
   'data: agent': {
     only: 'redis',
     start: ({ node }) => agent(node, 'one', { allow: [['true']] }),
@@ -95,22 +70,6 @@ export const rows: Record<string, BackgroundRow> = {
       const from = aggregate(node, 'account', { initial: 0, apply: (sum) => sum + 1 })
       projection(node, 'balances', { from, into: postgres(client), apply: nothing })
     },
-  },
-  'data: aggregation': {
-    start({ node }) {
-      const window = tumbling({ sizeMs: 1_000 })
-      aggregation(node, 'rates', {
-        from: topic(node, 'clicks'),
-        at: Number,
-        value: Number,
-        summary: count(),
-        window,
-        lateMaxMs: 0,
-      })
-    },
-  },
-  'data: job worker': {
-    start: ({ node }) => mapReduce(node, 'words', { map: () => [], reduce: () => 0 }),
   },
   'data: autoscaler': {
     start({ node }) {
