@@ -21,11 +21,12 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { SchemaOption } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { replicatedStoreOpener } from '../keyspace/cache-option.ts'
-import { type Counts, createCacheContext } from './context.ts'
+import { type Counts, createCacheContext, releaseMs } from './context.ts'
 import { createCleanup } from './entries/cleanup.ts'
 import { keyLengthMax, reservedPrefix, toStoredKey } from './entries/keys.ts'
 import { createReader } from './entries/reader.ts'
@@ -181,16 +182,29 @@ function createCachePart<Value>(
 ): Cache<Value, undefined> & Part {
   const { runtime, observer } = node
   const { name, timeoutMs, concurrency } = settings
-  const lifecycle = createLifecycle(`the cache "${name}"`, {
-    drain: (drainMs): Promise<unknown> =>
-      settledWithin(runtime.timers, drainMs, Promise.all([outbox.drain(), cleanup.trim()])),
-    async close(_reason, drainMs) {
+  const subject = `the cache "${name}"`
+  const calls = trackCalls(node, subject)
+  let drainEndMs = 0
+  const drainLeftMs = (): number =>
+    Math.max(0, Math.round(drainEndMs - runtime.clock.monotonicMs()))
+  const lifecycle = createLifecycle(subject, {
+    async drain(drainMs): Promise<void> {
+      drainEndMs = runtime.clock.monotonicMs() + drainMs
+      await calls.drain(drainMs)
+      const owed = Promise.all([outbox.drain(), cleanup.trim()])
+      await Promise.all([
+        settledWithin(runtime.timers, drainLeftMs(), owed),
+        shared.drain(drainLeftMs()),
+      ])
+    },
+    async close() {
       near?.invalidate('all')
       unpublish()
-      await coherent?.close(drainMs)
+      if (calls.count > 0) await settledWithin(runtime.timers, releaseMs, calls.idle())
+      await coherent?.close(drainLeftMs())
     },
   })
-  const context = createCacheContext(node, name, lifecycle.signal)
+  const context = createCacheContext(node, name, lifecycle.signal, calls)
   const { counters } = context
   const entries = createEntryCodec(node, settings)
   const coherent = settings.coherence === 'mesi' ? createCoherentStore(node, settings) : undefined
@@ -263,9 +277,9 @@ function createCachePart<Value>(
   return {
     ...lifecycle.running,
     get,
-    set: writer.set,
-    deleteTag: writer.deleteTag,
-    clear: writer.clear,
+    set: (key, value, options) => calls.run(() => writer.set(key, value, options)),
+    deleteTag: (tag) => calls.run(() => writer.deleteTag(tag)),
+    clear: () => calls.run(writer.clear),
     stats,
     async getAll(keys, options) {
       if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, readsMax)
@@ -278,13 +292,13 @@ function createCachePart<Value>(
       )
     },
     // The deletion has succeeded even if the old entry cannot be checked. The shared tier reports a failure.
-    delete: async (key) => reader.isLive(await writer.take(key)).catch(() => true),
+    delete: (key) => calls.run(async () => reader.isLive(await writer.take(key)).catch(() => true)),
     invalidate: (tx, key) => outbox.write(tx, requireKey(key)),
     async warm(keys, options) {
       if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, 1_000_000)
       for (const key of keys) requireKey(key)
       checkOptionNames(node, `warm() of the cache "${name}"`, options, warmNames)
-      await warmUp({ runtime, concurrency, keys, get }, options)
+      await warmUp({ runtime, concurrency, keys, get, stopping: lifecycle.stopping }, options)
     },
     /** An unreachable engine does not fail the start, but an engine without a cache does. */
     async start() {

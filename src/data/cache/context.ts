@@ -2,8 +2,10 @@
  * The state that the components of one cache share: its name, stop signal, logical clock and counters. A hit is faster than a
  * call to the observer, so the counters are flushed once a second.
  */
+
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Timer } from '../../runtime/clock.ts'
+import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { sleep } from '../../runtime/sleep.ts'
 
 /** Orders calls across processes by the wall clock, and within one millisecond of a process by `tick`. */
@@ -13,13 +15,18 @@ export interface CacheContext {
   readonly node: HoldfastNode
   readonly name: string
   readonly stopped: AbortSignal
+  /** What a shutdown waits for. A near hit is not counted, and neither is a wait for another process's load. */
+  readonly calls: RunningCalls
   readonly counters: Counters
   /** Advances the logical clock that orders events in this process. */
   tick(): number
   timestamp(): Timestamp
-  /** Does not keep the process alive. */
+  /** Does not keep the process alive, and ends early when the cache stops. */
   pause(durationMs: number): Promise<void>
 }
+
+/** After `drainMs`, abandoned loads and saves have this long to give back their keys. */
+export const releaseMs = 1_000
 
 const metrics = {
   nearHits: 'cacheNearHits',
@@ -40,6 +47,7 @@ export function createCacheContext(
   node: HoldfastNode,
   name: string,
   stopped: AbortSignal,
+  calls: RunningCalls,
 ): CacheContext {
   const { timers, clock } = node.runtime
   const counts = { nearHits: 0, sharedHits: 0, staleHits: 0, misses: 0, loads: 0, evictions: 0 }
@@ -65,9 +73,11 @@ export function createCacheContext(
     node,
     name,
     stopped,
+    calls,
     counters: { counts, forUpdate },
     tick: () => ++ticks,
     timestamp: () => [Math.round(clock.wallMs()), ++ticks],
-    pause: (durationMs) => sleep(timers, durationMs, { background: true }),
+    pause: (durationMs) =>
+      sleep(timers, durationMs, { signal: stopped, background: true }).catch(() => {}),
   }
 }

@@ -6,10 +6,11 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { throwIfRefusal } from '../../errors/inner-outcome.ts'
-import { DeadlineExceededError, outcomeOf } from '../../errors.ts'
+import { ClosedError, DeadlineExceededError, outcomeOf } from '../../errors.ts'
 import type { FillRight } from '../../ports/data/cache-store.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
 import type { Cleanup } from './entries/cleanup.ts'
@@ -60,7 +61,7 @@ const failedPauseMs = 1_000
 const unusableMax = 3
 
 export function createLoader<Value>(
-  { node, name, stopped, counters, tick, pause }: CacheContext,
+  { node, name, stopped, calls, counters, tick, pause }: CacheContext,
   { timeoutMs, concurrency }: Settings<Value>,
   { shared, entries, tags, cleanup, load }: LoaderParts<Value>,
 ): Loader {
@@ -69,8 +70,14 @@ export function createLoader<Value>(
   const timed = timeoutExecutor(runtime, { timeoutMs })
   const slots = createLoadSlots(timers, { name, concurrency, timeoutMs })
   const flights = createSingleFlight<LoadResult>(stopped)
-  const refreshes = createSingleFlight<void>(stopped)
+  const refreshes = createSingleFlight<boolean>(stopped)
   const refreshing = new Set<string>()
+  /** A load that ignores its signal must not keep the fill lease beyond a shutdown. */
+  const untilStopped = {
+    subject: `a load of the cache "${name}"`,
+    signal: stopped,
+    outcome: 'not-applied',
+  } as const
 
   /** Errors are ignored, because an unreleased lease expires. */
   async function release(lease: FillRight | undefined): Promise<void> {
@@ -89,14 +96,15 @@ export function createLoader<Value>(
       tagKeys = toTagKeys(runtime, name, more, tagKeys)
     }
     const [loadedAt, beganMs] = [tick(), clock.monotonicMs()]
+    const callLoad = ({ signal }: { readonly signal: AbortSignal }): Promise<unknown> =>
+      slots.run(key, signal, () => {
+        counters.forUpdate().loads += 1
+        return observer.span('cache load', { attributes: { cache: name } }, async () =>
+          throwIfRefusal(await load(key, { signal, addTags })),
+        )
+      })
     const value = await timed.execute(
-      (attempt) =>
-        slots.run(key, attempt.signal, () => {
-          counters.forUpdate().loads += 1
-          return observer.span('cache load', { attributes: { cache: name } }, async () =>
-            throwIfRefusal(await load(key, { signal: attempt.signal, addTags })),
-          )
-        }),
+      (attempt) => limitCall(runtime, untilStopped, () => callLoad(attempt)),
       { signal },
     )
     const nowMs = clock.monotonicMs()
@@ -121,7 +129,7 @@ export function createLoader<Value>(
     } catch (error) {
       if (outcomeOf(error) === 'invalid')
         observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
-      void release(lease)
+      runtime.tasks.spawn('cache-release', () => release(lease))
     }
     return { text, endsMs: 0, currentAt: loadedAt }
   }
@@ -147,7 +155,8 @@ export function createLoader<Value>(
     const deadlineMs = clock.monotonicMs() + waitMs
     let unusable: string | undefined
     let unusableCount = 0
-    for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
+    /** @returns `undefined` while another process has the fill lease. */
+    async function attempt(): Promise<LoadResult | undefined> {
       const [currentAt, requestedMs] = [tick(), clock.monotonicMs()]
       const claim = { ttlMs: timeoutMs, staleMs: unusable === undefined ? 0 : retainMaxMs }
       const response = await shared.read(storedKey, claim).catch(rethrowInvalid)
@@ -161,9 +170,14 @@ export function createLoader<Value>(
       if (right || !response || unusableCount >= unusableMax) {
         return loadAndFill(key, right, signal).catch(async (error: unknown) => {
           await release(right)
-          throw error
+          throw stopped.aborted ? stopped.reason : error
         })
       }
+      return undefined
+    }
+    for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
+      const result = await calls.run(attempt)
+      if (result) return result
       await sleep(timers, backoffMs(pollBackoff, random, 'cache-wait', round), { signal })
     }
     throw new DeadlineExceededError(
@@ -172,14 +186,15 @@ export function createLoader<Value>(
     )
   }
 
+  /** @returns whether it got the fill lease. */
   async function refresh(
     key: string,
     storedKey: string,
     staleMs: number,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { right } = await shared.read(storedKey, { ttlMs: timeoutMs, staleMs })
-    if (!right) return pause(pollBackoff.capMs)
+    if (!right) return false
     await loadAndFill(key, right, signal, true).catch(async (error: unknown) => {
       if (!stopped.aborted) {
         observer.event('cacheRefreshFailed', { cache: name, ...errorFields(error) })
@@ -187,13 +202,23 @@ export function createLoader<Value>(
       }
       await release(right)
     })
+    return true
   }
 
   return {
     find: (key, storedKey, since, signal) =>
       slots.waitFor(key, async () => {
-        const join = () =>
-          flights.join(storedKey, (abandoned) => readOrLoad(key, storedKey, abandoned), signal)
+        let isOwn = false
+        function begin(abandoned: AbortSignal): Promise<LoadResult> {
+          isOwn = true
+          return readOrLoad(key, storedKey, abandoned)
+        }
+        // A stopping node may refuse the caller that began the flight, and still admit this one.
+        const join = (): Promise<LoadResult> =>
+          flights.join(storedKey, begin, signal).catch((error: unknown) => {
+            if (isOwn || stopped.aborted || !(error instanceof ClosedError)) throw error
+            return join()
+          })
         const result = await join()
         // The joined load may predate a change that this caller has seen. The next load cannot.
         return result.currentAt > since ? result : join()
@@ -204,7 +229,8 @@ export function createLoader<Value>(
       // The shared tier reports its own failures, and the next reader tries again.
       const end = () => refreshing.delete(key)
       refreshes
-        .join(key, (signal) => refresh(key, storedKey, staleMs, signal), undefined)
+        .join(key, (signal) => calls.run(() => refresh(key, storedKey, staleMs, signal)), undefined)
+        .then((wasLeased) => (wasLeased ? undefined : pause(pollBackoff.capMs)))
         .then(end, end)
     },
     detach: flights.detach,

@@ -2,10 +2,13 @@
  * The shared tier of a cache puts its store behind a timeout and a circuit breaker, so an unresponsive engine delays one
  * reader a second instead of all. Failed deletions are retried while the process runs.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf, UnavailableError } from '../../errors.ts'
 import type { CacheAnswer, CacheClaim, CacheStore } from '../../ports/data/cache-store.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
 import type { Cleanup } from './entries/cleanup.ts'
 
@@ -19,6 +22,8 @@ export interface SharedTier {
   take(key: string): Promise<CacheAnswer>
   /** Retries the deletion in the background. Beyond 10_000 pending keys, an entry stays until it expires. */
   dropLater(key: string): void
+  /** Waits for those deletions, and warns if `drainMs` is over first. */
+  drain(drainMs: number): Promise<void>
 }
 
 const pauseMs = 1_000
@@ -36,7 +41,7 @@ export function createSharedTier(
   const { runtime, observer } = node
   const timeout = timeoutExecutor(runtime, { timeoutMs })
   const pendingDrops = new Set<string>()
-  let isDropping = false
+  let dropping: Promise<void> | undefined
   let store: CacheStore | undefined
   let outage: { readonly error: UnavailableError; retryAtMs: number } | undefined
 
@@ -45,7 +50,7 @@ export function createSharedTier(
     const opened = await openStore()
     if (opened.prepare && !canBypass) await opened.prepare()
     stopped.throwIfAborted()
-    if (!store) cleanup.start(opened)
+    if (!store) withoutContext(runtime.timers, () => cleanup.start(opened))
     if (!store && onChange)
       stopped.addEventListener('abort', opened.watch(name, onChange), { once: true })
     store = opened
@@ -72,7 +77,6 @@ export function createSharedTier(
     }
   }
   async function dropAll(): Promise<void> {
-    isDropping = true
     while (pendingDrops.size > 0 && !stopped.aborted) {
       const keys = [...pendingDrops].slice(0, 100)
       for (const key of keys) pendingDrops.delete(key)
@@ -82,7 +86,7 @@ export function createSharedTier(
         return pause(pauseMs)
       })
     }
-    isDropping = false
+    dropping = undefined
   }
 
   const executeUnlessDown: SharedTier['execute'] = (operation) => {
@@ -116,7 +120,12 @@ export function createSharedTier(
       }),
     dropLater(key) {
       if (pendingDrops.size < pendingDropsMax) pendingDrops.add(key)
-      if (!isDropping) void dropAll()
+      if (!stopped.aborted) dropping ??= withoutContext(runtime.timers, dropAll)
+    },
+    async drain(drainMs) {
+      if (dropping) await settledWithin(runtime.timers, drainMs, dropping)
+      const subject = `the removal of outdated entries from the cache "${name}"`
+      if (dropping) observer.event('drainExpired', { subject })
     },
   }
 }

@@ -8,6 +8,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { copyValue } from '../../ports/values/copy-value.ts'
 import type { StoredValue, VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import type { CacheContext, Timestamp } from './context.ts'
 import { toStoredKey } from './entries/keys.ts'
 import { AlreadyStored } from './entry.ts'
@@ -33,20 +34,27 @@ export function createSource<Value>(
   beforeSaves: () => Promise<void>,
 ): Source<Value> {
   if (!load || !save) return { load }
-  const { node, name } = context
+  const { node, name, calls, stopped } = context
   const storedKey = (key: string): string => toStoredKey(node.runtime, key)
   const timed = timeoutExecutor(node.runtime, { timeoutMs })
-  const saveNow = async (key: string, value: Value, more?: Pick<SaveOptions, 'token'>) => {
-    const result: unknown = await timed.execute(async ({ signal }) => {
+  const subject = `a save of the cache "${name}"`
+  const saveNow = async (key: string, value: Value, more?: SaveOptions) => {
+    const saveAndDrop = async (signal: AbortSignal): Promise<unknown> => {
       try {
-        return await save(key, value, { signal, ...more })
+        return await save(key, value, { ...more, signal })
       } catch (cause) {
         throw escapedError(cause)
       } finally {
         // A save that ends after its timeout comes after the caller's drop. The shared tier reports a failure.
         if (signal.aborted) await drop([storedKey(key)]).catch(() => {})
       }
-    })
+    }
+    const limit = { subject, signal: more?.signal ?? stopped, outcome: 'unknown' } as const
+    // Counted apart from `set`, because it can outlast its timeout.
+    const result = await timed.execute(
+      ({ signal }) => calls.run(() => limitCall(node.runtime, limit, () => saveAndDrop(signal))),
+      { signal: limit.signal },
+    )
     if (isRefusal(result)) throw result
   }
   const writeThrough =
@@ -68,8 +76,8 @@ export function createSource<Value>(
       saveEveryMs,
       timeoutMs,
       beforeSaves,
-      async save(key, stored, token) {
-        await saveNow(key, await values.read(stored), { token })
+      async save(key, stored, options) {
+        await saveNow(key, await values.read(stored), options)
         await drop([key]) // the process that set it may have died before its own drop
       },
     }),

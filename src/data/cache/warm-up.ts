@@ -3,9 +3,10 @@
  */
 import { requireInteger, requireOptions } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
+import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
 
 export interface WarmOptions extends Waiting {
   /**
@@ -21,12 +22,13 @@ export interface WarmUp {
   readonly runtime: Runtime
   readonly concurrency: number
   readonly keys: readonly string[]
+  readonly stopping: AbortSignal
   get(key: string): Promise<unknown>
 }
 
 /** Stops at the first failure and throws it. */
 export async function warmUp(
-  { runtime, concurrency, keys, get }: WarmUp,
+  { runtime, concurrency, keys, stopping, get }: WarmUp,
   options: WarmOptions = {},
 ): Promise<void> {
   requireOptions('options of warm', options)
@@ -35,10 +37,11 @@ export async function warmUp(
     requireInteger('count', options.count as number, 1, 1_000_000)
     requireInteger('everyMs', options.everyMs as number, 1, 3_600_000)
   }
+  const ended = signal ? anySignal([signal, stopping]) : stopping
   let nextMs = 0
   for (let from = 0; from < keys.length; from += count) {
     const waitMs = nextMs - runtime.clock.monotonicMs()
-    if (waitMs > 0) await sleep(runtime.timers, waitMs, { signal })
+    if (waitMs > 0) await notifier(runtime.timers).wait({ timeoutMs: waitMs, signal: ended })
     if (signal?.aborted) throw abortedWaitError(signal)
     nextMs = runtime.clock.monotonicMs() + everyMs
     const remaining = keys.slice(from, from + count).reverse()

@@ -21,7 +21,8 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import type { CacheContext, Timestamp } from './context.ts'
+import { type CacheContext, releaseMs, type Timestamp } from './context.ts'
+import type { SaveOptions } from './options.ts'
 
 export interface Journal extends Part {
   /** Returns the unsaved value of a key. */
@@ -39,7 +40,7 @@ export interface JournalOptions {
   /** `undefined` with write-through, where the journal only saves what other processes have left. */
   readonly saveEveryMs: number | undefined
   readonly timeoutMs: number
-  save(key: string, value: StoredValue, token: bigint): Promise<void>
+  save(key: string, value: StoredValue, options: SaveOptions): Promise<void>
   /** Applies committed invalidations, so that they overtake the saves that are due. */
   beforeSaves(): Promise<void>
 }
@@ -83,11 +84,13 @@ export function createJournal(
   const space = `cache/${name}`
   const holdMs = 2 * timeoutMs + 1_000
   const location = { runtime: node.runtime, name, space, holdMs }
+  const waitForSaves = (waitMs: number): Promise<void> | undefined =>
+    saving && (isWriteBehind || hasValues) ? settledWithin(timers, waitMs, saving) : undefined
   const lifecycle = createLifecycle(`the journal of the cache "${name}"`, {
-    close: (_reason, drainMs) =>
-      saving && (isWriteBehind || hasValues) ? settledWithin(timers, drainMs, saving) : undefined,
+    drain: waitForSaves,
+    close: () => waitForSaves(releaseMs),
   })
-  const { signal } = lifecycle
+  const signal = lifecycle.stopping
   const polls = trackOutage(node, {
     task: `write-behind of cache "${name}"`,
     fields: { cache: name },
@@ -135,7 +138,7 @@ export function createJournal(
       if (newer && !isBeingSaved(parseEntry(newer))) await saveOne(records, newer, attempt + 1)
       return
     }
-    const next = await save(key, unsaved, version).then(
+    const next = await save(key, unsaved, { token: version, signal: lifecycle.signal }).then(
       () => ({ expiresInMs: 0 }),
       (error: unknown) => {
         reportFailure(error, key)
@@ -171,7 +174,7 @@ export function createJournal(
     )
     await Promise.all(taken.records.filter((record) => !suspects.includes(record)).map(attempt))
     // One at a time, so that a crash counts only against the value that causes it.
-    for (const record of suspects) if (!signal.aborted) await attempt(record)
+    for (const record of suspects) if (!lifecycle.signal.aborted) await attempt(record)
     return taken.records.length > 0 ? 0 : Math.min(idleMs, taken.nextInMs ?? idleMs)
   }
   async function runSaveLoop(): Promise<void> {
@@ -213,6 +216,7 @@ export function createJournal(
 
   return {
     ...lifecycle.running,
+    signal,
     set,
     async discard(key, upTo) {
       await writeBetweenSaves({ records: await open(), key, ...location }, upTo, () => ({

@@ -32,7 +32,7 @@ interface ReaderParts<Value> {
 const ageSampling = 64
 
 export function createReader<Value>(
-  { node, name, counters, tick }: CacheContext,
+  { node, name, calls, counters, tick }: CacheContext,
   concurrency: number,
   { shared, entries, tags, near, loads }: ReaderParts<Value>,
 ): Reader<Value> {
@@ -57,6 +57,7 @@ export function createReader<Value>(
   ): Promise<Value | undefined> {
     const requestedAt = tick()
     const requestedMs = runtime.clock.monotonicMs()
+    const end = batched ? undefined : calls.begin()
     try {
       let response = await (batched ?? untilAborted(shared.read(storedKey), signal))
       if (!batched && hasTags(response.value))
@@ -81,6 +82,8 @@ export function createReader<Value>(
     } catch (error) {
       // The loader meets the same failure, and decides whether it can bypass the store.
       if (!loads) throw error
+    } finally {
+      end?.()
     }
     counters.forUpdate().misses += 1
     if (!find) return undefined
@@ -109,7 +112,7 @@ export function createReader<Value>(
       const hits = keys.map(([, storedKey]) => near?.get(storedKey))
       const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
       if (missing.length === 0) return Promise.all(hits)
-      const answers = shared.readAll(missing).then(tags.filter)
+      const answers = calls.run(() => shared.readAll(missing).then(tags.filter))
       const find = loads && findInTurns(loads, signal)
       const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
       let next = 0
