@@ -9,7 +9,7 @@
  */
 
 import { createToolPart } from '../../coordination/ids/tool-part.ts'
-import { CancelledError, InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import {
   type DatabaseIdentity,
   loadDatabaseIdentity,
@@ -24,10 +24,12 @@ import {
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
+import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
   auditLogSchema,
@@ -121,6 +123,15 @@ function createAuditLog(
   const chain = createHashChain(node.encryption, path)
   /** The lock on the head does not order the appends of one transaction. */
   const appending = new WeakMap<Transaction, Promise<void>>()
+  const subject = `a read of audit log "${name}"`
+  const read = <Result>(
+    signal: AbortSignal | undefined,
+    work: () => Promise<Result>,
+  ): Promise<Result> => limitCall(node.runtime, { subject, signal, outcome: 'not-applied' }, work)
+  async function openDatabase(): Promise<DatabaseStore> {
+    await node.nameClaims?.claim('audit-log', name)
+    return node.port('database')
+  }
   return {
     append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>) {
       requireOpen()
@@ -155,9 +166,11 @@ function createAuditLog(
       const after = Number(page?.after ?? 0)
       requireInteger('after', after, 0, Number.MAX_SAFE_INTEGER)
       let remaining = page?.limit ?? Number.POSITIVE_INFINITY
-      await node.nameClaims?.claim('audit-log', name)
-      for await (const row of readRows(await node.port('database'), path, after)) {
-        throwIfAborted(page?.signal)
+      const database = await read(page?.signal, openDatabase)
+      const rows = readRows(database, path, after)[Symbol.asyncIterator]()
+      for (;;) {
+        const { done, value: row } = await read(page?.signal, () => rows.next())
+        if (done) return
         yield { number: row.number, at: new Date(row.at), entry: JSON.parse(chain.decrypt(row)) }
         remaining -= 1
         if (remaining === 0) return
@@ -166,8 +179,9 @@ function createAuditLog(
     async verify(options) {
       requireOptions('options of verify', options)
       checkOptionNames(node, `verify() of audit log "${name}"`, options, verifyNames)
-      await node.nameClaims?.claim('audit-log', name)
-      const verdict = await verifyChain(node, path, options ?? {})
+      const verdict = await read(options?.signal, async () =>
+        verifyChain(node, await openDatabase(), path, options ?? {}),
+      )
       const { brokenAt } = verdict
       if (brokenAt !== undefined) node.observer.event('auditLogBroken', { name, brokenAt })
       return verdict
@@ -177,19 +191,19 @@ function createAuditLog(
 
 async function verifyChain(
   node: HoldfastNode,
+  database: DatabaseStore,
   path: string,
   { atLeast, signal }: NonNullable<Parameters<AuditLog['verify']>[0]>,
 ): Promise<AuditVerdict> {
   const required = atLeast === undefined ? 0 : parseCheckpoint(atLeast)
   const chain = createHashChain(node.encryption, path)
-  const database = await node.port('database')
   const { head, lowest, highest } = await readEnds(database, path)
   let reached: Head = { number: 0, link: '' }
   let checkpoint: string | undefined
   const broken = (): AuditVerdict => ({ entries: reached.number, brokenAt: reached.number + 1 })
   if (lowest !== 1) return broken()
   for await (const row of readRows(database, path, 0)) {
-    throwIfAborted(signal)
+    signal?.throwIfAborted() // the caller has left
     if (row.number > highest) break // appended since the head was read
     const next = chain.verifyNext(reached, row)
     checkpoint = `${row.number}.${row.proof}`
@@ -219,8 +233,4 @@ function encodeEntry(entry: Readonly<Record<string, string>>): string {
   const text = JSON.stringify(Object.fromEntries(fields))
   requireLength('entry, as JSON', text, entryLengthMax)
   return text
-}
-
-function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted) throw new CancelledError('reading was aborted', { cause: signal.reason })
 }

@@ -1,10 +1,12 @@
 /**
  * An opened backup, which runs restores and drills and lists its recovery windows.
  */
+
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { BackupEngine, BackupSource, Comparison } from '../../ports/data/backup-engine.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { keyring } from '../../primitives/encryption/keyring.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import {
   type Archive,
   type CompleteGeneration,
@@ -91,6 +93,10 @@ export async function openBackup(
   const readUntilMs = async (number: number) => (await archive.readLogEnd(number))?.untilMs
   status.update({ engine: engine.name, location: archive.location })
 
+  /** Only reads are left behind at an abort. A restore or a drill first removes what it has written. */
+  const read = <Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> =>
+    limitCall(runtime, { subject: 'a read of the archive', signal, outcome: 'not-applied' }, work)
+
   function requireSameEngine(plan: RecoveryPlan, target: BackupEngine): BackupEngine {
     if (plan.engine === target.name) return target
     throw new InvalidArgumentError(
@@ -116,7 +122,7 @@ export async function openBackup(
     let last: { plan: RecoveryPlan; beganMs: number } | undefined
     const { reachedMs, ...compared } = await engine.compare(async (atMs) => {
       const latestMs = await waitUntilArchived(open, signal, quietMs)
-      const plan = await planRecovery(archive, atMs ?? latestMs, signal)
+      const plan = await read(signal, () => planRecovery(archive, atMs ?? latestMs, signal))
       last = { plan, beganMs: runtime.clock.monotonicMs() }
       return plan
     }, signal)
@@ -140,7 +146,7 @@ export async function openBackup(
       return [...new Set([baseKeyId ?? [], logKeyId ?? []].flat())]
     },
     async compare(signal, isRequired) {
-      const { end, quietMs = 0 } = (await readNewest(open)) ?? {}
+      const { end, quietMs = 0 } = (await read(signal, () => readNewest(open))) ?? {}
       const isIdle = runtime.clock.wallMs() - (end?.untilMs ?? 0) > quietMs
       if (isIdle && !isRequired) return undefined
       return compare(signal, quietMs).catch((error: unknown) => {
@@ -151,7 +157,7 @@ export async function openBackup(
     async restore(into, atMs, signal) {
       const isPath = typeof into === 'string'
       const target = isPath ? engine : await into.backupEngine(context)
-      const plan = await planRecovery(archive, atMs, signal)
+      const plan = await read(signal, () => planRecovery(archive, atMs, signal))
       const reachedMs = await requireSameEngine(plan, target).restore(
         plan,
         isPath ? into : undefined,
@@ -161,7 +167,7 @@ export async function openBackup(
     },
     async drill(atMs, signal, before) {
       const beganMs = runtime.clock.monotonicMs()
-      const plan = await planRecovery(archive, atMs, signal, before)
+      const plan = await read(signal, () => planRecovery(archive, atMs, signal, before))
       return recordDrill(plan, await requireSameEngine(plan, engine).drill(plan), beganMs)
     },
     async *windows() {

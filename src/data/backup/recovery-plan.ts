@@ -2,8 +2,10 @@
  * Plans a recovery: finds the generation that covers the target time, and reads its pieces in order. It never skips a piece or
  * substitutes a different time.
  */
+
 import { CorruptDataError, InvalidArgumentError } from '../../errors.ts'
 import type { Recovery } from '../../ports/data/backup-engine.ts'
+import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import {
   type Archive,
   baseName,
@@ -99,8 +101,9 @@ export async function planRecovery(
         reading.catch(() => {}) // Damage after the target time is harmless.
         ahead.push(reading)
       }
-      const piece = await ahead.shift()?.catch(throwAsGap)
-      if (piece === undefined) return
+      const oldest = ahead.shift()
+      if (oldest === undefined) return
+      const piece = await untilAborted(oldest, signal).catch(throwAsGap)
       yield piece.bytes
       intactMs = Math.max(intactMs, piece.head.untilMs ?? 0)
     }

@@ -1,7 +1,9 @@
 /**
  * Waits until the archive has the commits of this process's database, whichever process ships them.
  */
+
 import { outcomeOf, UnavailableError } from '../../errors.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
   type ArchiveContext,
@@ -12,16 +14,23 @@ import {
 } from './ownership.ts'
 import type { BackupStatus } from './status.ts'
 
+type Archived = ArchiveContext & { readonly status: BackupStatus; latestMs(): Promise<number> }
+
 /**
  * @param quietMs fails if the log has not grown for this long.
  * @returns a time after all commits that had returned before the call.
  * @throws {ConfigurationError} if the archive is receiving another database.
  */
-export async function waitUntilArchived(
-  backup: ArchiveContext & { readonly status: BackupStatus; latestMs(): Promise<number> },
+export function waitUntilArchived(
+  backup: Archived,
   signal: AbortSignal,
   quietMs: number = Infinity,
 ): Promise<number> {
+  const limit = { subject: 'the wait for the archive', signal, outcome: 'not-applied' } as const
+  return limitCall(backup.node.runtime, limit, () => poll(backup, signal, quietMs))
+}
+
+async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Promise<number> {
   const { node, settings, status, engine, archive } = backup
   const { clock, timers } = node.runtime
   let [afterMs, rounds, grownMs] = [clock.wallMs(), 0, clock.monotonicMs()]

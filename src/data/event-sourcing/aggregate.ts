@@ -6,7 +6,13 @@
  * no guarantees across keys, `decide` can run more than once, and refusals are not stored.
  */
 
-import { CancelledError, InvalidArgumentError, isRefusal, type Refusal } from '../../errors.ts'
+import {
+  CancelledError,
+  InvalidArgumentError,
+  isRefusal,
+  OutcomeUnknownError,
+  type Refusal,
+} from '../../errors.ts'
 import {
   requireFunction,
   requireInteger,
@@ -20,8 +26,11 @@ import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { createWriteQueue } from '../sessions/write-queue.ts'
 import { createEventStore, type EventStore } from './event-store.ts'
@@ -136,7 +145,8 @@ function createAggregatePart<State, Event>(
 ): Aggregate<State, Event> & Part {
   const { runtime, observer } = node
   const subject = `the aggregate "${name}"`
-  const lifecycle = createLifecycle(subject)
+  const calls = trackCalls(node, subject)
+  const lifecycle = createLifecycle(subject, { drain: calls.drain })
   const runSubject = `run() of ${subject}`
   const store = createEventStore(node, name, options)
   const replay = createReplayer(node, name, store, options)
@@ -147,11 +157,13 @@ function createAggregatePart<State, Event>(
     id: string,
     decide: Decide<State, Event>,
     signal: AbortSignal | undefined,
+    progress: { mayBeStored: boolean },
   ): Promise<Decided<State> | 'conflict'> {
     lifecycle.signal.throwIfAborted()
     const current = await replay(key, id)
     if (current.repeated)
       return { status: 'committed', state: current.state, position: current.repeated }
+    if (signal?.aborted) throw abortedWaitError(signal)
     const decided = callDecide(decide, current.state)
     if (isRefusal(decided)) return { status: 'rolled-back', reason: decided.message }
     const revision = current.revision + 1
@@ -160,10 +172,30 @@ function createAggregatePart<State, Event>(
     const state = fold(options.apply, current.state, await store.decode(command))
     if (signal?.aborted)
       throw new CancelledError('aborted before the append', { cause: signal.reason })
+    progress.mayBeStored = true
     const position = await store.append(command)
     if (position !== undefined) return { status: 'committed', state, position }
+    progress.mayBeStored = false
     observer.count('aggregateConflicts', { aggregate: name })
     return 'conflict'
+  }
+
+  async function runCommand(
+    key: string,
+    id: string,
+    decide: Decide<State, Event>,
+    signal: AbortSignal | undefined,
+  ): Promise<Decided<State>> {
+    const progress = { mayBeStored: false }
+    try {
+      return await limitCall(runtime, { subject: runSubject, signal, outcome: 'not-applied' }, () =>
+        calls.run(() => serialize(key, () => attempt(key, id, decide, signal, progress))),
+      )
+    } catch (cause) {
+      if (!signal?.aborted || !progress.mayBeStored) throw cause
+      const message = `${runSubject} was aborted during its append; run it again with the id "${id}"`
+      throw new OutcomeUnknownError(message, { cause, details: { id } })
+    }
   }
 
   const part: Aggregate<State, Event> & Part = {
@@ -175,7 +207,7 @@ function createAggregatePart<State, Event>(
       const { id = runtime.random.id('command'), signal } = runOptions
       requireKey('id', id)
       const result = await observer.span(`aggregate ${name}`, { attributes: { key, id } }, () =>
-        serialize(key, () => attempt(key, id, decide, signal)),
+        runCommand(key, id, decide, signal),
       )
       observer.count('aggregateCommands', { aggregate: name, status: result.status })
       return result
@@ -183,7 +215,7 @@ function createAggregatePart<State, Event>(
     async get(key) {
       requireKey(`key of ${subject}`, key)
       lifecycle.signal.throwIfAborted()
-      return (await replay(key)).state
+      return (await calls.run(() => replay(key))).state
     },
     ...lifecycle.running,
     async start() {

@@ -21,9 +21,9 @@ import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
 import { runWithLease } from '../../primitives/lease/leased-loop.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { type Aggregate, getEventStore } from './aggregate.ts'
@@ -158,10 +158,14 @@ function createProjectionPart<Tx, Event>(
 ): Projection & Part {
   const { runtime, observer } = node
   const { store, version, ttlMs } = definition
+  const calls = trackCalls(node, `the projection "${name}"`)
   const lifecycle = createLifecycle(`the projection "${name}"`, {
     drain(drainMs) {
       unpublish?.()
-      return following && settledWithin(runtime.timers, drainMs, following)
+      return Promise.all([
+        calls.drain(drainMs),
+        following && settledWithin(runtime.timers, drainMs, following),
+      ])
     },
     close: (reason) => leases?.close(reason as ClosedError),
   })
@@ -215,7 +219,7 @@ function createProjectionPart<Tx, Event>(
         )
       }
       stopped.throwIfAborted()
-      await rebuild(projector, options.signal ? anySignal([stopped, options.signal]) : stopped)
+      await rebuild(projector, calls, options.signal)
     },
     role: 'worker',
     ...lifecycle.running,

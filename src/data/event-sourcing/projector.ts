@@ -1,11 +1,15 @@
 /**
  * The projector: follows the events into the live copy of a read model, or rebuilds another copy from the first event.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
 import { CancelledError, isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { Checkpoint } from './checkpoint-table.ts'
@@ -141,12 +145,24 @@ async function applyUpToFailure(
   }
 }
 
-export async function rebuild(projector: Projector, signal: AbortSignal): Promise<void> {
-  const { node, name, model } = projector
+export async function rebuild(
+  projector: Projector,
+  calls: RunningCalls,
+  caller: AbortSignal | undefined,
+): Promise<void> {
+  const { node, name, model, stopped } = projector
+  const signal = caller ? anySignal([stopped, caller]) : stopped
+  const limit = {
+    subject: `rebuild() of "${name}"`,
+    signal: caller,
+    outcome: 'not-applied',
+  } as const
+  let maySwap = false
   let generation: number | undefined
   let unknownOutcome: unknown
 
   async function step(): Promise<'swapped' | 'replaced' | 'behind'> {
+    maySwap = false
     generation ??= await model.beginRebuild()
     const { live, next } = await model.checkpoints()
     unknownOutcome = undefined
@@ -162,6 +178,8 @@ export async function rebuild(projector: Projector, signal: AbortSignal): Promis
     }
     // The last page covers everything that the live copy had before the read, except what a restore has removed.
     const covered = Math.max(live.position, (page.commands.at(-1) ?? next).position)
+    caller?.throwIfAborted()
+    maySwap = page.isLast
     const moved = await model.apply(next, page.commands, page.isLast ? covered : undefined)
     return moved?.role === 'live' ? 'swapped' : 'behind'
   }
@@ -169,11 +187,13 @@ export async function rebuild(projector: Projector, signal: AbortSignal): Promis
   try {
     for (let failures = 0; ; ) {
       await sleep(node.runtime.timers, failures && exponentialMs(retries, failures), { signal })
-      const result = await step().catch((error: unknown) => {
-        if (outcomeOf(error) === 'unknown') unknownOutcome = error
-        failures += 1
-        if (outcomeOf(error) === 'invalid' || failures === failuresMax) throw error
-      })
+      const result = await limitCall(node.runtime, limit, () => calls.run(step)).catch(
+        (error: unknown) => {
+          if (outcomeOf(error) === 'unknown' || (maySwap && caller?.aborted)) unknownOutcome = error
+          failures += 1
+          if (outcomeOf(error) === 'invalid' || failures === failuresMax) throw error
+        },
+      )
       if (result === 'swapped') break
       if (result === 'replaced') throw new CancelledError(`another rebuild of "${name}" took over`)
       if (result === 'behind') failures = 0

@@ -19,7 +19,8 @@ import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database } from '../../ports/transaction.ts'
-import { createDrainingLifecycle, trackInFlight } from '../replication/in-flight.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { createDrainingCalls, trackInFlight } from '../replication/in-flight.ts'
 import { requireServer, reserveConnection } from '../replication/reserved-connection.ts'
 import { createPool, type SqlPool } from '../sql/pool/pool.ts'
 import {
@@ -173,7 +174,10 @@ function createSplitPart<Tx>(
   const route = createReadRouter(node, pool, settings, fallbacks)
   const subject = `the read-write split "${name}"`
   const callSubject = `a call of ${subject}`
-  const calls = trackInFlight(subject)
+  const calls = createDrainingCalls(node, subject, () => {
+    unpublish()
+    pool.close()
+  })
   const unpublish = observer.snapshot(`replicas/${name}`, () => pool.describe())
 
   /** Never fails: a write that has committed must not look as if it had not. */
@@ -206,7 +210,13 @@ function createSplitPart<Tx>(
       checkSignalOption(node, callSubject, options)
       return calls.run(options?.signal, async (signal) => {
         const result = await primary.transaction(work, { signal }).finally(reads.noteWrite)
-        return { result, position: await position() }
+        const limit = {
+          subject: callSubject,
+          signal: options?.signal,
+          outcome: 'not-applied',
+        } as const
+        const reached = await limitCall(runtime, limit, readPosition).catch(() => primaryOnly)
+        return { result, position: formatPosition(reached) }
       })
     },
     async read(work, options) {
@@ -216,10 +226,7 @@ function createSplitPart<Tx>(
       const atLeast = options?.atLeast === undefined ? undefined : parsePosition(options.atLeast)
       return calls.run(options?.signal, (signal) => route({ work, atLeast, signal }))
     },
-    ...createDrainingLifecycle(subject, runtime.timers, calls, () => {
-      unpublish()
-      pool.close()
-    }),
+    ...calls.running,
   }
   replicaReadsOf.set(split, reads)
   return split

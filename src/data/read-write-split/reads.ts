@@ -2,8 +2,10 @@
  * Read routing: a read-only transaction on a replica, then on another, then on the primary. No SQL is parsed: the server
  * refuses what a read-only transaction may not do.
  */
+
 import { UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import type { InFlight } from '../replication/in-flight.ts'
 import { includes, type Position, parsePositionRow } from './position.ts'
 import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
@@ -19,7 +21,7 @@ export const replicasTriedMax = 2
 const readOptions = { readOnly: true, isolation: 'read committed' } as const
 
 export function createReadRouter<Tx>(
-  { observer }: HoldfastNode,
+  { runtime, observer }: HoldfastNode,
   pool: ReplicaPool<Tx>,
   { name, primary, queries }: PoolSettings<Tx>,
   onPrimary: InFlight,
@@ -55,7 +57,8 @@ export function createReadRouter<Tx>(
   }
 
   async function readOnly<Result>(read: Read<Tx, Result>): Promise<Result> {
-    await pool.open()
+    const limit = { subject: 'a read', signal: read.signal, outcome: 'not-applied' } as const
+    await limitCall(runtime, limit, () => pool.open())
     for (const tried: Replica<Tx>[] = []; tried.length < replicasTriedMax; ) {
       const replica = pool.pick(read.atLeast, tried)
       if (replica === undefined) break

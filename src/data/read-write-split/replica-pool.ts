@@ -190,7 +190,8 @@ export class ReplicaPool<Tx> {
       return position
     } catch (error) {
       if (!this.#lost.has(server) && !this.#isClosed) {
-        observer.event('serverLost', { name, server, ...errorFields(error) })
+        const task = `health check of the read-write split "${name}"`
+        observer.event('serverLost', { task, name, server, ...errorFields(error) })
       }
       this.#lost.add(server)
       return undefined

@@ -3,11 +3,10 @@
  * long-lived signal.
  */
 
-import { ClosedError, LimitExceededError } from '../../errors.ts'
-import type { Running } from '../../ports/node.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import { LimitExceededError } from '../../errors.ts'
+import type { HoldfastNode, Running } from '../../ports/node.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
 
 export interface InFlight {
   /** @throws {LimitExceededError} `callsMax` are in flight. */
@@ -16,16 +15,12 @@ export interface InFlight {
     work: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result>
   abort(): void
-  /** Refuses new calls. Resolves when those in flight have ended. */
-  close(): Promise<unknown>
 }
 
 export function trackInFlight(subject: string, callsMax = 100_000): InFlight {
-  const calls = new Map<AbortController, Promise<unknown>>()
-  let isClosed = false
+  const calls = new Set<AbortController>()
   return {
     async run(caller, work) {
-      if (isClosed) throw new ClosedError(`${subject} was stopped`)
       if (calls.size >= callsMax) {
         throw new LimitExceededError(`${subject} allows ${callsMax} calls at a time`)
       }
@@ -33,37 +28,35 @@ export function trackInFlight(subject: string, callsMax = 100_000): InFlight {
       const abort = (): void => controller.abort(caller?.reason)
       if (caller?.aborted) abort()
       caller?.addEventListener('abort', abort)
+      calls.add(controller)
       try {
-        const call = work(controller.signal)
-        calls.set(controller, call)
-        return await call
+        return await work(controller.signal)
       } finally {
         calls.delete(controller)
         caller?.removeEventListener('abort', abort)
       }
     },
     abort() {
-      for (const controller of calls.keys()) controller.abort()
-    },
-    close() {
-      isClosed = true
-      return Promise.allSettled(calls.values())
+      for (const controller of calls) controller.abort()
     },
   }
 }
 
-/** Stops by draining the calls, and then closes what they used. */
-export function createDrainingLifecycle(
+/** The calls of a part. Its stop drains them, aborts the rest, and then closes what they used. */
+export function createDrainingCalls(
+  node: HoldfastNode,
   subject: string,
-  timers: Timers,
-  calls: InFlight,
   close: () => unknown,
-): Running {
-  return createLifecycle(subject, {
-    async drain(drainMs) {
-      await settledWithin(timers, drainMs, calls.close())
-      calls.abort()
-    },
-    close,
-  }).running
+): Pick<InFlight, 'run'> & { readonly running: Running } {
+  const calls = trackCalls(node, subject)
+  const inFlight = trackInFlight(subject)
+  const { running, stopping, signal } = createLifecycle(subject, { drain: calls.drain, close })
+  signal.addEventListener('abort', inFlight.abort)
+  return {
+    running,
+    run: (caller, work) =>
+      stopping.aborted
+        ? Promise.reject(stopping.reason)
+        : calls.run(() => inFlight.run(caller, work)),
+  }
 }

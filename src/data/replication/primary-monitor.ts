@@ -2,9 +2,11 @@
  * Polls the servers, maintains the route to the primary, and passes each view to the coordinator. Every process has a monitor,
  * so transactions continue while the lease store is unavailable.
  */
+
 import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
 import { CancelledError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { type Notifier, notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import { type Coordinator, createCoordinator } from './coordinator.ts'
 import { findPrimary, newestTerm, type ServerStatuses } from './quorum.ts'
@@ -69,7 +71,8 @@ export class PrimaryMonitor<Tx> {
     fits: (route: Route<Tx>) => boolean = () => this.isUsable,
   ): Promise<Route<Tx>> {
     const { clock, timers } = this.#node.runtime
-    await this.open()
+    const limit = { subject: 'the wait for a primary', signal, outcome: 'not-applied' } as const
+    await limitCall(this.#node.runtime, limit, () => this.open())
     for (;;) {
       if (signal?.aborted || this.#stopping.signal.aborted) {
         throw new CancelledError('aborted before there was a primary', { cause: signal?.reason })

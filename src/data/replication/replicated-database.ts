@@ -14,7 +14,7 @@ import {
 import { observedPart } from '../../primitives/registration/observed-part.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { switchOver } from './election.ts'
-import { createDrainingLifecycle, trackInFlight } from './in-flight.ts'
+import { createDrainingCalls } from './in-flight.ts'
 import { PrimaryMonitor } from './primary-monitor.ts'
 import type { ServerGroup } from './server.ts'
 
@@ -49,7 +49,10 @@ export function createReplicatedDatabase<Tx>(
   const monitor = new PrimaryMonitor(node, group, lease)
   const subject = `the replication "${name}"`
   const callSubject = `transaction() of ${subject}`
-  const calls = trackInFlight(subject)
+  const calls = createDrainingCalls(node, subject, async () => {
+    unpublish()
+    await Promise.all([monitor.close(), observed.stop()])
+  })
   const observed = observePrimary(node, name, monitor)
   const unpublish = observer.snapshot(`replication/${name}`, () => ({
     primary: monitor.route?.primary,
@@ -104,10 +107,7 @@ export function createReplicatedDatabase<Tx>(
           .catch(() => {})
       })
     },
-    ...createDrainingLifecycle(subject, runtime.timers, calls, async () => {
-      unpublish()
-      await Promise.all([monitor.close(), observed.stop()])
-    }),
+    ...calls.running,
   }
 }
 

@@ -3,7 +3,12 @@
  * outcome and resumes in another process after a crash. This file implements `begin`, `run`, `wait`, `find` and `cancel`.
  */
 
-import { InvalidArgumentError, KeyReusedError, OutcomeUnknownError } from '../../errors.ts'
+import {
+  InvalidArgumentError,
+  KeyReusedError,
+  OutcomeUnknownError,
+  outcomeOf,
+} from '../../errors.ts'
 import {
   requireBoolean,
   requireInteger,
@@ -20,6 +25,8 @@ import { completionWaiters } from '../../primitives/decision/completion-waiters.
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionKind, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { adoptBroadcast } from '../sharding/broadcast/membership.ts'
 import { type Placement, requirePlacement, type ShardPlacement } from '../sharding/placement.ts'
@@ -69,7 +76,11 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
   const { node, name } = set
   const { runtime } = node
   const prefix = `resharding/${name}/`
-  const lifecycle = createLifecycle(`the shards "${name}"`, { close: (): void => waiters.close() })
+  const calls = trackCalls(node, `the shards "${name}"`)
+  const lifecycle = createLifecycle(`the shards "${name}"`, {
+    drain: calls.drain,
+    close: (): void => waiters.close(),
+  })
   const subject = `a resharding of "${name}"`
   const shared = decisionRunnerOf(node)
   /** For each awaited resharding that has no mover: when to warn next. */
@@ -130,20 +141,34 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
   }
 
   const verbs: Resharding = {
-    async begin(input, options) {
-      requireOptions('options', options)
-      checkOptionNames(node, subject, input, inputNames)
-      checkOptionNames(node, subject, options, beginNames)
-      const { id = runtime.random.id('resharding') } = options ?? {}
-      keyOf(id)
-      const state = await initialState(set, input)
-      const begun = await (await openRunner()).open(kind, id, () => state)
-      const first = begun.status === 'found' ? begun.decision.state : undefined
-      if (!first?.databases || describeTarget(first) === describeTarget(state)) return { id }
-      throw new KeyReusedError(
-        `the id "${id}" names the resharding to ${describeTarget(first)}, not to ${describeTarget(state)}`,
-      )
-    },
+    begin: (input, options?: BeginOptions & Waiting) =>
+      calls.run(async () => {
+        requireOptions('options', options)
+        checkOptionNames(node, subject, input, inputNames)
+        checkOptionNames(node, subject, options, beginNames)
+        const { id = runtime.random.id('resharding'), signal } = options ?? {}
+        keyOf(id)
+        const [state, runner] = await limitCall(
+          runtime,
+          { subject, signal, outcome: 'not-applied' },
+          async () => [await initialState(set, input), await openRunner()] as const,
+        )
+        const limit = { subject: `the resharding "${id}"`, signal, outcome: 'unknown' } as const
+        const begun = await limitCall(runtime, limit, () =>
+          runner.open(kind, id, () => state),
+        ).catch((cause: unknown) => {
+          if (outcomeOf(cause) !== 'unknown') throw cause
+          throw new OutcomeUnknownError(`${limit.subject} may have begun`, {
+            cause,
+            details: { id },
+          })
+        })
+        const first = begun.status === 'found' ? begun.decision.state : undefined
+        if (!first?.databases || describeTarget(first) === describeTarget(state)) return { id }
+        throw new KeyReusedError(
+          `the id "${id}" names the resharding to ${describeTarget(first)}, not to ${describeTarget(state)}`,
+        )
+      }),
     async run(input, options) {
       const { id } = await verbs.begin(input, options)
       return verbs.wait(id, options).catch((cause: unknown) => {

@@ -20,8 +20,6 @@ export interface IndexShards {
   all(): Promise<readonly ReplicaSet[]>
   /** Writes of one id take effect in the order of the calls, however long `prepare` takes. */
   write(id: string, prepare: () => Promise<PreparedDocument>): Promise<void>
-  /** Resolves when the writes in flight have ended. */
-  drain(): Promise<unknown>
 }
 
 const repairEveryMs = 5_000
@@ -76,7 +74,6 @@ export function createIndexShards(
 
   return {
     all,
-    drain: () => Promise.allSettled(lastWrites.values()),
     async write(id, prepare) {
       if (writeCount >= writesMax) {
         throw new LimitExceededError(

@@ -2,6 +2,7 @@
  * Query then fetch: a search in three rounds. All shards give their statistics; those that can match give their best ids
  * with scores; only the documents of the merged page are fetched.
  */
+
 import { errorText } from '../../errors/describe-error.ts'
 import { CancelledError, LimitExceededError, outcomeOf, UnavailableError } from '../../errors.ts'
 import type {
@@ -12,6 +13,7 @@ import type {
   ShardHit,
   StoredDocument,
 } from '../../ports/search/search-store.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { byRank, type Cursor, computeRanking, encodeCursor } from './ranking.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -38,15 +40,19 @@ export interface MergedPage {
 
 /** Facets are exact or refused. */
 const facetValuesMax = 1_000
+/** A quicker failure, such as a refused connection, ends the search at once. */
+const driverTimeoutMinMs = 1_000
 
 export async function queryThenFetch(
   runtime: Runtime,
-  shards: readonly ReplicaSet[],
+  openShards: () => Promise<readonly ReplicaSet[]>,
   request: SearchRequest,
 ): Promise<MergedPage> {
   const { index, conditions, facets, limit, cursor } = request
   const { words } = conditions
-  const { round, miss, missing } = scatterGather(runtime, request, shards.length)
+  const deadlineMs = runtime.clock.monotonicMs() + request.timeoutMs
+  const shards = await readWithin(runtime, request, request.timeoutMs, openShards)
+  const { round, miss, missing } = scatterGather(runtime, request, deadlineMs, shards.length)
 
   let candidates = shards
   let ranking = cursor?.ranking ?? computeRanking(words, [])
@@ -114,12 +120,43 @@ function mergeFacet(
   )
 }
 
+/** A driver's own timeout must not end a search that has time left, so such a read is repeated. The driver reports its timeout. */
+function readWithin<Value>(
+  runtime: Runtime,
+  { index, signal }: SearchRequest,
+  timeoutMs: number,
+  read: () => Promise<Value>,
+): Promise<Value> {
+  const { clock } = runtime
+  const endMs = clock.monotonicMs() + timeoutMs
+  const limit = {
+    subject: `a search of "${index}"`,
+    signal,
+    timeoutMs,
+    outcome: 'not-applied',
+  } as const
+  return limitCall(runtime, limit, async () => {
+    for (;;) {
+      const beganMs = clock.monotonicMs()
+      try {
+        return await read()
+      } catch (error) {
+        const nowMs = clock.monotonicMs()
+        const isTimeout = nowMs - beganMs >= driverTimeoutMinMs && outcomeOf(error) !== 'invalid'
+        if (!isTimeout || nowMs >= endMs || signal?.aborted) throw error
+      }
+    }
+  })
+}
+
 function scatterGather(
-  { clock, timers }: Runtime,
-  { partial, timeoutMs, signal }: SearchRequest,
+  runtime: Runtime,
+  request: SearchRequest,
+  deadlineMs: number,
   shardCount: number,
 ) {
-  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const { clock } = runtime
+  const { partial, signal } = request
   const missing: string[] = []
   let silentCount = 0
 
@@ -142,31 +179,22 @@ function scatterGather(
     const errors = new Map<ReplicaSet, unknown>()
     // A silent shard must leave the others time for the next rounds.
     const waitMs = Math.ceil(Math.max(0, deadlineMs - clock.monotonicMs()) / (partial ? 2 : 1))
-    await new Promise<void>((resolve) => {
-      if (signal?.aborted) return resolve()
-      const timer = timers.schedule(waitMs, end)
-      function end(): void {
-        timer.cancel()
-        signal?.removeEventListener('abort', end)
-        resolve()
+    const pending = sets.map(async (set) => {
+      try {
+        const read = (): Promise<Value> => set.read((shard) => send(shard, set))
+        responses.set(set, await readWithin(runtime, request, waitMs, read))
+      } catch (error) {
+        errors.set(set, error)
       }
-      signal?.addEventListener('abort', end)
-      const pending = sets.map(async (set) => {
-        try {
-          responses.set(set, await set.read((shard) => send(shard, set)))
-        } catch (error) {
-          errors.set(set, error)
-        }
-      })
-      void Promise.all(pending).then(end)
     })
+    await Promise.all(pending)
     if (signal?.aborted)
       throw new CancelledError('the search was aborted', { cause: signal.reason })
     for (const set of sets.filter((one) => !responses.has(one))) {
       silentCount += 1
-      miss(set.name, errors.get(set) ?? `silent for ${waitMs} ms`)
+      miss(set.name, errors.get(set))
     }
-    return new Map(responses) // A copy, which late responses cannot change.
+    return responses
   }
   return { round, miss, missing }
 }

@@ -25,9 +25,9 @@ import {
   type VersionedValues,
   versionedValues,
 } from '../../ports/versioned.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
 import {
   type HighlightPart,
   highlightMatches,
@@ -235,19 +235,18 @@ function createIndexPart<Document>(
   values: VersionedValues<Document>,
 ): SearchIndex<Document> & Part {
   const { index } = definition
-  const lifecycle = createLifecycle(`the search index "${index}"`, {
-    close: (_reason, drainMs): Promise<unknown> =>
-      settledWithin(node.runtime.timers, drainMs, shards.drain()),
-  })
-  const { signal } = lifecycle
-  const findSubject = `find() of the search index "${index}"`
+  const subject = `the search index "${index}"`
+  const calls = trackCalls(node, subject)
+  const lifecycle = createLifecycle(subject, { drain: calls.drain })
+  const signal = lifecycle.stopping
+  const findSubject = `find() of ${subject}`
   const shards = createIndexShards(node, definition, signal)
   const loaded = openOnce(() => loadAnalysis(language))
 
   const write: typeof shards.write = async (id, prepare) => {
     signal.throwIfAborted()
     requireName(`id in "${index}"`, id, 128)
-    await shards.write(id, prepare)
+    await calls.run(() => shards.write(id, prepare))
   }
   return {
     set: (id, document) =>
@@ -261,20 +260,21 @@ function createIndexPart<Document>(
         return { body, ...extractContent(fields, analysis, await values.read(stored)) }
       }),
     delete: (id) => write(id, async () => ({ body: '', words: [], values: {} })),
-    async find(text, options = {}) {
-      signal.throwIfAborted()
-      checkOptionNames(node, findSubject, options, findNames)
-      const analysis = loaded.current ?? (await loaded())
-      const request = buildRequest(index, fields, analysis, text, options)
-      const isOnlySymbols = request.conditions.words.length === 0 && text.trim() !== ''
-      const page = await queryThenFetch(
-        node.runtime,
-        isOnlySymbols ? [] : await shards.all(),
-        request,
-      )
-      const hits = await buildHits(page, request, fields, analysis, values)
-      return { ...page, hits, facets: buildFacets(page, request, fields) }
-    },
+    find: (text, options = {}) =>
+      calls.run(async () => {
+        signal.throwIfAborted()
+        checkOptionNames(node, findSubject, options, findNames)
+        const analysis = loaded.current ?? (await loaded())
+        const request = buildRequest(index, fields, analysis, text, options)
+        const isOnlySymbols = request.conditions.words.length === 0 && text.trim() !== ''
+        const page = await queryThenFetch(
+          node.runtime,
+          isOnlySymbols ? async () => [] : shards.all,
+          request,
+        )
+        const hits = await buildHits(page, request, fields, analysis, values)
+        return { ...page, hits, facets: buildFacets(page, request, fields) }
+      }),
     /** A shard that is down does not keep the node from starting; a wrong definition does. */
     async start() {
       const results = await Promise.allSettled((await shards.all()).map((set) => set.open()))

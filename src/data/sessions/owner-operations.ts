@@ -1,9 +1,11 @@
 /**
  * The operations on all sessions of one owner.
  */
+
 import { ConfigurationError, FormatTooNewError, SchemaMismatchError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
+import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { normalizeOwner } from './session-owner.ts'
 import type { SessionRecords } from './session-records.ts'
 import type { Sessions } from './types.ts'
@@ -14,13 +16,14 @@ interface Context<Data> {
   readonly hasOwners: boolean
   readonly records: SessionRecords
   readonly serialize: WriteQueue
+  readonly calls: RunningCalls
   readData(stored: StoredValue): Promise<Data> | Data
 }
 
 export function createOwnerOperations<Data>(
   context: Context<Data>,
 ): Pick<Sessions<Data>, 'list' | 'end' | 'deleteAll'> {
-  const { name, records } = context
+  const { name, records, calls } = context
 
   function requireOwner(method: string, input: string | number | bigint): string {
     const owner = normalizeOwner('owner', input)
@@ -41,7 +44,7 @@ export function createOwnerOperations<Data>(
 
   return {
     async list(input) {
-      const owned = await records.ownedBy(requireOwner('list', input))
+      const owned = await calls.run(() => records.ownedBy(requireOwner('list', input)))
       const summaries = owned.map(async ({ key, record }) => ({
         identifier: record.identifier ?? key,
         data: record.tokens || !record.data ? undefined : await readData(record.data),
@@ -53,14 +56,16 @@ export function createOwnerOperations<Data>(
     async end(input, identifier) {
       const owner = requireOwner('end', input)
       requireText('identifier of a session', identifier, 200)
-      return context.serialize(identifier, async () => {
-        const found = (await records.ownedBy(owner, identifier)).find(
-          ({ key, record }) => identifier === record.identifier || identifier === key,
-        )
-        if (found === undefined) return false
-        return (await records.delete(found.key, found.version)) || 'conflict'
-      })
+      return calls.run(() =>
+        context.serialize(identifier, async () => {
+          const found = (await records.ownedBy(owner, identifier)).find(
+            ({ key, record }) => identifier === record.identifier || identifier === key,
+          )
+          if (found === undefined) return false
+          return (await records.delete(found.key, found.version)) || 'conflict'
+        }),
+      )
     },
-    deleteAll: async (input) => records.raiseEpoch(requireOwner('deleteAll', input)),
+    deleteAll: (input) => calls.run(() => records.raiseEpoch(requireOwner('deleteAll', input))),
   }
 }

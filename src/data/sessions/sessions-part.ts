@@ -7,6 +7,8 @@ import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import { requireFunction, requireLength, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
+import { orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
+import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
@@ -62,7 +64,10 @@ export function createSessionsPart<Data>(
   const records = createSessionRecords(node, name, customStorage, options)
   const { values, encodeContent, decodeContent } = createContentCodec(node, subject, options)
   const serialize = createWriteQueue(runtime, subject)
-  const lifecycle = createLifecycle(`the sessions "${name}"`)
+  /** Tokens are verified on the thread pool, where a later write could overtake an earlier one. */
+  const inOrder = orderByKey()
+  const calls = trackCalls(node, `the sessions "${name}"`)
+  const lifecycle = createLifecycle(`the sessions "${name}"`, { drain: calls.drain })
   const touches = trackOutage(node, {
     task: `extension of sessions "${name}"`,
     signal: lifecycle.signal,
@@ -143,7 +148,7 @@ export function createSessionsPart<Data>(
   ) {
     if (change !== undefined || transition === applyUpdate)
       requireFunction(`change of ${subject}`, change)
-    const claims = await decode(id)
+    const claims = await inOrder(id, () => decode(id))
     if (claims === undefined) return undefined
     return serialize<Session<Data> | undefined>(claims.handle, async () => {
       const lookup = await records.find(claims)
@@ -213,42 +218,45 @@ export function createSessionsPart<Data>(
   const hasOwners = options.owner !== undefined
   return {
     ...lifecycle.running,
-    ...createOwnerOperations({ name, hasOwners, records, serialize, readData: values.read }),
+    ...createOwnerOperations({ name, hasOwners, records, serialize, calls, readData: values.read }),
     name,
     ageMaxMs,
-    create: async (input) => create(await encodeContent(input)),
-    [repeatRenewal]: repeat,
-    async get(id) {
-      const claims = await decode(id)
-      if (claims === undefined) return undefined
-      const lookup = await records.find(claims)
-      if (typeof lookup === 'string') return reportRefusal(lookup)
-      if (lookup.status === 'replayed') {
-        // Two clients have this session, and either may be the thief.
-        await remove(claims)
-        return reportRefusal('replayed')
-      }
-      const opened = await open(lookup)
-      const isCurrent = lookup.status === 'current'
-      // Removed, because a process with an earlier option `owner` would still accept it.
-      if (opened === undefined) return isCurrent ? remove(claims) : undefined
-      const { value: data, owner } = opened
-      if (!isCurrent) return { id, data, owner }
-      const record = await touch(claims, opened)
-      const isStale = claims.hasOldKey || claims.revision < (record.tokens?.newest ?? 0)
-      return { id: isStale ? await encode(claims, record, lookup.data, owner) : id, data, owner }
-    },
-    update: (id, change) => write(id, change, applyUpdate),
-    renew: (id, change) => write(id, change, applyRenewal),
+    create: (input) => calls.run(async () => create(await encodeContent(input))),
+    [repeatRenewal]: (id: string, change: (data: Data) => Data) =>
+      calls.run(() => repeat(id, change)),
+    get: (id) =>
+      calls.run(async () => {
+        const claims = await decode(id)
+        if (claims === undefined) return undefined
+        const lookup = await records.find(claims)
+        if (typeof lookup === 'string') return reportRefusal(lookup)
+        if (lookup.status === 'replayed') {
+          // Two clients have this session, and either may be the thief.
+          await remove(claims)
+          return reportRefusal('replayed')
+        }
+        const opened = await open(lookup)
+        const isCurrent = lookup.status === 'current'
+        // Removed, because a process with an earlier option `owner` would still accept it.
+        if (opened === undefined) return isCurrent ? remove(claims) : undefined
+        const { value: data, owner } = opened
+        if (!isCurrent) return { id, data, owner }
+        const record = await touch(claims, opened)
+        const isStale = claims.hasOldKey || claims.revision < (record.tokens?.newest ?? 0)
+        return { id: isStale ? await encode(claims, record, lookup.data, owner) : id, data, owner }
+      }),
+    update: (id, change) => calls.run(() => write(id, change, applyUpdate)),
+    renew: (id, change) => calls.run(() => write(id, change, applyRenewal)),
     async identify(id) {
       requireId(subject, id)
       const claims = await store.decode(id, { audience, nowMs: nowMs(), lifeMs: idleMs })
       return typeof claims === 'string' ? undefined : identifierOf(claims.handle)
     },
-    async delete(id) {
-      const claims = await decode(id)
-      if (claims !== undefined) await remove(claims)
-    },
+    delete: (id) =>
+      calls.run(async () => {
+        const claims = await inOrder(id, () => decode(id))
+        if (claims !== undefined) await remove(claims)
+      }),
     start: async () => void (customStorage ?? (await node.port('records'))),
   }
 }

@@ -11,6 +11,7 @@ import { guardError } from './guard/errors.ts'
 import { guardSettings } from './guard/settings.ts'
 import { runGuarded } from './guard/transaction.ts'
 import { type Bucket, logWrite, unfreeze } from './ownership.ts'
+import { abortable } from './reads/abortable.ts'
 import type { Router } from './router.ts'
 import { andThen, isContention, runSteps, type Shard, type Steps, shardError } from './shard.ts'
 import { type CanonicalKey, keyText } from './shard-key.ts'
@@ -152,7 +153,8 @@ export async function fencedTransaction<Result>(
     } catch (error) {
       if (hasBegun) throw guardError(error)
       if (isContention(isHoldfastError(error) ? error.cause : error)) await pause.wait()
-      else if (signal?.aborted || !(await router.reload(error))) throw shardError(name, error)
+      else if (signal?.aborted || !(await abortable(set, signal, () => router.reload(error))))
+        throw shardError(name, error)
     }
   } while (!pause.isOver())
   throw new DeadlineExceededError(

@@ -5,7 +5,6 @@
  * rows of that key. The guard refuses other writes.
  */
 
-import { createToolPart } from '../../coordination/ids/tool-part.ts'
 import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
@@ -23,7 +22,10 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { Database, DatabaseTransactionOptions } from '../../ports/transaction.ts'
 import { shardAccess, shardViews } from '../../primitives/join/shard-access.ts'
+import { type RunningCalls, trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
+import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import type { ReadWriteSplit } from '../read-write-split/read-write-split.ts'
 import { createReshardingPart, type Resharding } from '../resharding/resharding.ts'
 import type { SqlPool } from '../sql/pool/pool.ts'
@@ -37,6 +39,7 @@ import { requirePlacement, type ShardPlacement } from './placement.ts'
 import { createShardPool, type ShardPoolOptions } from './pool/pool.ts'
 import { loadBuilder } from './query/builder.ts'
 import { createScatterGather, type Query } from './query/scatter-gather.ts'
+import { abortable } from './reads/abortable.ts'
 import { requireDatabases, requireMoverDatabases, serversOf } from './reads/databases.ts'
 import { createRouter, type Router } from './router.ts'
 import { createShard, type Shard } from './shard.ts'
@@ -240,7 +243,12 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   const { dialect } = ([...set.shards.values()][0] as Shard).database
   const anyText = ([...set.tables.values()][0] ?? []).map(() => 'text' as const)
   const { verbs: resharding } = node.part('resharding', name, {}, () => createReshardingPart(set))
-  const open = openOnce<Router>(async () => createRouter(set, await openShards(set, part.signal)))
+  const subject = `the shards "${name}"`
+  const calls = trackCalls(node, subject)
+  const { running, stopping, signal } = createLifecycle(subject, { drain: calls.drain })
+  const call: RunningCalls['run'] = (work) =>
+    stopping.aborted ? Promise.reject(stopping.reason) : calls.run(work)
+  const open = openOnce<Router>(async () => createRouter(set, await openShards(set, signal)))
   const broadcaster =
     set.broadcast.length > 0
       ? node.part('broadcast tables', name, {}, () => createBroadcastPart(set, open))
@@ -248,9 +256,9 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   const callSubject = `a call of the shards "${name}"`
   let query: Query | undefined
 
-  const methods = (requireOpen: () => void): Shards<Tx> => ({
+  const methods: Shards<Tx> = {
     resharding,
-    ...migrationMethods<Tx>(set, open, requireOpen),
+    ...migrationMethods<Tx>(set, open, call),
     pool: (options) => asView(createShardPool<Tx>(set, open, options)),
     shard(key) {
       canonicalKey(key, anyText)
@@ -268,10 +276,11 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
           requireFunction('work', work)
           requireOptions('options', options)
           checkOptionNames(node, callSubject, options, transactionNames)
-          requireOpen()
-          const opened = await open()
-          const canonical = canonicalKey(key, opened.kinds)
-          return fencedTransaction(opened, canonical, (tx) => work(tx as Tx), options)
+          return call(async () => {
+            const opened = open.current ?? (await abortable(set, options?.signal, open))
+            const canonical = canonicalKey(key, opened.kinds)
+            return fencedTransaction(opened, canonical, (tx) => work(tx as Tx), options)
+          })
         },
         async session() {
           throw new CapabilityMissingError(
@@ -284,8 +293,9 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
       requireFunction('work', work)
       requireOptions('options', options)
       checkSignalOption(node, callSubject, options)
-      requireOpen()
-      if (broadcaster) return broadcaster.run((tx) => work(tx as Tx), options?.signal)
+      // Work that outlasts a shutdown would block the broadcasts of all processes.
+      const ended = options?.signal ? anySignal([signal, options.signal]) : signal
+      if (broadcaster) return call(() => broadcaster.run((tx) => work(tx as Tx), ended))
       throw new InvalidArgumentError(
         `the shards "${name}" have no broadcast tables; name them in the option broadcast`,
       )
@@ -294,22 +304,20 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
       requireFunction('build', build)
       requireOptions('options', options)
       checkSignalOption(node, callSubject, options)
-      requireOpen()
-      query ??= createScatterGather(await open(), await loadBuilder(dialect))
-      return (await query(build, options?.signal)) as never
+      return call(() =>
+        abortable(set, options?.signal, async () => {
+          query ??= createScatterGather(await open(), await loadBuilder(dialect))
+          return (await query(build, options?.signal)) as never
+        }),
+      )
     },
-  })
+  }
 
-  const part: Part & { readonly methods: Shards<Tx> } = createToolPart(
-    `shards "${name}"`,
-    (requireOpen) => ({ methods: methods(requireOpen) }),
-    open,
-  )
-  publishShards(set, open, resharding, part.signal)
-  shardAccess.set(part.methods, {
+  publishShards(set, open, resharding, signal)
+  shardAccess.set(methods, {
     databases: [...set.shards.values()].map(({ database }) => database),
     async transaction(key, work, options) {
-      const router = await open()
+      const router = await abortable(set, options?.signal, open)
       const canonical = canonicalKey(key as ShardKey, router.kinds)
       let owner: Shard
       const run = (tx: unknown) => work(tx, owner.database)
@@ -318,7 +326,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
       })
     },
   })
-  return part
+  return { ...running, methods, start: async () => void (await open()) }
 }
 
 function asView<View extends object>(view: View): View {

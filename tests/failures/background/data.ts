@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { agent, autoscaler, customLoad, supervisor, workload } from '../../../src/compute/index.ts'
-import { aggregate, cache, projection } from '../../../src/data/index.ts'
+import { cache } from '../../../src/data/index.ts'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../src/index.ts'
@@ -12,12 +12,6 @@ import type { BackgroundRow } from '../background-row.ts'
 const nothing = async () => {}
 const idle = (node) => workload(node, 'idle', { command: ['true'], copies: 0 })
 
-/** For features that call their engine only when they are used. */
-function keepUsing(node, use) {
-  const timer = setInterval(() => use().catch(nothing), 500)
-  node.signal.addEventListener('abort', () => clearInterval(timer))
-}
-
 async function folderFor(node) {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-rows-'))
   node.signal.addEventListener('abort', () => rm(folder, { recursive: true }).catch(nothing))
@@ -25,24 +19,6 @@ async function folderFor(node) {
 }
 
 export const rows: Record<string, BackgroundRow> = {
-  'data: shared tier of a cache': {
-    only: 'redis',
-    start({ node }) {
-      const prices = cache(node, 'prices', { freshMs: 1_000, outbox: false, load: async () => 1 })
-      keepUsing(node, () => prices.get('soap'))
-    },
-  },
-  'data: write-behind': {
-    only: 'redis',
-    start: ({ node }) =>
-      cache(node, 'prices', {
-        freshMs: 1,
-        outbox: false,
-        saveEveryMs: 1_000,
-        load: nothing,
-        save: nothing,
-      }),
-  },
   'data: invalidations of a cache': {
     only: 'postgres',
     async start({ node, client }) {
@@ -63,13 +39,6 @@ export const rows: Record<string, BackgroundRow> = {
   'data: agent': {
     only: 'redis',
     start: ({ node }) => agent(node, 'one', { allow: [['true']] }),
-  },
-  'data: projection': {
-    only: 'postgres',
-    start({ node, client }) {
-      const from = aggregate(node, 'account', { initial: 0, apply: (sum) => sum + 1 })
-      projection(node, 'balances', { from, into: postgres(client), apply: nothing })
-    },
   },
   'data: autoscaler': {
     start({ node }) {

@@ -19,6 +19,7 @@ import { query } from '../../resharding/schema/engine.ts'
 import { guardError } from '../guard/errors.ts'
 import { runGuardedBroadcast } from '../guard/transaction.ts'
 import { notAShardError } from '../ownership.ts'
+import { abortable } from '../reads/abortable.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../shard.ts'
 import { getShard, type ShardSet } from '../shard-map.ts'
 import { mayHaveCascaded, requireEqualCascades, requireSafeCascades } from './cascades.ts'
@@ -95,7 +96,7 @@ export function createBroadcastPart(set: ShardSet, open: () => Promise<unknown>)
       )
     },
     async run(work, signal) {
-      await open()
+      await abortable(set, signal, open)
       const { source, result } = await commitAtSource(set, work, signal)
       if (isRefusal(result)) return result
       await copyCommitted(set, source, signal)

@@ -6,6 +6,7 @@
 import { StoreBusyError, UnavailableError } from '../../../errors.ts'
 import { findColumns } from '../catalog.ts'
 import { readPosition } from '../migrate/journal.ts'
+import { abortable } from '../reads/abortable.ts'
 import type { Shard, Steps } from '../shard.ts'
 import { getShard, openMap, ownerShards, type ShardSet } from '../shard-map.ts'
 import { type ReadOptions, readCopy, type TableCopy, withSettings } from './rows.ts'
@@ -102,7 +103,8 @@ async function pollStates(
 
 /** Also completes an unfinished handover. Returns `undefined` if no database has a state yet. */
 export async function findSource(set: ShardSet, signal?: AbortSignal): Promise<Holder | undefined> {
-  const { newest, failures } = await pollStates(ownerShards(set, (await openMap(set)).map), signal)
+  const { map } = await abortable(set, signal, () => openMap(set))
+  const { newest, failures } = await pollStates(ownerShards(set, map), signal)
   if (newest === undefined && failures.length > 0) throw failures[0]
   let holder = newest
   for (let hop = 0; hop < hopsMax; hop++) {

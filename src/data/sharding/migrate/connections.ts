@@ -11,6 +11,7 @@ import type { SqlDialect } from '../../sql/syntax/tokens.ts'
 import type { Row } from '../dialects.ts'
 import { digestOf } from '../guard/settings.ts'
 import { connect } from '../pool/context.ts'
+import { abortable } from '../reads/abortable.ts'
 import { createShard, runSteps, type Shard, shardError } from '../shard.ts'
 import type { ShardSet } from '../shard-map.ts'
 
@@ -100,7 +101,12 @@ export async function withConnections<Result>(
   try {
     const shards: ConnectedShard[] = []
     for (const shard of sortedShards(set)) {
-      const { tx, release } = await connect(set, shard, true)
+      const { tx, release } = await abortable(
+        set,
+        signal,
+        () => connect(set, shard, true),
+        (late) => late.release(true),
+      )
       releases.push(release)
       shards.push(
         connectedShard(shard, async (use) => {

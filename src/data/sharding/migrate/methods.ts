@@ -1,4 +1,5 @@
 /** `migrate()` and `each()` of `shards`. */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
@@ -16,9 +17,11 @@ import {
 } from '../../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../../ports/options/signal-option.ts'
+import type { RunningCalls } from '../../../runtime/lifecycle/calls/running-calls.ts'
 import type { OpenOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureShardTables } from '../ownership.ts'
 import { catalogOf } from '../query/query-catalog.ts'
+import { abortable } from '../reads/abortable.ts'
 import type { Router } from '../router.ts'
 import { runSteps, type Shard, type Steps } from '../shard.ts'
 import { findMap, getShard, migratingNodes, type ShardSet } from '../shard-map.ts'
@@ -57,11 +60,12 @@ async function inEachDatabase<Result>(
   work: (tx: unknown, shard: Shard) => Result | Promise<Result>,
   signal: AbortSignal | undefined,
 ) {
-  for (const shard of set.shards.values()) await ensureShardTables(set.node, shard)
+  for (const shard of set.shards.values())
+    await abortable(set, signal, () => ensureShardTables(set.node, shard))
   const versions = new Map<Shard, number>()
   for (const shard of sortedShards(set))
     versions.set(shard, await shard.write(lockVersion(set, shard), signal))
-  const map = (await findMap(set))?.map
+  const map = (await abortable(set, signal, () => findMap(set)))?.map
   if (map?.resharding !== undefined) throw reshardingError(set)
   for (const name of new Set(map?.owners)) getShard(set, name)
   const results: Record<string, Result> = {}
@@ -88,7 +92,7 @@ async function inEachDatabase<Result>(
 export function migrationMethods<Tx>(
   set: ShardSet,
   open: OpenOnce<Router>,
-  requireOpen: () => void,
+  call: RunningCalls['run'],
 ): ShardMigrations<Tx> {
   const subject = `a call of the shards "${set.name}"`
   const invalidate = () => open.current && catalogOf(open.current).invalidate()
@@ -106,13 +110,12 @@ export function migrationMethods<Tx>(
       if (id !== undefined) requireText('id', id, 200)
       if (database !== undefined) requireOneOf('database', database, [...set.shards.keys()])
       requireBoolean('discardUnfinished', discardUnfinished)
-      requireOpen()
       migratingNodes.add(set.node)
       if (sortedShards(set)[0]?.dialect.name === 'sqlite')
         throw new CapabilityMissingError(
           'migrate() needs Postgres, MySQL or MariaDB; on SQLite, run the DDL with each()',
         )
-      await migrate(set, sql, options)
+      await call(() => migrate(set, sql, options))
         .catch((error: unknown) => Promise.reject(typedError(error)))
         .finally(invalidate)
     },
@@ -120,12 +123,9 @@ export function migrationMethods<Tx>(
       requireFunction('work', work)
       requireOptions('options', options)
       checkSignalOption(set.node, subject, options)
-      requireOpen()
       migratingNodes.add(set.node)
-      return inEachDatabase(
-        set,
-        (tx, { name }) => work(tx as Tx, { name, tables }),
-        options?.signal,
+      return call(() =>
+        inEachDatabase(set, (tx, { name }) => work(tx as Tx, { name, tables }), options?.signal),
       ).finally(invalidate)
     },
   }

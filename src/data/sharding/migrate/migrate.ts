@@ -13,6 +13,7 @@ import type { TokenizedStatement } from '../../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Setting, Write } from '../../sql/syntax/tree.ts'
 import { descendants } from '../../sql/syntax/walk.ts'
 import { installGuardIn, warnUnguarded } from '../guard/install.ts'
+import { abortable } from '../reads/abortable.ts'
 import { findMap, getShard, type ShardSet } from '../shard-map.ts'
 import { repairCopies, skipDiscardedVersion, waitForBroadcasts } from './broadcast.ts'
 import {
@@ -229,7 +230,7 @@ export async function withMigrationConnections<Result>(
   }: { readonly signal?: AbortSignal | undefined; readonly settings?: Settings },
   work: (shards: readonly ConnectedShard[]) => Promise<Result>,
 ): Promise<Result> {
-  await ensureJournal(set)
+  await abortable(set, signal, () => ensureJournal(set))
   return withConnections(set, signal, async (shards) => {
     for (const shard of shards)
       await shard.use((tx) => applySettings(engineOf(set), tx, settings), { isAutocommit: true })
@@ -244,7 +245,7 @@ async function createSchemaIn(
   parts: readonly Part[],
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  if ((await findMap(set))?.map.owners.includes(name))
+  if ((await abortable(set, signal, () => findMap(set)))?.map.owners.includes(name))
     throw new InvalidArgumentError(
       `the database "${name}" holds buckets, so its schema must change with the others; leave out the option database`,
     )
@@ -278,7 +279,7 @@ async function createSchemaIn(
 /** Throws the client's own error if a database rejects a statement, and nothing was applied. */
 export async function migrate(set: ShardSet, text: string, options: Options = {}): Promise<void> {
   const { id, database, discardUnfinished, signal } = options
-  const parts = await splitIntoParts(set, text)
+  const parts = await abortable(set, signal, () => splitIntoParts(set, text))
   if (database !== undefined) return createSchemaIn(set, database, parts, signal)
   const { high, low } = textHash()(id === undefined ? `text ${text}` : `id ${id}`)
   await withMigrationConnections(set, options, async (shards) => {

@@ -1,10 +1,11 @@
 /**
  * The open sessions of a node's pools. Each runs one request at a time, and all end with the node.
  */
+
 import { ClosedError } from '../../../errors.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
+import { trackCalls } from '../../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
-import { sleep } from '../../../runtime/sleep.ts'
 import type { PoolSession } from './types.ts'
 
 export interface SessionQueue {
@@ -24,28 +25,22 @@ function createSessionsPart(
   node: HoldfastNode,
 ): Part & { queue(session: PoolSession): SessionQueue } {
   const sessions = new Set<PoolSession>()
-  /** Those with a request or a transaction. */
-  const busy = new Set<PoolSession>()
-  let onDrained: (() => void) | undefined
+  const calls = trackCalls(node, 'the SQL pool')
   const { running, stopping, signal } = createLifecycle('the node of this pool', {
-    async drain(drainMs) {
-      if (busy.size === 0) return
-      const drained = new AbortController()
-      onDrained = () => drained.abort()
-      await sleep(node.runtime.timers, drainMs, { signal: drained.signal }).catch(() => {})
-    },
+    drain: calls.drain,
     close: () => Promise.all([...sessions].map((session) => session.close())),
   })
-
-  function markIdle(session: PoolSession): void {
-    busy.delete(session)
-    if (busy.size === 0) onDrained?.()
-  }
 
   function queue(session: PoolSession): SessionQueue {
     const waiting: (() => void)[] = []
     let isRunning = false
     let closed: Promise<void> | undefined
+    /** Set while the session has a request or a transaction. */
+    let endCall: (() => void) | undefined
+    function markIdle(): void {
+      endCall?.()
+      endCall = undefined
+    }
     sessions.add(session)
     return {
       status: () => session.status,
@@ -54,20 +49,20 @@ function createSessionsPart(
         isRunning = true
         try {
           if (closed) throw new ClosedError('the connection is closed')
-          if (signal.aborted || !busy.has(session)) stopping.throwIfAborted()
-          busy.add(session)
+          if (signal.aborted || !endCall) stopping.throwIfAborted()
+          endCall ??= calls.begin()
           return await work(session)
         } finally {
           const next = waiting.shift()
           isRunning = next !== undefined
           if (next) next()
-          else if (session.status === 'idle') markIdle(session)
+          else if (session.status === 'idle') markIdle()
         }
       },
       close() {
         closed ??= session.close().finally(() => {
           sessions.delete(session)
-          markIdle(session)
+          markIdle()
         })
         return closed
       },

@@ -1,6 +1,7 @@
 /**
  * The public entry to key rotation. Its code loads on first use.
  */
+
 import { InvalidArgumentError } from '../../../errors.ts'
 import {
   requireList,
@@ -12,6 +13,7 @@ import {
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import { lazyModule } from '../../../runtime/lazy-module.ts'
+import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
 import type { ReencryptOptions, RotationReport } from './types.ts'
 import type { NodeKeyring } from './usage.ts'
 
@@ -57,5 +59,9 @@ export async function reencrypt(
       'the node has no secrets; expected holdfast({ secrets: [newer, older] })',
     )
   }
-  return (await loadRotation()).rotate(node, node.encryption as NodeKeyring, options)
+  // A rewrite that is still in flight changes no value, only its ciphertext.
+  const limit = { subject: 'reencrypt()', signal: options.signal, outcome: 'not-applied' } as const
+  return limitCall(node.runtime, limit, async () =>
+    (await loadRotation()).rotate(node, node.encryption as NodeKeyring, options),
+  )
 }

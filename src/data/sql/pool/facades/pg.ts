@@ -1,11 +1,13 @@
 /**
  * A real `pg.Pool` whose clients are sessions. pg itself does the pooling, through its option `Client`.
  */
+
 import { EventEmitter } from 'node:events'
 import { Readable } from 'node:stream'
 import type * as Pg from 'pg'
 import { InvalidArgumentError } from '../../../../errors.ts'
 import { shownValue } from '../../../../ports/arguments.ts'
+import { captureContinuation } from '../../../../runtime/lifecycle/continuation.ts'
 import { unsupportedSql } from '../../refusal.ts'
 import { executeWithParsers, type TypeParsers } from '../custom-types.ts'
 import type { SessionQueue } from '../sessions.ts'
@@ -19,7 +21,7 @@ import {
   streamRefusal,
 } from './shared.ts'
 
-type PoolClass = new (options: object) => object
+type PoolClass = new (options: object) => { connect(callback?: Callback): unknown }
 type Parser = (value: never) => unknown
 
 const loadPg = () => loadClient<typeof Pg>('pg')
@@ -168,6 +170,13 @@ export function createPgPool(context: FacadeContext): object {
     constructor(options: Options = {}) {
       // An idle session holds no connection, so it needs no timer.
       super({ ...options, max: options.max ?? context.max, idleTimeoutMillis: 0, Client })
+    }
+
+    /** pg would resume a queued `query` in the async context of the request that freed the connection. */
+    override connect(callback?: Callback): unknown {
+      if (!callback) return super.connect()
+      const resume = captureContinuation()
+      return super.connect((...results) => resume(() => callback(...results)))
     }
 
     get driver(): object {
