@@ -367,7 +367,9 @@ describe('serve and client', () => {
         expect(() => serve(node, value, handlers as never)).toThrow(InvalidArgumentError)
         expect(() => serve(node, greeter, value)).toThrow(InvalidArgumentError)
         expect(() => client(node, value, { timeoutMs })).toThrow(InvalidArgumentError)
-        expect(() => client(node, greeter, value)).toThrow(InvalidArgumentError)
+        // The options of a client have defaults.
+        if (value !== undefined && value !== wrong.at(-1))
+          expect(() => client(node, greeter, value)).toThrow(InvalidArgumentError)
         expect(() => registration(node, 'web', value)).toThrow(InvalidArgumentError)
         expect(() => service('a', value)).toThrow(InvalidArgumentError)
         if (typeof value === 'object') continue
