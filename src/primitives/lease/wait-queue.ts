@@ -160,6 +160,7 @@ export class LeaseWaitQueue {
     while (this.attempt === attempt) {
       const sentMs = clock.monotonicMs()
       request ??= this.sendRequest(attempt)
+      const isSingleTry = request !== first && !attempt.needsWithdrawal
       attempt.pending = request
       let response: LeaseAnswer | { readonly error: unknown }
       try {
@@ -181,7 +182,9 @@ export class LeaseWaitQueue {
       this.context.outage.recovered()
       if (response.lease !== undefined) return this.onGranted(attempt, response.lease)
       this.settle(isTimedOut, refuse)
-      if (this.attempt === attempt) await attempt.waitForRetry(response.askAgainInMs)
+      // Callers that joined during a single try have no entry in the store's wait queue yet, so nothing would wake them.
+      if (this.attempt === attempt && !isSingleTry)
+        await attempt.waitForRetry(response.askAgainInMs)
     }
   }
 

@@ -40,6 +40,14 @@ export const probes = [
       'acquireAll: waitMs': (locks, key, limit) => release(locks.acquireAll([key, 'b'], limit)),
     },
     cases: {
+      async 'isolation/waiter behind a try'(scene) {
+        const [holding, { feature }] = [await scene.warm(), await scene.warm()]
+        const held = await holding.feature.acquire('key')
+        const [tried, waiting] = [feature.tryAcquire('key'), feature.acquire('key')]
+        await tried
+        await held.release()
+        await succeeds(waiting, 'a wait for a released key', 5_000)
+      },
       async 'shutdown/outage'(scene) {
         const [holding, opening] = [await scene.warm(), await scene.define()]
         opening.link.cut()
