@@ -15,7 +15,6 @@ import { completionWaiters } from '../../primitives/decision/completion-waiters.
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
-import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
@@ -50,7 +49,6 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       waiters.close()
     },
   })
-  const calls = trackCalls(node, `the ${subject}`)
   const shared = decisionRunnerOf(node)
   const { quiesce, drain } = createRunnerDrain()
   const tasks = openTaskTable(definition)
@@ -58,6 +56,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     ...createCoordinator(definition, tasks, program, (key, result) =>
       waiters.onFinished(key, result),
     ),
+    opensWhileDraining: true,
     left: ({ key, outcome }) => waiters.onFinished(key, outcome),
   }
   let runner: DecisionRunner | undefined
@@ -81,7 +80,8 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
 
   function keyOf(id: string): string {
     requireText(`id for the ${subject}`, id, 200)
-    lifecycle.signal.throwIfAborted()
+    // Not this part's signal: it stops together with workers whose code may still call it.
+    shared.signal.throwIfAborted()
     return kind.prefix + id
   }
 
@@ -124,7 +124,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     reportDeferredOptions(node, rawInput)
     const { id = runtime.random.id('job-id') } = options
     const existing = await limitRead(node, signal, () =>
-      calls.run(async () => (await read(keyOf(id))) ?? create(id, input)),
+      shared.admit(async () => (await read(keyOf(id))) ?? create(id, input)),
     ).catch((cause: unknown) => {
       if (!signal?.aborted) throw cause
       const message = `the job "${id}" may go on, but the wait has ended: ${reasonOf(cause)}`
@@ -189,7 +189,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       const result: Completion<Stored> = toFailure(
         new CancelledError(`the job was cancelled: ${reason}`),
       )
-      const decided = await calls.run(async () =>
+      const decided = await shared.admit(async () =>
         (await stored()).decide(key, result, { followUp: true }),
       )
       // A coordinator in another process notices at its next heartbeat.

@@ -7,7 +7,8 @@ import {
   training,
 } from '../../../../src/compute/index.ts'
 import { files } from '../../../../src/drivers/files/index.ts'
-import { check, eventually, watch } from '../../harness/checks.ts'
+import { workflow } from '../../../../src/jobs/index.ts'
+import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'
 import { finishesAtStop, first } from '../jobs/shared.ts'
@@ -108,6 +109,23 @@ export const probes = [
       'shutdown/begin': finishesAtStop((jobs) =>
         jobs.begin({ sql: 'select ?', parameters: ['late'] }),
       ),
+      async 'shutdown/from a step'(scene) {
+        const own = await scene.warm()
+        let begun: Promise<unknown> | undefined
+        const proceed = scene.block('step', () => (begun = own.run('nested')))
+        const report = workflow(own.node, 'report', (_, flow) =>
+          flow.step('begin', () => own.callback('step')),
+        )
+        await report.begin(undefined)
+        await scene.entered('step')
+        const stopped = own.node.stop({ drainMs: 120_000 })
+        await pause(400)
+        proceed()
+        await succeeds(stopped, 'stop()')
+        await succeeds(begun, 'begin() in a drained step')
+        await scene.start()
+        await scene.entered('nested')
+      },
       async 'context/progress'(scene) {
         const own = await scene.start()
         const seen = []
