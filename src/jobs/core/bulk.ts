@@ -7,6 +7,7 @@ import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../erro
 import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import type { JobClient } from './internal-types.ts'
 import { statusesByKind } from './job-client.ts'
@@ -29,6 +30,8 @@ export interface BulkCommand {
 type Filter = ListOptions<StoredStatus>
 
 const batchMax = 200
+/** How long an aborted command waits for the batch in flight, so that its count is exact on a healthy server. */
+const lastBatchMs = 500
 const passesMax = 10
 /** The characters that a command may list before it changes a job, counting `jobLength` for the fields beside the input. */
 const readAhead = { lengthMax: 32_000_000, jobLength: 500 } as const
@@ -70,7 +73,7 @@ export async function applyToAll(
     apply: BulkCommand['apply'],
   ): Promise<void> {
     if (signal?.aborted) throw abortedWaitError(signal)
-    isWriting = jobs.length > 0
+    isWriting = true
     const results = await Promise.allSettled(jobs.map((job) => apply(job, status)))
     isWriting = false
     count += results.filter((result) => result.status === 'fulfilled' && result.value).length
@@ -155,10 +158,16 @@ export async function applyToAll(
     return count
   }
 
+  const applying = client.writes.calls.run(applyInPasses)
+  applying.catch(() => {}) // the caller may have left
   try {
-    return await limitRead(node, signal, () => client.writes.calls.run(applyInPasses))
+    return await limitRead(node, signal, () => applying).catch(async (error: unknown) => {
+      if (!isWriting) throw error
+      const limit = { subject, timeoutMs: lastBatchMs, outcome: 'unknown' } as const
+      return limitCall(node.runtime, limit, () => applying)
+    })
   } catch (cause) {
-    if (count === 0 && !isWriting && outcomeOf(cause) !== 'unknown') throw cause
+    if (count === 0 && outcomeOf(cause) !== 'unknown') throw cause
     const message = `${subject} has changed at least ${count} and then stopped; call it again: ${errorMessage(cause)}`
     throw new OutcomeUnknownError(message, { cause, details: { count } })
   }
