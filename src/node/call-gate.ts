@@ -14,8 +14,10 @@ import type { CallGate } from '../runtime/tasks.ts'
 export interface NodeCallGate extends CallGate {
   /** Waits for the calls that are running now, and admits all others. Call it once. */
   waitForRunning(waitMs: number): Promise<void>
-  /** Stops admitting new calls, and waits until none is running. Afterwards each part refuses its own. */
+  /** Stops admitting new calls, and waits until none is running. */
   close(waitMs: number): Promise<void>
+  /** Leaves it to each part to refuse its calls, and drops the async context. */
+  release(): void
 }
 
 export function createCallGate(timers: Timers): NodeCallGate {
@@ -57,7 +59,9 @@ export function createCallGate(timers: Timers): NodeCallGate {
     async close(waitMs) {
       admitted = asyncContext()
       await runPhase('closing', waitMs, () => counts.open + counts.waiting + counts.closing === 0)
-      admitted.disable()
+    },
+    release() {
+      admitted?.disable()
       admitted = undefined
     },
   }

@@ -47,7 +47,7 @@ export async function shutDown(
   const { clock, timers } = runtime
   let endMs = clock.monotonicMs() + drainMs
   const remainingMs = (): number => Math.max(0, Math.round(endMs - clock.monotonicMs()))
-  const report = (part: string, error: unknown): void =>
+  const onFailure = (part: string, error: unknown): void =>
     observer.event('partStopFailed', { part, ...errorFields(error) })
 
   /** @returns whether the step ended in time. */
@@ -55,7 +55,7 @@ export async function shutDown(
     const waitMs = Math.max(cleanup.stepMinMs, endMs + extraMs - clock.monotonicMs())
     return new Promise((resolve) => {
       const timer = scheduleTimeout(timers, waitMs, () => {
-        report(part, new DeadlineExceededError('unknown', 'it did not end after drainMs'))
+        onFailure(part, new DeadlineExceededError('unknown', 'it did not end after drainMs'))
         resolve(false)
       })
       void step.then(() => {
@@ -68,7 +68,7 @@ export async function shutDown(
   async function stopPart(key: string, part: Part): Promise<void> {
     const hasDeadline = !(isDefault && part.hasOwnDrainMs)
     const stop = async (): Promise<void> => part.stop(hasDeadline ? { drainMs: remainingMs() } : {})
-    const stopped = stop().catch((error: unknown) => report(key, error))
+    const stopped = stop().catch((error: unknown) => onFailure(key, error))
     if (hasDeadline) await awaitStep(key, stopped, cleanup.partsMs)
     else {
       await stopped
@@ -80,16 +80,19 @@ export async function shutDown(
     Promise.all(parts.withRole(role).map(([key, part]) => stopPart(key, part)))
 
   parts.beginStop()
+  for (const [, part] of [...parts.withRole('worker'), ...parts.withRole('tool')]) part.windDown?.()
   await stopParts('source')
   await callGate.waitForRunning(remainingMs() * callShares.workers)
   await stopParts('worker')
   await callGate.close(remainingMs() * callShares.tools)
   parts.close()
-  await stopParts('tool')
+  const tools = stopParts('tool')
+  callGate.release()
+  await tools
   parts.clear()
   await tasks.waitForIdle(remainingMs())
   const closing = ports.close().then((errors) => {
-    for (const error of errors) report('port', error)
+    for (const error of errors) onFailure('port', error)
   })
   const isClosed = await awaitStep('port', closing, cleanup.portsMs)
   onStopped()

@@ -33,6 +33,11 @@ export interface Part extends Running {
   /** Takes no new work, and resolves when the work in flight has ended. A singleton node awaits it before it stops a replaced part. */
   quiesce?(): Promise<unknown>
   /**
+   * Called when the node begins to stop, which may be long before this part does. From then on a worker starts only work that a
+   * caller in this process awaits. It must not throw.
+   */
+  windDown?(): void
+  /**
    * Decides the order of shutdown. A `source` takes work from outside, as consumers and services do, and stops first.
    * A `worker` finishes what sources began, as sagas do. Both keep the process alive. A `tool` serves them and stops
    * last.

@@ -188,6 +188,7 @@ export function createReplacements({ timers, onStopFailed }: ReplacementContext)
 const lifecycleMembers: readonly PropertyKey[] = [
   'start',
   'quiesce',
+  'windDown',
   'stop',
   'signal',
   Symbol.asyncDispose,
