@@ -55,6 +55,22 @@ describe('limiter', () => {
   )
 
   it(
+    'RT-2: refunds a grant that arrives after the wait was aborted',
+    withNode(async ({ node }) => {
+      const mails = limiter(node, 'mails', {
+        rate: tokenBucket({ count: 1, everyMs: 60_000 }),
+        outage,
+      })
+      const cancel = new AbortController()
+      const waiting = mails.wait('smtp', { signal: cancel.signal })
+      cancel.abort()
+      await expect(waiting).rejects.toMatchObject({ code: 'cancelled' })
+      await sleep(node.runtime.timers, 1_000)
+      expect(await takenOf(mails, 'smtp', 2)).toBe(1)
+    }),
+  )
+
+  it(
     'RT-2: who waits is spaced out in order, and who leaves has taken nothing',
     withNode(async ({ node }) => {
       const { clock, timers } = node.runtime
