@@ -166,7 +166,7 @@ export function createProducer(
           end()
         }),
       )
-      if (signal === undefined || signal.aborted) return ending
+      if (signal == null || signal.aborted) return ending
       return limitRead(node, signal, () => ending).catch((error: unknown) => {
         throw signal.aborted ? withUnknownOutcome(error, { id }) : error
       })

@@ -10,7 +10,7 @@ export function limitRead<Result>(
   signal: AbortSignal | undefined,
   read: () => Promise<Result>,
 ): Promise<Result> {
-  if (signal === undefined) return read()
+  if (signal == null) return read()
   return limitCall(runtime, { subject: 'the wait', signal, outcome: 'not-applied' }, read)
 }
 
@@ -20,7 +20,7 @@ export function limitListing<Item>(
   signal: AbortSignal | undefined,
   items: AsyncIterable<Item>,
 ): AsyncIterable<Item> {
-  return signal === undefined ? items : readEach(node, signal, items[Symbol.asyncIterator]())
+  return signal == null ? items : readEach(node, signal, items[Symbol.asyncIterator]())
 }
 
 async function* readEach<Item>(

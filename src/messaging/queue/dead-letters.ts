@@ -66,6 +66,7 @@ export async function* limitDeadLetters(
   page: Page | undefined,
   letters: AsyncIterable<DeadLetter>,
 ): AsyncIterable<DeadLetter> {
+  checkPage(node, page)
   const signal = page?.signal
   signal?.throwIfAborted()
   for await (const letter of limitListing(node, signal, letters)) {
@@ -80,7 +81,6 @@ export async function* listDeadLetters(
   payloads: Payloads<unknown>,
   page?: Page,
 ): AsyncIterable<DeadLetter> {
-  checkPage(queue.node, page)
   const { after, limit = Number.POSITIVE_INFINITY } = page ?? {}
   const inspection = await requireInspection(queue)
   let remaining = limit
