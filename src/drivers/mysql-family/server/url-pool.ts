@@ -36,13 +36,31 @@ export function createUrlPool(url: string, driver: string): UrlPool {
     newPool.on('connection', (connection) => connection.on('error', () => {}))
     newPool.on('acquire', ({ stream }) => stream?.ref?.())
     newPool.on('release', ({ stream }) => unref(stream))
-    return newPool
+    return Object.assign(newPool, { destroySockets: trackSockets(newPool) })
   })
   return {
     query: async (text, values) => (await pool()).query(text, values),
     getConnection: async () => (await pool()).getConnection(),
     unwrap: pool,
     retain,
+  }
+}
+
+interface Socket {
+  once(event: 'close', listener: () => void): void
+  destroy(): void
+}
+
+/** mysql2 only half-closes a socket, and a silent server never closes its side. @returns a function that destroys them. */
+function trackSockets(pool: ClosablePool): () => void {
+  const sockets = new Set<Socket>()
+  pool.on('connection', ({ stream }) => {
+    const socket = stream as Socket
+    sockets.add(socket)
+    socket.once('close', () => sockets.delete(socket))
+  })
+  return () => {
+    for (const socket of sockets) socket.destroy()
   }
 }
 

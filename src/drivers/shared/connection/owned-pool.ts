@@ -15,9 +15,13 @@ export interface OwnedPool<Pool> {
 /** A pool ends when all its connections are back, and a frozen server returns none. */
 const endTimeoutMs = 2_000
 
-export function ownedPool<Pool extends { end(): Promise<unknown> }>(
-  create: () => Promise<Pool>,
-): OwnedPool<Pool> {
+interface Closable {
+  end(): Promise<unknown>
+  /** Destroys the sockets that `end` has left open, which would keep the process alive. */
+  destroySockets?(): void
+}
+
+export function ownedPool<Pool extends Closable>(create: () => Promise<Pool>): OwnedPool<Pool> {
   const pool = openOnce(create)
   let users = 0
   return {
@@ -30,6 +34,7 @@ export function ownedPool<Pool extends { end(): Promise<unknown> }>(
         if (users > 0 || current === undefined) return
         pool.forget()
         await settledWithin(timers, endTimeoutMs, current.end())
+        current.destroySockets?.()
       }
       try {
         return { pool: await pool(), release }

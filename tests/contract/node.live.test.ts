@@ -1,7 +1,7 @@
-/** Rule 3 for `node.start()`: a process that is too busy to read its sockets does not blame the server. */
+/** Rule 3 for the node itself: its start in a busy process, and its stop on a silent server. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { lock } from '../../src/coordination/index.ts'
+import { counter, lock } from '../../src/coordination/index.ts'
 import { holdfast } from '../../src/index.ts'
 import { cutter, engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { drivers, serverNames, serverUrl, stopServers } from './harness/servers.ts'
@@ -32,3 +32,22 @@ for (const engine of ['redis', 'postgres', 'mysql'] as const) {
     })
   })
 }
+
+engineSuiteWith(describe)(serverNames.mysql, 'a silent MySQL', () => {
+  it('is left no socket that keeps the process alive after a stop', async () => {
+    const link = await cutter(await serverUrl('mysql'))
+    onTestFinished(link.close)
+    const sockets = []
+    const record = ({ socket }) => sockets.push(socket)
+    subscribe('net.client.socket', record)
+    onTestFinished(() => void unsubscribe('net.client.socket', record))
+    const node = holdfast({ namespace: 'busy', otherwise: drivers.mysql(link.url), observe: [] })
+    const visits = counter(node, 'visits')
+    await visits.add('a', 1)
+    const own = sockets.filter(({ remotePort }) => remotePort === link.port)
+    link.hold()
+    await Promise.allSettled([visits.add('a', 1), node.stop({ drainMs: 100 })])
+    expect(own).not.toEqual([])
+    await expect.poll(() => own.every((socket) => socket.destroyed)).toBe(true)
+  })
+})
