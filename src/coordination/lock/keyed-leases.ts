@@ -29,9 +29,12 @@ import {
   type TryAcquireOptions,
 } from '../../primitives/lease/lease-holder.ts'
 import type { RenewableLease } from '../../primitives/lease/types.ts'
+import { responseGraceMs } from '../../primitives/lease/wait-queue.ts'
+import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import { listHolders, type RightHolder, requireInspection } from './inspection.ts'
 import { escapedKeyPrefix, requireKey } from './key-path.ts'
 import { openWithin } from './wait-limit.ts'
@@ -165,6 +168,7 @@ export interface KeyedLeases<Right extends Permit> {
   runUnder<Result>(
     permit: Right,
     work: (permit: Right) => Result | Promise<Result>,
+    signal?: AbortSignal,
   ): Promise<Result>
   /** Admits no further holder, and waits for the current ones. */
   drain(drainMs: number, reason: ClosedError): Promise<void>
@@ -295,7 +299,15 @@ export function createKeyedLeases<Right extends Permit>(
     return lease
   }
 
-  const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work) => {
+  /** A healthy engine still gets time to free the key, so that the caller can take it again at once. */
+  async function settledOrAborted(released: Promise<void>, signal: AbortSignal): Promise<void> {
+    await Promise.allSettled([
+      limitCall(node.runtime, { subject, signal, outcome: 'unknown' }, () => released),
+    ])
+    if (signal.aborted) await settledWithin(node.runtime.timers, responseGraceMs, released)
+  }
+
+  const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work, signal) => {
     const end = admit(permit)
     try {
       return await (callGate === undefined ? work(permit) : callGate.within(() => work(permit)))
@@ -303,7 +315,10 @@ export function createKeyedLeases<Right extends Permit>(
       throw escapedError(error)
     } finally {
       end?.()
-      await permit[Symbol.asyncDispose]()
+      const released = Promise.resolve(permit[Symbol.asyncDispose]())
+      // The work has its result, so a caller whose signal aborts leaves with it.
+      if (signal === undefined) await released
+      else await settledOrAborted(released, signal)
     }
   }
 
@@ -325,7 +340,7 @@ export function createKeyedLeases<Right extends Permit>(
     async run(key, work, wait) {
       requireFunction(workSubject, work)
       checkWait('run', wait)
-      return await runUnder(wrapLease(key, await take(key, wait)), work)
+      return await runUnder(wrapLease(key, await take(key, wait)), work, wait?.signal)
     },
     list: () => listHolders(node, subject, prefix),
     async evict(key) {

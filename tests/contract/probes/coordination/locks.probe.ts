@@ -48,6 +48,15 @@ export const probes = [
         await held.release()
         await succeeds(waiting, 'a wait for a released key', 5_000)
       },
+      async 'deadlines/silent release'(scene) {
+        const { feature, link } = await scene.warm()
+        const caller = new AbortController()
+        const work = () => {
+          link.hold()
+          setTimeout(() => caller.abort(), 100)
+        }
+        await succeeds(feature.run('a', work, { signal: caller.signal }), 'an aborted run', 3_000)
+      },
       async 'shutdown/outage'(scene) {
         const [holding, opening] = [await scene.warm(), await scene.define()]
         opening.link.cut()
