@@ -1,5 +1,6 @@
 import { barrier, latch } from '../../../../src/coordination/index.ts'
-import { check, pause, succeeds, watch } from '../../harness/checks.ts'
+import { check, names, pause, succeeds, watch } from '../../harness/checks.ts'
+import { meter } from '../../harness/meter.ts'
 import { probe } from '../../probe.ts'
 import { endsOnTime } from './shared.ts'
 
@@ -54,7 +55,29 @@ export const probes = [
       await imported.wait(key)
     },
     waits: { 'wait: signal': (imported, key, limit) => imported.wait(key, limit) },
+    failing: {
+      'cost/other waiters': 'Opening one key makes the waiters of all keys read the store.',
+    },
     cases: {
+      async 'cost/other waiters'(scene) {
+        const network = await meter(scene)
+        const own = await scene.warm({ url: network.url })
+        async function bytesBeside(waiters) {
+          for (const key of names(`of-${waiters}`, waiters)) watch(own.feature.wait(key))
+          await pause(400)
+          const samples = []
+          for (const key of names(`beside-${waiters}`, 3)) {
+            network.bytes = 0
+            await own.complete(key)
+            await pause(200)
+            samples.push(network.bytes)
+          }
+          return Math.min(...samples)
+        }
+        const few = await bytesBeside(10)
+        const many = await bytesBeside(200)
+        check(many < 2 * few, `bytes grew from ${few} to ${many}`)
+      },
       async 'shutdown/sent count'(scene) {
         const { feature, link, node } = await scene.warm()
         link.delay(100)
