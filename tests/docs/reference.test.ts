@@ -34,8 +34,13 @@ interface Oven {
   /** Bakes. */
   bake(work: (tray: Tray) => void): void
 }
+type LastResort<Value> = Value
+interface AnyOven { bake(this: LastResort<object>, work: unknown): void }
+export type FullOven = Oven & AnyOven
+export declare function oven(client: Client, ...none: []): Oven
 /** Defines an oven. */
 export declare function oven(client: Client, options: OvenOptions): Oven
+export declare function oven(client: LastResort<Client>): Oven
 export function report(observer, kind: 'pie' | 'bun', free: string): void {
   observer.count(kind, { oven: 'a' })
   observer.measure('bakeMs', 1, { kind })
@@ -54,6 +59,13 @@ const fill = (page: string) =>
 it('demands comments for functions, options and the methods that users call', () => {
   const names = undescribed(modules).map((problem) => problem.split(' ')[1])
   expect(names).toEqual(['OvenOptions.fan', 'Tray.remove', 'report'])
+})
+
+it('hides the overloads that only steer the compiler', () => {
+  const [{ values, types }] = modules
+  expect(values[0].signatures).toEqual(['oven(client: Client, options: OvenOptions): Oven'])
+  expect(types[0].type.signatures).toEqual(['Oven'])
+  expect(types[0].type.members[0].signatures).toEqual(['bake(work: (tray: Tray) => void): void'])
 })
 
 it('writes defaults and inherited options, and replaces only its own text', () => {

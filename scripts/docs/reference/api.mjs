@@ -35,10 +35,17 @@ const declarationsOf = (symbol) =>
 const unique = (list) => [...new Set(list)]
 const namedTypes = ts.SymbolFlags.Interface | ts.SymbolFlags.TypeAlias | ts.SymbolFlags.Class
 
-/** Without the implementation of overloads, and without deprecated overloads if others remain. */
+/** Such an overload only steers the compiler's inference or its error message. Another one describes the same call. */
+const isInternalOverload = (node) =>
+  node.parameters?.some(
+    ({ dotDotDotToken, name, type }) =>
+      (dotDotDotToken && name.text === 'none') || type?.typeName?.text === 'LastResort',
+  )
+
+/** Without the implementation of overloads, and without deprecated and internal overloads if others remain. */
 function current(declarations) {
   const visible = declarations.filter((one) => !one.body || declarations.every(({ body }) => body))
-  const kept = visible.filter((one) => !commentOf(one).isDeprecated)
+  const kept = visible.filter((one) => !commentOf(one).isDeprecated && !isInternalOverload(one))
   return kept.length > 0 ? kept : visible
 }
 
@@ -132,6 +139,15 @@ export function readApi(program, root, entries) {
     return inner.filter(Boolean).flatMap((one) => inlineMembers(one, prefix))
   }
 
+  /** Splits an intersection, and omits the interfaces that hold only internal overloads. */
+  function publicParts(node) {
+    if (!ts.isIntersectionTypeNode(node)) return [node]
+    return node.types.filter((part) => {
+      const members = checker.getTypeAtLocation(part).getProperties().flatMap(declarationsOf)
+      return members.length === 0 || !members.every(isInternalOverload)
+    })
+  }
+
   function typeOf(symbol) {
     if (types.has(symbol)) return types.get(symbol)
     const { declarations } = symbol
@@ -157,9 +173,9 @@ export function readApi(program, root, entries) {
             .sort()
             .join(' | '),
         ]
-      : definitions.map(sourceText)
+      : definitions.map((one) => publicParts(one).map(sourceText).join(' & '))
     type.uses = [
-      ...definitions.flatMap((one) => usesIn(one)),
+      ...definitions.flatMap(publicParts).flatMap((one) => usesIn(one)),
       ...type.members.flatMap(({ uses }) => uses),
     ]
     return type

@@ -120,6 +120,8 @@ export function configuration<Value>(
  * The value is durable, and concurrent updates do not overwrite each other. `current()` returns `initial` until the
  * stored value has been read, so define the configuration before `node.start()`, or await `ready()`.
  *
+ * Values are stored as JSON, so after the first update a `Date` is a string unless you set `codec`.
+ *
  * @example
  * const flags = configuration(node, 'flags', { initial: { newCheckout: false } })
  * await node.start()

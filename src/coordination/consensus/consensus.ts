@@ -61,6 +61,8 @@ export function consensus<Value>(
  *
  * It needs a majority of the members. The process takes part from `node.start()` or its first call.
  *
+ * Values are stored as JSON, so a proposed `Date` is returned as a string unless a `schema` converts it.
+ *
  * @example
  * const winners = consensus<string>(node, 'winners', { protocol: raft({ members: ['a', 'b', 'c'] }) })
  * const winner = await winners.propose('auction-7', 'ann')

@@ -132,6 +132,8 @@ export function topic<Payload = unknown>(
  * Each consumer group gets every message at least once, in FIFO order for each `key`, so handlers must be idempotent. With
  * a `schema`, `send` takes the schema's input type and handlers get its output type.
  *
+ * Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec` or the schema converts it.
+ *
  * @example
  * const placed = topic<{ sku: string }>(node, 'order-placed')
  * placed.group('shipping').consume(({ sku }) => console.log(sku), { concurrency: 4 })

@@ -207,6 +207,8 @@ export function service<P extends Procedures>(
 ): Service<ProceduresOverJson<P>>
 /**
  * Defines a service, which both its clients and its servers import.
+ *
+ * Values are sent as JSON, so a `Date` arrives as a string unless you set `codec` or a schema converts it.
  * @param name 1 to 100 letters, digits, `.`, `_` or `-`, beginning with a letter.
  * @throws {InvalidArgumentError} a name or the version is outside its range.
  */
