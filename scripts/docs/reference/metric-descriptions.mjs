@@ -7,7 +7,8 @@ export const metricSections = {
     jobsEnded: 'Jobs that ended.',
     jobsRetried: 'Failed attempts after which the job was scheduled again.',
     jobLeasesExpired: "Jobs and runs that were taken over because a worker's lease had expired.",
-    jobWaitedMs: 'The time from when a job was due until its attempt started.',
+    jobWaitedMs:
+      'The time from when a job was due until its first attempt started. Retries are not measured.',
     scheduleLagMs: 'The time from when a scheduled job was due until it was added.',
   },
   Workflows: {
@@ -27,7 +28,8 @@ export const metricSections = {
     queueHandled: 'Messages whose handler succeeded.',
     queueRetried: 'Failed deliveries that will be retried.',
     queueDead: 'Messages that became dead letters.',
-    queueWaitedMs: 'The time from sending a message until its handler started.',
+    queueWaitedMs:
+      'The time from sending a message until its first delivery. Retries are not measured.',
     workDropped: 'Old messages that a full queue of the deprecated 0.1 API dropped.',
     topicSent: 'Messages that were published.',
     topicHandled: 'Messages that a consumer group handled.',
@@ -40,7 +42,8 @@ export const metricSections = {
   'Locks and leases': {
     leasesAcquired: 'Leases that were acquired, including those that Holdfast takes for itself.',
     leasesLost: 'Leases that ended before their holder released them. Work may have overlapped.',
-    leaseRenewalMs: 'The duration of a renewal. Compare it with `ttlMs`.',
+    leaseRenewalMs:
+      'The duration of a renewal, unless it failed with an error. Compare it with `ttlMs`.',
     leaseRenewalsFailed: 'Renewals that failed.',
   },
   Transactions: {
@@ -59,11 +62,12 @@ export const metricSections = {
   },
   'Caches and sessions': {
     cacheNearHits: 'Reads that the in-process tier served.',
-    cacheSharedHits: 'Reads that found a fresh value in the shared store.',
+    cacheSharedHits:
+      'Reads that found a fresh value, or a cached "not found", in the shared store.',
     cacheStaleHits: 'Reads that found a value past `freshMs`, but within `staleMs`.',
     cacheMisses: 'Reads that found no usable value.',
     cacheLoads: 'Calls of `load`. Concurrent misses of a key share one.',
-    cacheLoadMs: 'The duration of a load.',
+    cacheLoadMs: 'The duration of a successful load, including its wait for a `concurrency` slot.',
     cacheAgeMs: 'The age of values read from the shared store, for a sample of the hits.',
     cacheEvictions: 'Entries that the in-process tier evicted.',
     cacheLinesTransferred: 'With `mesi`: values that were passed between processes.',

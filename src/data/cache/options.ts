@@ -69,7 +69,7 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPl
    */
   readonly staleMs?: number
   /**
-   * Negative caching: how long `null` or `undefined` from `load` is served. 1 to `freshMs`.
+   * Negative caching: how long `null` or `undefined` from `load` is served. `staleMs` does not extend it. 1 to `freshMs`.
    * @defaultValue 5_000, or `freshMs` if that is less
    */
   readonly absentMs?: number
