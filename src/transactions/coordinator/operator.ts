@@ -60,11 +60,12 @@ export function commitOperator(
     const key = commitKey(name, id)
     const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
     const when = body.kind === 'cancel' ? isUndecided : undefined
+    const runner = await decisionRunnerOf(node).runner()
     const result = await (await openLog()).request(key, { id: requestId, body }, epoch, when)
     if (result === 'full')
       throw new LimitExceededError(`too many operator requests are pending for "${key}"`)
     // The owner sees the request at its next write. If the owner is this process, trigger one now.
-    const ownership = (await decisionRunnerOf(node).runner()).owned(key)
+    const ownership = runner.owned(key)
     await ownership?.extend().catch(() => {}) // the request is stored, and the heartbeat reports an outage
     return result === 'stored'
   }

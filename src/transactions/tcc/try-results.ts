@@ -6,7 +6,6 @@ import { outcomeOf } from '../../errors.ts'
 import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import { centuryMs, retainMsDefault } from '../../primitives/decision/decision.ts'
 import type { DecisionDocument } from '../../primitives/decision/decision-document.ts'
-import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { updateDecision } from '../../primitives/decision/update-decision.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { Round } from '../coordinator/round.ts'
@@ -58,8 +57,7 @@ export async function addLateResults(
   results: ReadonlyMap<number, unknown>,
 ): Promise<void> {
   const { node, ownership, id } = round
-  const { runtime } = node
-  const { signal } = decisionRunnerOf(node)
+  const { runtime, signal } = node
   let isDone = false
 
   function reopen(document: DecisionDocument | undefined): DecisionDocument | undefined {
