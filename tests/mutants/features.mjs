@@ -184,8 +184,8 @@ export const features = [
     'saga-told-begun-early',
     'saga',
     `${saga}/engine.ts`,
-    'return runner.open(kind, id, stateOf)\n',
-    `runner.open(kind, id, stateOf).catch(() => {})
+    'return runner.open(kind, id, stateOf, 0, isAwaited)\n',
+    `runner.open(kind, id, stateOf, 0, isAwaited).catch(() => {})
         return Promise.resolve({ status: 'created' })\n`,
     'a saga is told to have begun while its record is being stored',
   ),

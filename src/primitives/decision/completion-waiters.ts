@@ -18,9 +18,17 @@ export interface CompletionWaitersOptions<Outcome> {
   read(key: string): Promise<Outcome | undefined>
   /** Whether the decision runs in this process, so that polling is unnecessary. */
   isLocal(key: string): boolean
+  /** Called when a caller starts to poll, because the decision does not run in this process. */
+  onPolling?(): void
 }
 
-export interface CompletionWaiters<Outcome> {
+/** The keys for which a caller is waiting. */
+export interface AwaitedKeys {
+  has(key: string): boolean
+  keys(): Iterable<string>
+}
+
+export interface CompletionWaiters<Outcome> extends AwaitedKeys {
   /** @throws {CancelledError} @throws {ClosedError} @throws {LimitExceededError} */
   wait(key: string, signal?: AbortSignal): Promise<Outcome>
   /** Call it when the decision stops running in this process. Without an `outcome`, its waiters start polling. */
@@ -97,11 +105,14 @@ export function completionWaiters<Outcome>(
           if (outcome !== undefined) return outcome
           if (closed) throw new ClosedError('the node was stopped')
         }
+        if (!isLocal(key)) options.onPolling?.()
         return await poll(key, signal)
       } finally {
         count -= 1
       }
     },
+    has: (key) => waiters.has(key),
+    keys: () => waiters.keys(),
     onFinished: notify,
     close() {
       closed = true

@@ -19,9 +19,10 @@ import { createPoller, type Lane } from './poller.ts'
 import { createIndexWriter, type IndexedKind } from './status-index/writer.ts'
 import type { Decision, Ownership } from './types.ts'
 import { notifyUnclaimable, type UnclaimableListener } from './unclaimable.ts'
+import { type AwaitedKind, WindDown, windDownPollMs } from './wind-down.ts'
 
 /** One kind of decision, such as the sagas or the webhooks of one name. */
-export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome> {
+export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome>, AwaitedKind {
   /** Keys are `prefix` and the id: `saga/place-order/`. */
   readonly prefix: string
   /** How many at a time in this process. */
@@ -73,6 +74,14 @@ export interface DecisionRunner {
   readonly deadlines: Deadlines
   /** Whether work in flight should release its decision at the next step. */
   readonly isDraining: boolean
+  /** From now on, kinds with `waiters` start work only on decisions that a caller in this process awaits. */
+  windDown(): void
+  /** Like `isDraining`, but also true for a decision that the runner gives up while it winds down. */
+  mustRelease(key: string): boolean
+  /** Call it when a caller waits for a decision that does not run here. A runner that winds down then looks for it. */
+  seekAwaited(): void
+  /** Whether this process's stop has caused the error. If so, it is reported, and the decision is left to other processes. */
+  interruptIfClosed(key: string, error: unknown): boolean
   /** Registers a kind, and replaces any earlier one with the same prefix. */
   add<State, Outcome>(kind: DecisionKind<State, Outcome>): void
   /** Reports decisions under this prefix that stay due across polls and that this process cannot run. */
@@ -84,12 +93,14 @@ export interface DecisionRunner {
    * start.
    * @param stateOf gives the state to store; `isOwned` says that the work begins at once.
    * @param dueInMs the delay before any process works on it.
+   * @param isAwaited the caller is about to wait for it.
    */
   open<State, Outcome>(
     kind: DecisionKind<State, Outcome> | Pick<DecisionKind<State, Outcome>, 'prefix'>,
     id: string,
     stateOf: (isOwned: boolean) => State,
     dueInMs?: number,
+    isAwaited?: boolean,
   ): Promise<Begun<State, Outcome>>
   /** From now on, `beginFollowUp` frees the slot of a decision of this kind, because its callers no longer wait for it. */
   detachFollowUps(prefix: string): void
@@ -132,6 +143,8 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   /** The number of acquiring writes in flight. */
   let pendingWrites = 0
   let draining = false
+  const windDown = new WindDown(observer)
+  const isSought = ({ kind }: KindEntry): boolean => !draining && windDown.seeks(kind, inFlight)
   let closeReason: Error | undefined
 
   const hasFreeSlot = ({ busy, kind }: KindEntry, lane: Lane): boolean =>
@@ -215,10 +228,13 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     observer,
     timeouts,
     outage: polls,
-    pollMs: () => pollIntervalMs(kinds.values(), options.pollMs),
-    freeSlots: (lane = 'ordinary') => (draining ? 0 : countFreeSlots(kinds.values(), lane)),
+    pollMs: () =>
+      pollIntervalMs(kinds.values(), windDown.hasBegun ? windDownPollMs : options.pollMs),
+    freeSlots: (lane = 'ordinary') => countFreeSlots(kinds.values(), lane, isSought),
     holdMinMs: records.capabilities.dueStepMs,
-    async take(limit, holdMs) {
+    async take(limit, usualHoldMs) {
+      // What a stopping process passes over must stay available to the others.
+      const holdMs = windDown.hasBegun ? records.capabilities.dueStepMs : usualHoldMs
       const taken = await records.take(decisionSpace, { limit, holdMs })
       // The work whose heartbeat failed may be gone, so that no other heartbeat reports the recovery.
       if (inFlight.size === 0) heartbeats.recovered()
@@ -227,7 +243,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     async claim({ key, value, version }: StoredRecord) {
       const document = decodeDocument(key, value)
       const entry = kinds.get(kindPrefix(key))
-      if (inFlight.has(key)) return 'gone'
+      if (inFlight.has(key) || !windDown.allows(entry?.kind, key)) return 'gone'
       if (entry === undefined || !entry.kind.accepts(document.state, document, key))
         return 'foreign'
       const lane = laneOf(entry, document)
@@ -254,6 +270,14 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     get isDraining() {
       return draining
     },
+    windDown() {
+      windDown.hasBegun = true
+      poller.pollIn(windDownPollMs)
+    },
+    mustRelease: (key) =>
+      draining || (windDown.hasBegun && !windDown.allows(kinds.get(kindPrefix(key))?.kind, key)),
+    seekAwaited: () => (windDown.hasBegun ? poller.pollIn(0) : undefined),
+    interruptIfClosed: (key, error) => windDown.interruptIfClosed(key, error),
     add<State, Outcome>(kind: DecisionKind<State, Outcome>) {
       setKind(kinds, kind as unknown as KindEntry['kind'])
       poller.wake()
@@ -269,13 +293,15 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       id: string,
       stateOf: (isOwned: boolean) => State,
       dueInMs = 0,
+      isAwaited = false,
     ): Promise<Begun<State, Outcome>> {
       const key = prefix + id
       const entry = kinds.get(prefix)
       if (entry === undefined || (draining && !entry.kind.opensWhileDraining))
         throw new ClosedError('the runner is stopping and accepts no new work')
       for (;;) {
-        const isOwned = dueInMs === 0 && poller.isStarted() && hasFreeSlot(entry, 'ordinary')
+        const runsHere = poller.isStarted() && (isAwaited || windDown.allows(entry.kind, key))
+        const isOwned = dueInMs === 0 && runsHere && hasFreeSlot(entry, 'ordinary')
         const fresh = { format: 2, status: 'open', requests: [], stamp: stamp() } as const
         if (isOwned) {
           const document = { ...fresh, epoch: 1, owner, state: stateOf(true) }
@@ -284,10 +310,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         } else {
           const document = { ...fresh, epoch: 0, state: stateOf(false) }
           // A runner that is merely full takes the decision when a slot frees up. One that does not poll must wake others.
-          const writeOptions = {
-            dueInMs,
-            wakes: dueInMs === 0 && (draining || !poller.isStarted()),
-          }
+          const writeOptions = { dueInMs, wakes: dueInMs === 0 && (draining || !runsHere) }
           if ((await writeDocument(options, key, document, 'absent', writeOptions)) !== undefined) {
             index.record(entry.kind, key, document)
             if (dueInMs === 0) poller.markWorkAvailable()
@@ -363,10 +386,15 @@ function moveSlot({ busy }: KindEntry, slot: Slot, lane: Lane): void {
   slot.lane = lane
 }
 
-function countFreeSlots(entries: Iterable<KindEntry>, lane: Lane): number {
+function countFreeSlots(
+  entries: Iterable<KindEntry>,
+  lane: Lane,
+  isSought: (entry: KindEntry) => boolean,
+): number {
   let free = 0
-  for (const { kind, busy } of entries)
-    if (lane === 'ordinary' || kind.isRecovery) free += Math.max(0, kind.concurrency - busy[lane])
+  for (const entry of entries)
+    if ((lane === 'ordinary' || entry.kind.isRecovery) && isSought(entry))
+      free += Math.max(0, entry.kind.concurrency - entry.busy[lane])
   return free
 }
 

@@ -48,9 +48,13 @@ export function createRunnerDrain(): RunnerDrain {
 
 function createRunnerPart(node: HoldfastNode): NodeRunner {
   const { runtime, observer } = node
-  const runner = openOnce(async () =>
-    decisionRunner({ runtime, records: await node.port('records'), observer }),
-  )
+  let current: DecisionRunner | undefined
+  let isWindingDown = false
+  const runner = openOnce(async () => {
+    current = decisionRunner({ runtime, records: await node.port('records'), observer })
+    if (isWindingDown) current.windDown()
+    return current
+  })
   const calls = trackCalls(node, 'the sender of transactions, webhooks and messages')
   const lifecycle = createLifecycle('the runner of decisions', {
     async drain(drainMs) {
@@ -69,6 +73,10 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
   return {
     ...lifecycle.running,
     runner,
+    windDown() {
+      isWindingDown = true
+      current?.windDown()
+    },
     admit: (call) =>
       stopping.aborted
         ? Promise.reject(stopping.reason)

@@ -57,6 +57,8 @@ export interface Poller {
   isStarted(): boolean
   /** Polls soon, because work may be available. */
   wake(): void
+  /** Like `wake`, but without its backoff. */
+  pollIn(delayMs: number): void
   /** Records that a decision was stored without an owner because no slot was free. */
   markWorkAvailable(): void
   /** Polls when a released decision becomes due. */
@@ -253,6 +255,10 @@ export function createPoller(options: PollerOptions): Poller {
     },
     isStarted: () => unwatch !== undefined,
     wake,
+    pollIn(delayMs) {
+      hasMore = true
+      pollAt(clock.monotonicMs() + delayMs)
+    },
     markWorkAvailable() {
       hasMore = true
     },

@@ -93,6 +93,7 @@ export class Coordinator {
       ({ state }) => state?.parked !== undefined && state.endedAtMs === undefined,
     )
     this.waiters = completionWaiters({
+      onPolling: runner.seekAwaited,
       runtime: node.runtime,
       isLocal: (key) => runner.owned(key) !== undefined,
       async read(key) {
@@ -101,6 +102,7 @@ export class Coordinator {
       },
     })
     this.decisionWaiters = completionWaiters({
+      onPolling: runner.seekAwaited,
       runtime: node.runtime,
       isLocal: (key) => runner.owned(key) !== undefined && !runner.owned(key)?.outcome,
       async read(key) {
@@ -169,6 +171,7 @@ export class Coordinator {
     plan: CommitPlan,
     id: string,
     { input, checked }: Pick<CommitState, 'input' | 'checked'>,
+    isAwaited: boolean,
   ): Promise<void> {
     const { runtime, observer } = this.#node
     const {
@@ -179,22 +182,27 @@ export class Coordinator {
     const steps = await initialBranches(plan, { input, checked })
     const span = { kind: 'producer', attributes: { name, id, version } } as const
     const opened = await observer.span(`begin ${name}`, span, ({ traceparent, tracestate }) =>
-      this.#runner.open(this.#decisionKind(plan), id, (isOwned) =>
-        withTargetHashes(plan, {
-          format: 2,
-          secret: plan.joins && runtime.random.id('commit-secret'),
-          gid: randomGid(runtime),
-          way: protocolName,
-          name,
-          version,
-          input,
-          checked,
-          traceparent,
-          tracestate,
-          startedAtMs: runtime.clock.wallMs(),
-          steps,
-          xid: isOwned ? newXid(runtime, 1) : undefined,
-        }),
+      this.#runner.open(
+        this.#decisionKind(plan),
+        id,
+        (isOwned) =>
+          withTargetHashes(plan, {
+            format: 2,
+            secret: plan.joins && runtime.random.id('commit-secret'),
+            gid: randomGid(runtime),
+            way: protocolName,
+            name,
+            version,
+            input,
+            checked,
+            traceparent,
+            tracestate,
+            startedAtMs: runtime.clock.wallMs(),
+            steps,
+            xid: isOwned ? newXid(runtime, 1) : undefined,
+          }),
+        0,
+        isAwaited,
       ),
     )
     const before = opened.status === 'found' ? opened.decision.state : null
@@ -229,6 +237,7 @@ export class Coordinator {
       retainMs: protocol.retainMs,
       groupsCommits: protocolName === 'TCC' && steps.some(({ remote }) => remote),
       opensWhileDraining: true,
+      waiters: [this.waiters, this.decisionWaiters],
       listingOf: commitListing,
       isRecovery: ({ xid }) => xid !== undefined,
       accepts: (state, { epoch, requests }, key) => {
@@ -262,7 +271,7 @@ export class Coordinator {
     const plan = (adopted ?? defined) as CommitPlan
     this.#reachable.delete(ownership.key)
     if (!isNew && matches) requireReadableValues(plan, ownership.state)
-    const round = new Round(this.#node, plan, ownership, this.#runner.deadlines)
+    const round = new Round(this.#node, plan, ownership, this.#runner)
     const span = childSpanOptions(ownership.state, 'consumer', { name, id: round.id, version })
     round.onDecided = () => {
       this.decisionWaiters.onFinished(ownership.key, ifDecided(ownership))

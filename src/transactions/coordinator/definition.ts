@@ -112,6 +112,28 @@ export function defineCoordinated<Step extends object>(
     checkOptionNames(node, callSubject, callOptions, runOptionNames)
     requireOneOf('until', callOptions?.until ?? 'ended', ['decided', 'ended'])
   }
+  async function begin(
+    input: unknown,
+    callOptions: BeginOptions | undefined,
+    isAwaited: boolean,
+  ): Promise<{ readonly id: string }> {
+    requireIndependent(label, callOptions)
+    requireCallOptions(callOptions)
+    const { id = newId() } = callOptions ?? {}
+    requireText('id', id, 200)
+    // Copy the input now, because the caller may change it while this call waits.
+    const newest = part.newest(name)
+    const stored: unknown = JSON.parse(
+      canonicalJson(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
+    )
+    return admit(async () => {
+      const coordinator = await part.activate(name)
+      const checked = await coordinator.validateInput(newest, id, stored)
+      await newest.protocol.check?.()
+      await coordinator.begin(newest, id, { input: stored, checked }, isAwaited)
+      return { id }
+    })
+  }
   const transaction: CoordinatedTransaction<Step> = {
     ...commitOperator(node, name, readerOf, (state) =>
       (part.planOf(name, state.version) ?? plan).protocol.showsCommit?.(state),
@@ -125,27 +147,10 @@ export function defineCoordinated<Step extends object>(
       addStep(node, plan, names, { name: stepName, step, isList: true })
       return transaction
     },
-    async begin(input, callOptions) {
-      requireIndependent(label, callOptions)
-      requireCallOptions(callOptions)
-      const { id = newId() } = callOptions ?? {}
-      requireText('id', id, 200)
-      // Copy the input now, because the caller may change it while this call waits.
-      const newest = part.newest(name)
-      const stored: unknown = JSON.parse(
-        canonicalJson(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
-      )
-      return admit(async () => {
-        const coordinator = await part.activate(name)
-        const checked = await coordinator.validateInput(newest, id, stored)
-        await newest.protocol.check?.()
-        await coordinator.begin(newest, id, { input: stored, checked })
-        return { id }
-      })
-    },
+    begin: (input, callOptions) => begin(input, callOptions, false),
     async run(input, callOptions) {
       requireOptions('options', callOptions)
-      return runTransaction(target, transaction, input, callOptions)
+      return runTransaction(target, { begin, wait: transaction.wait }, input, callOptions)
     },
     async wait(id, waitOptions?: UntilOptions) {
       requireText('id', id, 200)

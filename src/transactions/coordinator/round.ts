@@ -8,9 +8,9 @@ import { InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseWith } from '../../ports/schema.ts'
 import type { Serializer } from '../../ports/values/serializer.ts'
+import type { DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
-import type { Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Joins } from '../joins/join-options.ts'
 import { type StepError, stepErrorFields, toStepError, withFailure } from '../saga/state.ts'
 import { type AttemptResult, attemptStep, resultLengthMax } from '../saga/step-attempt.ts'
@@ -98,7 +98,7 @@ export class Round {
   #lastSave: Promise<void> | undefined
   /** The first vote against. */
   #veto: string | undefined
-  readonly #deadlines: Deadlines
+  readonly #runner: DecisionRunner
   /** The monotonic deadline of the vote. */
   readonly #voteEndMs: number
   /** Calls in flight. The ownership itself has only one listener. */
@@ -108,7 +108,7 @@ export class Round {
     node: HoldfastNode,
     plan: RoundPlan,
     ownership: Round['ownership'],
-    deadlines: Deadlines,
+    runner: DecisionRunner,
   ) {
     const { clock } = node.runtime
     const { timeoutMs = Number.POSITIVE_INFINITY } = plan.options
@@ -117,7 +117,7 @@ export class Round {
     this.ownership = ownership
     this.id = idOf(ownership.key)
     this.state = cloneState(ownership.state)
-    this.#deadlines = deadlines
+    this.#runner = runner
     this.#voteEndMs =
       clock.monotonicMs() + timeoutMs - Math.max(0, clock.wallMs() - ownership.state.startedAtMs)
     ownership.heed(() => this.#notify())
@@ -233,7 +233,7 @@ export class Round {
       : this.finishTimeoutMs
     const limits = {
       clock,
-      deadlines: this.#deadlines,
+      deadlines: this.#runner.deadlines,
       timeoutMs: Math.min(this.timeoutMsOf(index), remainingMs),
       ownership: this.#ownershipView(),
       values: isVote ? this.definitionOf(index)?.values : undefined,
@@ -244,13 +244,20 @@ export class Round {
     return node.observer.span(
       `${phase} ${plan.name}.${this.definitionOf(index)?.name ?? 'branch'}`,
       { attributes },
-      async (span) => {
+      async (span): Promise<AttemptResult> => {
         const attempt = await attemptStep(
           (limit) => work(this.#context(step, isVote, limit), limit.atMs),
           limits,
         )
         span.set('ending', attempt.kind)
         step.endedAtMs = clock.wallMs()
+        // A vote is never repeated, so its failure counts even during a stop.
+        if (
+          attempt.kind === 'failed' &&
+          !isVote &&
+          this.#runner.interruptIfClosed(this.ownership.key, attempt.thrown)
+        )
+          return { kind: 'cut' }
         if (attempt.kind === 'failed') this.#recordFailure(step, phase, attempt.error)
         if (attempt.kind === 'failed' && !isVote)
           this.retryAfterMs = Math.max(this.retryAfterMs, retryAfterMsOf(attempt.thrown))

@@ -95,13 +95,16 @@ export function createSagaEngine(
     const id = idOf(ownership.key)
     const localWaitMaxMs = (plan.ttlMs ?? ttlMs) / 2
     const { deadlines } = runner
-    const isDraining = (): boolean => runner.isDraining
+    // It stays true even if a caller starts to wait, because a batch may have skipped items by then.
+    let isLeaving = false
+    const isDraining = (): boolean => (isLeaving ||= runner.mustRelease(ownership.key))
     const execution: Execution = {
       runtime,
       observer,
       deadlines,
       inputs,
       isDraining,
+      interruptIfClosed: (error) => runner.interruptIfClosed(ownership.key, error),
       hasSlot: (state) => !decisionOf({ state }) || runner.beginFollowUp(ownership.key),
       parked,
       saved,
@@ -141,7 +144,7 @@ export function createSagaEngine(
   async function open(
     name: string,
     input: unknown,
-    { id: requestedId }: RunOptions,
+    { id: requestedId, isAwaited }: RunOptions,
   ): Promise<string> {
     if (closed && !opensWhileDraining) throw new ClosedError('the saga engine is closed')
     const plan = registry.newest(name)
@@ -178,7 +181,7 @@ export function createSagaEngine(
         // If this process owns the saga from the start, the first intent goes into the same write.
         const stateOf = (isOwned: boolean): SagaState =>
           isOwned ? withFirstIntent(plan, state, text) : state
-        return runner.open(kind, id, stateOf)
+        return runner.open(kind, id, stateOf, 0, isAwaited)
       },
     )
     if (opened.status === 'found') {
@@ -239,6 +242,7 @@ export function createSagaEngine(
         groupsCommits: newest.steps.some(({ remote }) => remote),
         work: runSaga,
         listingOf: sagaListing,
+        waiters: waiters.awaited,
         left: waiters.left,
       }
       if (!kinds.has(name) && newest.parkedRetryMs !== undefined)

@@ -318,18 +318,23 @@ function createMethods(
     stopping: sagas.stopping,
     newId: sagas.newId,
   }
+  async function begin(
+    input: unknown,
+    runOptions: BeginOptions | undefined,
+    isAwaited: boolean,
+  ): Promise<{ readonly id: string }> {
+    requireBeginOptions(runOptions)
+    requireIndependent(`saga "${name}"`, runOptions)
+    checkOptionNames(node, subject, runOptions, runOptionNames)
+    const id = runOptions?.id
+    return admit(() => defined.begin(input, id === undefined ? { isAwaited } : { id, isAwaited }))
+  }
   const methods: SagaMethods = {
     async run(input: unknown, runOptions?: BeginOptions & UntilOptions) {
       requireBeginOptions(runOptions)
-      return runTransaction(target, methods, input, runOptions) as never
+      return runTransaction(target, { begin, wait: methods.wait }, input, runOptions) as never
     },
-    async begin(input, runOptions) {
-      requireBeginOptions(runOptions)
-      requireIndependent(`saga "${name}"`, runOptions)
-      checkOptionNames(node, subject, runOptions, runOptionNames)
-      const id = runOptions?.id
-      return admit(() => defined.begin(input, id === undefined ? {} : { id }))
-    },
+    begin: (input, runOptions) => begin(input, runOptions, false),
     async wait(id: string, waitOptions?: UntilOptions) {
       requireText('id', id, 200)
       requireWaitOptions(waitOptions)

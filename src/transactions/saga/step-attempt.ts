@@ -39,8 +39,10 @@ export interface AttemptOptions {
   isCancelled(): boolean
 }
 
-/** `cut` means that the attempt was interrupted from outside. It may have taken effect. */
-export type AttemptResult = (StepResult & { readonly thrown?: unknown }) | { readonly kind: 'cut' }
+/** `cut` means that the attempt was interrupted from outside. It may have taken effect. `isGraceful`: it is no sign of a crash. */
+export type AttemptResult =
+  | (StepResult & { readonly thrown?: unknown })
+  | { readonly kind: 'cut'; readonly isGraceful?: true }
 
 export async function attemptStep(
   work: (limit: AttemptLimit) => unknown,

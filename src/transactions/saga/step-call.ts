@@ -33,6 +33,7 @@ import {
   type Move,
   mustGoForward,
   nextMove,
+  recordHandover,
   recordInterruption,
   recordRunResult,
   recordUndoResult,
@@ -50,6 +51,8 @@ export interface Execution extends ArgumentSource {
   readonly localWaitMaxMs: number
   /** Whether to release the saga at the next step. */
   isDraining(): boolean
+  /** Whether the node's stop has caused this error. If so, the saga is released at the next step. */
+  interruptIfClosed(error: unknown): boolean
   /** Whether the saga may continue here from this state. Once it is decided, it may need another slot. */
   hasSlot(state: SagaState): boolean
   /** Called after progress has been stored. */
@@ -120,6 +123,8 @@ export async function performStep(
     if (result === undefined) throw error
   }
   if (result === undefined) throw new Error('an observer did not run the work of its span')
+  if (result.kind === 'failed' && execution.interruptIfClosed(result.thrown))
+    return { kind: 'cut', isGraceful: true }
   if (result.kind === 'failed' && !attempt.isCalled) {
     return { ...result, error: { ...result.error, outcome: 'not-applied', isBeforeCall: true } }
   }
@@ -169,6 +174,7 @@ export function applyResult(
     nested.size === 0
       ? before
       : { ...before, nested: { ...before.nested, ...Object.fromEntries(nested) } }
+  if (result.kind === 'cut' && result.isGraceful) return recordHandover(state, index)
   if (result.kind === 'cut') return recordInterruption(plan, state, index, nowMs)
   if (result.kind === 'derived') return recordDerived(state, index, result.derived)
   if (result.kind === 'ongoing')

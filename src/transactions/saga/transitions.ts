@@ -197,6 +197,15 @@ function interruptBatch(step: StepState): StepState {
   return { ...step, items: step.items.map((item, at) => (batch.has(at) ? interrupt(item) : item)) }
 }
 
+/** Ends an attempt that a graceful shutdown made fail. It counts neither as a failure nor as a crash. */
+export function recordHandover(state: SagaState, index: number): SagaState {
+  return withStep(state, index, (step) =>
+    step.status === 'running'
+      ? { ...step, status: 'waiting', doubt: true }
+      : { ...step, undoEnded: step.undoAttempts ?? 0 },
+  )
+}
+
 export function recordInterruption(
   plan: SagaPlan,
   before: SagaState,

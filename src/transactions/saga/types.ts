@@ -101,6 +101,8 @@ export interface SagaHandle<Input, Results> {
 }
 
 export interface RunOptions {
+  /** The caller is about to wait for the saga, so a stopping node still runs it. */
+  readonly isAwaited?: boolean
   /** 1 to 200 characters. Makes it idempotent. Default: a random one, so a retry begins another. */
   readonly id?: string
   readonly signal?: AbortSignal

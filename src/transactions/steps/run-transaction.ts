@@ -17,16 +17,25 @@ export interface RunTarget {
   newId(): string
 }
 
+interface Runnable<End> extends Pick<Durable<unknown, End>, 'wait'> {
+  /** @param isAwaited a stopping node still runs it. */
+  begin(
+    input: unknown,
+    options: BeginOptions | undefined,
+    isAwaited: boolean,
+  ): Promise<{ readonly id: string }>
+}
+
 export async function runTransaction<End>(
   { runtime, name, label, stopping, newId }: RunTarget,
-  transaction: Pick<Durable<unknown, End>, 'begin' | 'wait'>,
+  transaction: Runnable<End>,
   input: unknown,
   options: (BeginOptions & UntilOptions) | undefined,
 ): Promise<End> {
   const signal = options?.signal
   if (signal?.aborted) throw new CancelledError('aborted before it began', { cause: signal.reason })
   if (stopping.aborted) throw new ClosedError(`the node is stopping, so ${label} cannot run`)
-  const { id } = await (signal ? beginUntilAborted() : transaction.begin(input, options))
+  const { id } = await (signal ? beginUntilAborted() : transaction.begin(input, options, true))
   return transaction.wait(id, options).catch((cause: unknown) => {
     if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
     const message = `${label} with id "${id}" has started and continues in the background; call wait(id) for its result`
@@ -37,7 +46,7 @@ export async function runTransaction<End>(
   function beginUntilAborted(): Promise<{ readonly id: string }> {
     const id = options?.id ?? newId()
     const begin = () =>
-      transaction.begin(input, options?.id === undefined ? { ...options, id } : options)
+      transaction.begin(input, options?.id === undefined ? { ...options, id } : options, true)
     return limitCall(runtime, { subject: label, signal, outcome: 'unknown' }, begin).catch(
       (cause: unknown) => {
         if (!signal?.aborted || outcomeOf(cause) !== 'unknown') throw cause

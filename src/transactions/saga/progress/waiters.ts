@@ -1,7 +1,10 @@
 /**
  * Lets callers wait for the end of a saga, or for its decision: the start of its rollback, or the success of its pivot.
  */
-import { completionWaiters } from '../../../primitives/decision/completion-waiters.ts'
+import {
+  type AwaitedKeys,
+  completionWaiters,
+} from '../../../primitives/decision/completion-waiters.ts'
 import type { DecisionRunner } from '../../../primitives/decision/decision-runner.ts'
 import type { Decisions } from '../../../primitives/decision/types.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -23,6 +26,7 @@ interface Decided {
 }
 
 interface SagaWaiters extends Pick<SagaEngine, 'wait' | 'waitForDecision'> {
+  readonly awaited: readonly AwaitedKeys[]
   result(name: string, id: string): Promise<SagaOutcome<unknown> | undefined>
   saved(ownership: SagaOwnership): void
   left(ownership: SagaOwnership): void
@@ -39,6 +43,7 @@ export function createSagaWaiters(
   const waitersFor = (reached: typeof endOf) =>
     completionWaiters({
       runtime,
+      onPolling: runner.seekAwaited,
       isLocal(key) {
         const ownership = runner.owned(key) as SagaOwnership | undefined
         return ownership !== undefined && (reached === endOf || !reached(ownership))
@@ -52,6 +57,7 @@ export function createSagaWaiters(
     toSagaOutcome(decided, decided.state, readerOf(decided.state))
 
   return {
+    awaited: [ends, decisions],
     wait: (name, id, signal, readerOf) =>
       ends.wait(keyOf(name, id), signal).then((ended) => toOutcome(ended, readerOf)),
     async waitForDecision(name, id, signal, readerOf) {
