@@ -5,6 +5,7 @@
  */
 
 import { ClosedError, LeaseLostError } from '../../errors.ts'
+import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import type { Deadline } from '../../runtime/lifecycle/deadlines.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import type { CommitDelay } from './commit-delay.ts'
@@ -107,7 +108,12 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
   stop(reason: Error): void {
     if (this.stopped !== undefined) return
     this.stopped = reason
-    this.#listener?.()
+    this.#notify()
+  }
+
+  /** The listener aborts the signals of user code, which must not see the context of a request that cancels it. */
+  #notify(): void {
+    if (this.#listener !== undefined) withoutContext(this.#context.runtime.timers, this.#listener)
   }
 
   reached(nowMs: number): void {
@@ -185,7 +191,7 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
       this.#recordWrite(version, this.#document, sentAtMs, true)
       return true
     })
-    if (this.requests.length > before) this.#listener?.()
+    if (this.requests.length > before) this.#notify()
   }
 
   async #decide(

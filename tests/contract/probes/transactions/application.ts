@@ -1,14 +1,15 @@
 /**
  * What the application brings to a transaction: its own pool, and another service.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { createPool } from 'mysql2/promise'
 import pg from 'pg'
 import { saga } from '../../../../src/transactions/index.ts'
-import { check, gate, pause, succeeds } from '../../harness/checks.ts'
+import { check, eventually, gate, pause, succeeds, watch } from '../../harness/checks.ts'
 import type { Scene } from '../../harness/scene.ts'
-import { drivers } from '../../harness/servers.ts'
+import { drivers, query } from '../../harness/servers.ts'
 import type { Limit, Setup } from '../../probe.ts'
 
 const ignore = () => {}
@@ -25,6 +26,35 @@ export function databaseOf({ scene, url }: Pick<Setup, 'scene' | 'url'>) {
     scene.defer(() => void pool.end().catch(ignore))
     return drivers[scene.engine](pool)
   })
+}
+
+/** The end of a case can interrupt a commit. A branch that stayed prepared would hold back the topics on the shared server. */
+export function rollBackPreparedAtEnd(scene: Scene, prefix: string) {
+  const ask = (sql: string) => query(scene.url, sql)
+  async function rollbacks(): Promise<string[]> {
+    if (scene.engine === 'mysql')
+      return (await ask('XA RECOVER'))
+        .filter(({ data }) => `${data}`.startsWith(prefix))
+        .map(
+          ({ data, gtrid_length: at, formatID }) =>
+            `XA ROLLBACK '${data.slice(0, at)}', '${data.slice(at)}', ${formatID}`,
+        )
+    // A branch that is still open may be about to prepare.
+    await ask(
+      `SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE application_name LIKE '${prefix}%'`,
+    )
+    const rows = await ask(`SELECT gid FROM pg_prepared_xacts WHERE gid LIKE '${prefix}%'`)
+    return rows.map(({ gid }) => `ROLLBACK PREPARED '${gid}'`)
+  }
+  async function rollBack() {
+    // MySQL lets nobody else end a branch while its connection is open.
+    for (const { link } of scene.processes) link.cut()
+    await eventually(
+      async () => (await Promise.allSettled((await rollbacks()).map(ask))).length === 0,
+      'a branch stayed prepared',
+    )
+  }
+  scene.once(`rollback of ${prefix}`, () => scene.defer(rollBack))
 }
 
 const accept: RequestListener = (request, response) =>
@@ -65,6 +95,19 @@ export async function callFromDrainedStep(scene: Scene) {
   await succeeds(stop, 'stop()')
   await scene.start()
   await scene.entered('nested')
+}
+
+export async function cancelFromAnotherRequest(scene: Scene) {
+  const own = await scene.start()
+  const request = new AsyncLocalStorage()
+  const seen = []
+  scene.block('first')
+  watch(own.run('first'))
+  const { signal } = await scene.entered('first')
+  signal.addEventListener('abort', () => seen.push(request.getStore()))
+  await request.run('operator', () => own.feature.cancel('first', 'not needed'))
+  await eventually(() => seen.length > 0, 'the signal did not abort')
+  check(seen[0] === undefined, 'an abort listener saw the context of cancel()')
 }
 
 /** What the stop has cut short must be due at once. */

@@ -4,9 +4,17 @@ import {
   threePhaseCommit,
   twoPhaseCommit,
 } from '../../../../src/transactions/index.ts'
+import { branchPrefix } from '../../../../src/transactions/two-phase-commit/resources.ts'
 import { check, eventually } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
-import { callFromDrainedStep, databaseOf, handOverStuckWork, service } from './application.ts'
+import {
+  callFromDrainedStep,
+  cancelFromAnotherRequest,
+  databaseOf,
+  handOverStuckWork,
+  rollBackPreparedAtEnd,
+  service,
+} from './application.ts'
 import { begin, commit, durable, inVersions, timeoutMs } from './durable.ts'
 
 const defineTcc =
@@ -23,15 +31,19 @@ const defineTcc =
     )
 
 const defineCommit = (protocol, more) => (setup) =>
-  inVersions(setup.version, (options) =>
-    protocol(setup.node, 'transfer', { ...options, ...more, timeoutMs }).step(
+  inVersions(setup.version, (options) => {
+    rollBackPreparedAtEnd(
+      setup.scene,
+      branchPrefix(setup.node.namespace, 'transfer', options.version),
+    )
+    return protocol(setup.node, 'transfer', { ...options, ...more, timeoutMs }).step(
       `debit-${options.version}`,
       {
         database: databaseOf(setup),
         run: ({ id }, { signal }) => setup.callback(id, signal),
       },
-    ),
-  )
+    )
+  })
 
 export const probes = [
   probe({
@@ -41,6 +53,7 @@ export const probes = [
     engines: ['postgres', 'mysql'],
     define: defineTcc('try'),
     run: commit,
+    cases: { 'context/cancel': cancelFromAnotherRequest },
   }),
   probe({
     name: 'TCC',

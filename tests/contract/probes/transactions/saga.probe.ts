@@ -2,7 +2,7 @@ import { refuse } from '../../../../src/index.ts'
 import { findTransactions, saga } from '../../../../src/transactions/index.ts'
 import { check, eventually, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
-import { callFromDrainedStep, handOverStuckWork } from './application.ts'
+import { callFromDrainedStep, cancelFromAnotherRequest, handOverStuckWork } from './application.ts'
 import { begin, commit, durable, inVersions, timeoutMs } from './durable.ts'
 
 const define = ({ node, version, callback, observe }) =>
@@ -25,6 +25,7 @@ export const probes = [
     define,
     run: begin,
     cases: {
+      'context/cancel': cancelFromAnotherRequest,
       'shutdown/from a step': callFromDrainedStep,
       'shutdown/handover': handOverStuckWork,
       async 'deadlines/timeoutMs'(scene) {
