@@ -36,6 +36,7 @@ import {
   type IdempotentKeys,
 } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
+import { limitAfterWork } from './limit-after-work.ts'
 import { createResponseStore, type ResponseStore } from './response-store.ts'
 
 export interface IdempotencyOptions {
@@ -268,9 +269,11 @@ function createIdempotency(
         waitMs === 0 ? signal : anySignal([lifecycle.stopping, signal].flatMap(toList))
       const key = keyOf(id)
       const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
-      return opened.run<Response>(key, keyRequest, (attempt) =>
-        observer.span(`run ${name}`, { attributes: { name, id } }, () =>
-          work(toPublicAttempt(key, attempt, responses, values)),
+      return limitAfterWork(runtime, { subject: runSubject, signal }, work, (watched) =>
+        opened.run<Response>(key, keyRequest, (attempt) =>
+          observer.span(`run ${name}`, { attributes: { name, id } }, () =>
+            watched(toPublicAttempt(key, attempt, responses, values)),
+          ),
         ),
       )
     } finally {

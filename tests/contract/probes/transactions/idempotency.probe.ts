@@ -42,6 +42,23 @@ export const probes = [
         await succeeds(node.stop({ drainMs: 120_000 }), 'stop() with a waiting call')
         await eventually(() => call.error?.outcome === 'not-applied', 'the wait did not end')
       },
+      async 'deadlines/silent after the work'(scene) {
+        const { link, feature } = await scene.warm()
+        const caller = new AbortController()
+        const call = watch(
+          execute(feature, 'left', { signal: caller.signal }, async () => {
+            link.hold()
+            caller.abort()
+          }),
+        )
+        await eventually(() => caller.signal.aborted, 'the work did not run')
+        await eventually(() => call.error?.outcome === 'unknown', 'the call did not leave', 2_400)
+        link.heal()
+        const { status } = await feature.run('left', { id: 'left' }, async () => {}, {
+          waitMs: 20_000,
+        })
+        check(status === 'replayed', 'the response was not stored behind the caller')
+      },
       async 'deadlines/late claim'(scene) {
         const { link, feature } = await scene.warm()
         link.hold()
