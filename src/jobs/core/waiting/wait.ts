@@ -23,6 +23,7 @@ import type { JobEnd, JobUpdate } from '../types.ts'
 import { decodeAttempt } from '../worker/lease-format.ts'
 import { readThroughOutage } from './retried-reads.ts'
 import type { JobSnapshot, StatusListener, StatusPoller } from './status-poller.ts'
+import { getWindDown } from './wind-down.ts'
 
 export interface WaitContext
   extends Pick<
@@ -84,6 +85,9 @@ function subscribe(
   const release = context.keepExpired(store)
   let unsubscribe = context.poller.subscribe(store, id, listener)
   closed.addEventListener('abort', change.notify, { once: true })
+  const { kind, node } = context.options
+  const windDown = kind === 'workflow' ? getWindDown(node) : undefined
+  windDown?.addWaiter()
 
   /** The wait for the outbox ends early if the job appears, the caller aborts, or the feature stops. */
   async function lookUp(): Promise<JobSnapshot | string | undefined> {
@@ -155,6 +159,7 @@ function subscribe(
       }
     },
     stop() {
+      windDown?.removeWaiter()
       release()
       unsubscribe()
       closed.removeEventListener('abort', change.notify)

@@ -101,6 +101,11 @@ export class JobExecutor {
     for (const leased of this.#leased.keys()) leased.drain()
   }
 
+  /** Starts new jobs again after `drain`. Those that were told to drain are still released, and can then be taken again. */
+  resume(): void {
+    this.#isDraining = false
+  }
+
   /**
    * Stops all work and releases its jobs. A job gets its attempt refunded. A workflow run does not, because its count shows
    * that steps were interrupted.

@@ -17,6 +17,7 @@ import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import type { JobClient, WorkerOptions } from '../internal-types.ts'
 import { getStoreClient } from '../store/store-client.ts'
+import { getWindDown } from '../waiting/wind-down.ts'
 import { registerWorker } from './dispatcher.ts'
 import { JobExecutor } from './executor.ts'
 import { createFetchPlanner, type FetchRequest, retryMaxMs } from './fetch-planner.ts'
@@ -95,6 +96,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
   return {
     role: kind === 'job' ? 'source' : 'worker',
     ...lifecycle.running,
+    ...(kind === 'workflow' && { windDown: () => getWindDown(node).begin() }),
     quiesce() {
       drained ??= running?.drain() ?? Promise.resolve()
       if (running?.executor.isIdle) void presence?.delete(announced.id)
@@ -183,18 +185,31 @@ function startWorker(
   /** Set from the start of a graceful shutdown. The worker then only sends the writes of its remaining jobs. */
   let onDrained: (() => void) | undefined
 
+  const windDown = kind === 'workflow' ? getWindDown(node) : undefined
   const shared = shareSlots(node, name, {
     slotsInUse: () => executor.slotsInUse,
     wake: () => onLocal.ready(),
   })
   const concurrency = (): number => announced.concurrency - (shared?.usedByOthers() ?? 0)
   const mayFetch = (): boolean =>
-    onDrained === undefined && !isRecovering && !planner.mustWaitForStarts(executor.startingCount)
+    onDrained === undefined &&
+    !windDown?.isPaused &&
+    !isRecovering &&
+    !planner.mustWaitForStarts(executor.startingCount)
 
   function onChange(): void {
     registration.wake()
     if (onDrained) shared?.wakeOthers()
     if (onDrained && executor.isIdle && !isRecovering && !isInFlight) onDrained()
+  }
+
+  function onWindDownChange(): void {
+    if (onDrained) return
+    if (windDown?.isPaused) executor.drain()
+    else {
+      executor.resume()
+      onLocal.ready()
+    }
   }
 
   function onFailure(error: unknown): void {
@@ -278,6 +293,7 @@ function startWorker(
     store.watch(name, 'interrupted', onLocal.interrupted),
     client.internals.localNotifications.add((notification) => onLocal[notification]()),
   ]
+  if (windDown) subscriptions.push(windDown.changes.add(onWindDownChange))
 
   return {
     executor,
