@@ -13,6 +13,7 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { toJobError, withUnknownOutcome } from '../core/values.ts'
+import { isCausedByClosed } from '../core/worker/causes.ts'
 import { shortProcessName } from '../core/worker/lease-format.ts'
 import type { ConsumerConfig } from './consumer-config.ts'
 import { readInput } from './context.ts'
@@ -42,6 +43,12 @@ export async function storeFailure(
   const { node, name } = client.options
   const { attemptsMax = config.attemptsMax } = claim
   const { id, attempt } = claim.job
+  if (claim.isDraining && finalOutcome === undefined && isCausedByClosed(thrown)) {
+    // The shutdown has refused one of the handler's calls, so the attempt is refunded.
+    node.observer.event('jobInterrupted', { kind: 'job', name, id, ...errorFields(thrown) })
+    await claim.release(0, { attempt: attempt - 1 })
+    return
+  }
   const error = toJobError(thrown, finalOutcome)
   const failed: JobEntry = {
     type: 'failed',

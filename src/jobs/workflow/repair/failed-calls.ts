@@ -1,14 +1,14 @@
 /**
  * Finds the calls whose failure has ended a workflow function, so that an operator can retry them.
  */
+
 import type { JobError } from '../../core/types.ts'
+import { listCauses } from '../../core/worker/causes.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { keysMax } from '../replay/difference.ts'
 import type { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
-
-const causesMax = 10_000
 
 /** For an error that no call has caused. */
 export const isRunTimeout = ({ code }: JobError): boolean => code === 'deadline-exceeded'
@@ -46,21 +46,6 @@ function findIgnoredFailures(
     const { endAt = 0 } = history.records.get(key) ?? {}
     return turn === cause.turn && endAt > (record.endAt ?? Infinity) && !turnsWithCalls.has(endAt)
   })
-}
-
-/** The thrown value, and the errors that it wraps. */
-function listCauses(thrown: unknown): unknown[] {
-  const errors = new Set([thrown])
-  try {
-    for (const error of errors) {
-      if (errors.size > causesMax) break
-      const { cause, errors: members } = (error ?? {}) as AggregateError
-      for (const inner of [cause, members].flat()) errors.add(inner)
-    }
-  } catch {
-    // A getter or a proxy threw, so that error names no further cause.
-  }
-  return [...errors]
 }
 
 /** For an error without a cause: the last failure, and concurrent ones that led to no call, as with `Promise.allSettled`. */

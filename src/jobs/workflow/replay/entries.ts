@@ -86,7 +86,7 @@ export interface FailedEntry extends CallEntry {
   readonly startedAtMs?: number
   readonly error: JobError
   readonly retryAtMs?: number
-  /** The attempt was abandoned because the run was parked, so it does not count against `attemptsMax`. */
+  /** The attempt ended because the run was parked or the node was stopping, so it does not count against `attemptsMax`. */
   readonly uncounted?: true
 }
 

@@ -17,7 +17,10 @@ import {
 import type { Span } from '../../../observability/observer.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
+import type { JobError } from '../../core/types.ts'
 import { toJobError, toJournalError, withUnknownOutcome } from '../../core/values.ts'
+import { getWindDown } from '../../core/waiting/wind-down.ts'
+import { isCausedByClosed } from '../../core/worker/causes.ts'
 import type { WorkflowStepContext } from '../flow-types.ts'
 import { attemptsBeforeParking } from '../repair/parked-retry.ts'
 import type { Call } from '../replay/call.ts'
@@ -35,6 +38,8 @@ type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] }
 /** Sagas have the same limits. */
 export const crashesMax = 10
 const attemptsBeforePivot = 5
+/** A stopping node still executes an awaited run, and would otherwise repeat an interrupted step in a tight loop. */
+const retryAfterClosedMs = 1_000
 
 /** Its `signal` is an enumerable property, but is created only when it is read. */
 class StepContext implements WorkflowStepContext {
@@ -183,6 +188,8 @@ export class StepAttempt {
     if (this.#context.claim.stopReason !== undefined) return
     failure ??= this.#recordSuccess(result)
     if (failure === undefined) return
+    if (getWindDown(node).hasBegun && isCausedByClosed(failure.thrown))
+      return this.#recordInterruption(failure.thrown)
     this.#context.client.internals.recorder.count(about.workflow, 'failedAttempts')
     span.set('error.type', toJobError(failure.thrown).name ?? 'Error')
     await this.#recordFailure(failure.thrown)
@@ -285,22 +292,26 @@ export class StepAttempt {
     node.observer.count(name, { name: about.workflow, ending })
   }
 
+  #recordUncounted(error: JobError, retryMs: number): void {
+    const fields = this.#entryFields()
+    const retryAtMs = fields.atMs + retryMs
+    this.#journal.add({ type: 'failed', ...fields, error, retryAtMs, uncounted: true })
+    this.#markEnded('failed')
+  }
+
+  #recordInterruption(thrown: unknown): void {
+    const { node, about, claim } = this.#context
+    const retryMs = claim.isDraining ? 0 : retryAfterClosedMs
+    const fields = { kind: 'workflow', name: about.workflow, id: about.id, retryMs }
+    node.observer.event('jobInterrupted', { ...fields, ...errorFields(thrown) })
+    this.#recordUncounted(toJobError(thrown, 'unknown'), retryMs)
+  }
+
   async #recordFailure(thrown: unknown): Promise<void> {
     const { plan } = this.call
     const { history } = this.#replay
-    if (this.#isAbandoned && !this.isUndo && thrown === this.#replay.blockedStep) {
-      const fields = this.#entryFields()
-      const error = toJobError(thrown)
-      this.#journal.add({
-        type: 'failed',
-        ...fields,
-        error,
-        retryAtMs: fields.atMs,
-        uncounted: true,
-      })
-      this.#markEnded('failed')
-      return
-    }
+    if (this.#isAbandoned && !this.isUndo && thrown === this.#replay.blockedStep)
+      return this.#recordUncounted(toJobError(thrown), 0)
     const isForward = !this.isUndo && !history.isPastPivot
     const attemptsMax =
       (this.isUndo ? undefined : plan.attemptsMax) ??
