@@ -41,12 +41,12 @@ describe('cancel', () => {
     ['wait', true],
   ]) {
     test(`returns ${result} if the run goes on to ${next} before its write`, async (fixture) => {
-      await fixture.deploy(define)
+      const { app } = await fixture.deploy(define)
       const runs = define(fixture.node, { concurrency: 0 })
       await runs.begin(null, { id: 'r' })
       await fixture.pass(500)
       await afterJournalRead(fixture.node, () =>
-        runs.signal('r', 'next', next).then(() => fixture.pass(500)),
+        app.signal('r', 'next', next).then(() => fixture.pass(500)),
       )
       expect(await runs.cancel('r')).toEqual(result)
       expect(await runs.cancel('r')).toEqual(result)
@@ -54,7 +54,7 @@ describe('cancel', () => {
   }
 
   test('returns true if the cancelled run expires before it is read again', async (fixture) => {
-    await fixture.deploy(define)
+    const { app } = await fixture.deploy(define)
     const runs = define(fixture.node, { concurrency: 0 })
     for (const id of ['expires', 'unreadable']) await runs.begin(null, { id })
     await fixture.pass(500)
@@ -67,7 +67,7 @@ describe('cancel', () => {
           return read(parameters[1]).then(() => journal(...parameters))
         }
       })
-    await onSecondRead((id) => runs.wait(id).then(() => runs.discard(id)))
+    await onSecondRead((id) => runs.wait(id).then(() => app.discard(id)))
     expect(await runs.cancel('expires')).toBe(true)
     const cause = new UnavailableError('down')
     await onSecondRead(() => Promise.reject(cause))

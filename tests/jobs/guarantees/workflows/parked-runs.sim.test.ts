@@ -130,7 +130,10 @@ describe('a parked run', () => {
     test(`takes ${command} after a signal that overtakes it`, async (fixture) => {
       const runs = await park(fixture, 'pivot')
       await runs.pause()
-      await afterJournalRead(fixture.node, () => runs.signal('r', 'other'))
+      const { app } = await fixture.deploy((own) =>
+        workflow(own, runs.name, { concurrency: 0 }, nothing),
+      )
+      await afterJournalRead(fixture.node, () => app.signal('r', 'other'))
       expect(await runs[command]('r', 'charge')).toBe(true)
       const run = await runs.find('r')
       expect(run.status).not.toBe('parked')
