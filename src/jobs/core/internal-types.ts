@@ -30,7 +30,7 @@ import type {
   SharedOptions,
 } from './types.ts'
 import type { JobMeta, JobParent, JobValues, StoredEnd } from './values.ts'
-import type { JobSnapshot, StatusPoller } from './waiting/status-poller.ts'
+import type { JobSnapshot, StatusPoller } from './waiting/status-types.ts'
 
 export interface JobClientOptions extends SharedOptions {
   readonly node: HoldfastNode

@@ -5,7 +5,7 @@
  */
 
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { hasEnded } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
@@ -13,37 +13,9 @@ import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { createPageSize, jobLengths } from '../store/page-size.ts'
 import { createMissingWorkerCheck } from './missing-worker.ts'
+import type { JobSnapshot, StatusListener, StatusPoller } from './status-types.ts'
 
-export type JobSnapshot = Pick<StoredJob, 'id' | 'status' | 'attempt' | 'progress' | 'result'> &
-  Partial<Pick<StoredJob, 'createdAtMs' | 'input'>>
-
-export interface StatusListener {
-  /** `false` while the job is being added. Until then, the listener receives only changes made in this process. */
-  isStored: boolean
-  /** If set, a local worker's changes to a job with another input are not delivered, because that may be an earlier job with this id. */
-  input?: string
-  /** The job is not read before this monotonic time. */
-  readFromMs?: number
-  /** Receives `undefined` if the job does not exist. It must not throw. */
-  onSnapshot(job: JobSnapshot | undefined): void
-}
-
-export interface StatusPoller {
-  /** @returns a function that unsubscribes. */
-  subscribe(store: JobStore, id: string, listener: StatusListener): () => void
-  /**
-   * Call this before adding the listener's job.
-   * @returns a function to call once the job is stored.
-   */
-  beforeAdd(listener: StatusListener): () => void
-  pollSoon(): void
-  /**
-   * Suspends polling for a job that a local worker has leased, because that worker publishes its changes.
-   * @returns a function that resumes polling.
-   */
-  markLeased(id: string): () => void
-  publish(job: JobSnapshot): void
-}
+export type { JobSnapshot, StatusListener, StatusPoller }
 
 const pollMaxMs = 500
 /** The time that a worker of this process gets to take a new job, which then needs no read. */
