@@ -1,6 +1,7 @@
 /**
  * Rule 3. `waitMs`, `timeoutMs` and `signal` end a call on time, also if the server is silent. No hidden limit ends it earlier.
  */
+import { setTimeout } from 'node:timers/promises'
 import { check, pause, succeeds, watch, within } from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 import type { Process } from '../harness/scene.ts'
@@ -60,7 +61,7 @@ export const deadlines: Rule = {
         const calls = waitsOf(scene.probe, /Ms$/).map((wait) =>
           succeeds(begin(own, wait, 120_000), `${wait[0]}, with time left,`, 60_000),
         )
-        await Promise.all([...calls, pause(silenceMs).then(own.link.heal)])
+        await Promise.all([...calls, setTimeout(silenceMs).then(own.link.heal)])
       },
     },
     stop: {
