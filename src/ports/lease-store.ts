@@ -129,6 +129,16 @@ export interface LeaseInfo {
   readonly holder: string
   /** 0 or more, by the store's clock. Absent if only the holder's session knows it. */
   readonly remainingMs?: number
+  /** How long ago the lease was granted, by the store's clock. Absent if the store does not record it. */
+  readonly heldMs?: number
+}
+
+/** An entry in the wait queue of a name. It stands for all waiting calls of one process. */
+export interface LeaseWaiterInfo {
+  /** The `holder` of its request. Absent if the store has not recorded it. */
+  readonly holder?: string
+  /** By the store's clock. Absent if the store has not recorded it. */
+  readonly waitedMs?: number
 }
 
 export interface LeaseInspection {
@@ -148,6 +158,9 @@ export interface LeaseInspection {
    * @returns `false` if the name was free.
    */
   evict(name: string): Promise<boolean>
+
+  /** Returns the wait queue of the name, head first. Absent if the store has none. */
+  waiters?(name: string): Promise<readonly LeaseWaiterInfo[]>
 }
 
 export interface LeaseCapabilities {
