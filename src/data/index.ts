@@ -16,6 +16,7 @@ export {
 export type { RecoveryWindow, Verified } from './backup/open-backup.ts'
 export type { BackupOptions } from './backup/options.ts'
 export { type Cache, type CacheStats, cache } from './cache/cache.ts'
+export type { CacheKey } from './cache/entries/keys.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
 export type {
   CacheLoadOptions,

@@ -7,13 +7,7 @@
  * process crashes between `save` and their removal; `invalidate` has no such gap.
  */
 
-import {
-  requireLength,
-  requireList,
-  requireNode,
-  requireOptions,
-  requireText,
-} from '../../ports/arguments.ts'
+import { requireList, requireNode, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import type { LastResort } from '../../ports/options/last-overload.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -28,7 +22,7 @@ import { settledWithin } from '../../runtime/sleep.ts'
 import { replicatedStoreOpener } from '../keyspace/cache-option.ts'
 import { type Counts, createCacheContext, releaseMs } from './context.ts'
 import { createCleanup } from './entries/cleanup.ts'
-import { keyLengthMax, reservedPrefix, toStoredKey } from './entries/keys.ts'
+import { type CacheKey, reservedPrefix, toKeyText, toStoredKey } from './entries/keys.ts'
 import { createReader } from './entries/reader.ts'
 import { createTags } from './entries/tags.ts'
 import { createWriter } from './entries/writer.ts'
@@ -46,7 +40,7 @@ import {
   type Saves,
   type Settings,
 } from './options.ts'
-import { createSharedTier, readsMax, rethrowInvalid } from './shared-tier.ts'
+import { createSharedTier, rethrowInvalid } from './shared-tier.ts'
 import { createSource } from './source.ts'
 import { type WarmOptions, warmUp } from './warm-up.ts'
 
@@ -59,23 +53,24 @@ export interface Cache<Value, Miss, Input = Value> {
    * Returns the cached value. On a miss it calls `load`, or returns `undefined` if the cache has none.
    * @throws the error of `load`, if no stale value is left. Without `load`, the error of the engine.
    */
-  get(key: string, options?: Waiting): Promise<Value | Miss>
+  get(key: CacheKey, options?: Waiting): Promise<Value | Miss>
   /**
-   * Like `get` for up to 1_000 keys, with the results in their order. It takes one round trip, and a second if entries have tags.
+   * Like `get` for up to 1_000_000 keys, with the results in their order. Each 1_000 hits take one round trip, and a second
+   * if entries have tags.
    */
-  getAll(keys: readonly string[], options?: Waiting): Promise<(Value | Miss)[]>
+  getAll(keys: readonly CacheKey[], options?: Waiting): Promise<(Value | Miss)[]>
   /**
    * With `save`, writes the source and then removes the entry in all processes. Without `save`, replaces the entry,
    * and accepts options.
    * @throws the error of `save` (a Holdfast error other than a refusal has the outcome `unknown`); or `outcome-unknown`
    * with `details.saved`, if the old entry may still be cached.
    */
-  set(key: string, value: Input, options?: CacheSetOptions): Promise<void>
+  set(key: CacheKey, value: Input, options?: CacheSetOptions): Promise<void>
   /**
    * Removes the entry in all processes. It waits for a write-behind save in flight, and discards an unsaved value.
    * @returns whether the key had an entry, fresh or stale.
    */
-  delete(key: string): Promise<boolean>
+  delete(key: CacheKey): Promise<boolean>
   /** Invalidates every entry with this tag in all processes, including those being loaded. After an error, call it again. */
   deleteTag(tag: string): Promise<void>
   /**
@@ -84,9 +79,9 @@ export interface Cache<Value, Miss, Input = Value> {
    */
   clear(): Promise<void>
   /** Removes the entry in all processes soon after your transaction commits, and only then. Requires `node.start()`. */
-  invalidate<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
+  invalidate<Tx extends Transaction>(tx: Tx, key: CacheKey): Joined<Tx, void>
   /** Preloads up to 1_000_000 keys. It never overwrites a newer value, and stops at the first failure. */
-  warm(keys: readonly string[], options?: WarmOptions): Promise<void>
+  warm(keys: readonly CacheKey[], options?: WarmOptions): Promise<void>
   /** Returns the hits, misses and loads of this process. */
   stats(): CacheStats
 }
@@ -114,6 +109,7 @@ interface AllOptions<Value, Input> extends Omit<CacheOptions<Value>, 'schema'> {
   readonly load?: Load<NoInfer<Input>>
 }
 
+const keysMax = 1_000_000
 const warmNames = optionNames<WarmOptions>({ count: true, everyMs: true, signal: true })
 
 /**
@@ -241,11 +237,12 @@ function createCachePart<Value>(
   const keySubject = `key of the cache "${name}"`
   const getSubject = `get() of the cache "${name}"`
 
+  const keyText = (key: CacheKey): string => toKeyText(keySubject, key)
   /** @returns the stored key. */
-  function requireKey(key: string): string {
-    requireLength(keySubject, key, keyLengthMax)
+  function requireKey(key: CacheKey): string {
+    const text = keyText(key)
     requireOpen()
-    return toStoredKey(runtime, key)
+    return toStoredKey(runtime, text)
   }
   function invalidateLocally(keys: readonly string[] | 'all'): void {
     near?.invalidate(keys)
@@ -257,13 +254,13 @@ function createCachePart<Value>(
   }
 
   /** This is not `async`, so that a near hit can return the cached promise. */
-  function get(key: string, options?: Waiting): Promise<Value | undefined> {
+  function get(given: CacheKey, options?: Waiting): Promise<Value | undefined> {
     try {
       requireOptions('options of get', options)
       checkSignalOption(node, getSubject, options)
       if (options?.signal?.aborted) throw abortedWaitError(options.signal)
-      const mayBePlain =
-        typeof key === 'string' && key.length <= 512 && key[0] !== reservedPrefix[0]
+      const key = typeof given === 'string' ? given : keyText(given)
+      const mayBePlain = key.length <= 512 && key[0] !== reservedPrefix[0]
       const hit = mayBePlain ? near?.get(key) : undefined
       if (hit) return hit
       const storedKey = requireKey(key)
@@ -277,28 +274,33 @@ function createCachePart<Value>(
   return {
     ...lifecycle.running,
     get,
-    set: (key, value, options) => calls.run(() => writer.set(key, value, options)),
+    set: (key, value, options) => calls.run(() => writer.set(keyText(key), value, options)),
     deleteTag: (tag) => calls.run(() => writer.deleteTag(tag)),
     clear: () => calls.run(writer.clear),
     stats,
     async getAll(keys, options) {
-      if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, readsMax)
+      if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)
       requireOptions('options of getAll', options)
       checkSignalOption(node, `getAll() of the cache "${name}"`, options)
       if (options?.signal?.aborted) throw abortedWaitError(options.signal)
       return reader.readAll(
-        Array.from(keys, (key) => [key, requireKey(key)] as const),
+        Array.from(keys, (key) => [keyText(key), requireKey(key)] as const),
         options?.signal,
       )
     },
     // The deletion has succeeded even if the old entry cannot be checked. The shared tier reports a failure.
-    delete: (key) => calls.run(async () => reader.isLive(await writer.take(key)).catch(() => true)),
+    delete: (key) =>
+      calls.run(async () => reader.isLive(await writer.take(keyText(key))).catch(() => true)),
     invalidate: (tx, key) => outbox.write(tx, requireKey(key)),
     async warm(keys, options) {
-      if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, 1_000_000)
-      for (const key of keys) requireKey(key)
+      if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)
+      const texts = Array.from(keys, keyText)
+      if (texts.length > 0) requireOpen()
       checkOptionNames(node, `warm() of the cache "${name}"`, options, warmNames)
-      await warmUp({ runtime, concurrency, keys, get, stopping: lifecycle.stopping }, options)
+      await warmUp(
+        { runtime, concurrency, keys: texts, get, stopping: lifecycle.stopping },
+        options,
+      )
     },
     /** An unreachable engine does not fail the start, but an engine without a cache does. */
     async start() {

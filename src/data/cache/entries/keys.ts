@@ -16,6 +16,25 @@ const digestKey = new Uint8Array(32)
 const digest = ({ cryptography }: Runtime, text: string): string =>
   cryptography.hmac(digestKey, JSON.stringify(text)).slice(0, 40)
 
+/** A key of a cache. An integer stands for its decimal digits, so `42`, `42n` and `'42'` are one key. */
+export type CacheKey = string | number | bigint
+
+/**
+ * Returns a key as `load` and `save` get it.
+ * @param subject for messages: `key of the cache "products"`.
+ * @throws {InvalidArgumentError}
+ */
+export function toKeyText(subject: string, key: CacheKey): string {
+  if (typeof key === 'number' && !Number.isSafeInteger(key)) {
+    throw new InvalidArgumentError(
+      `${subject} is ${key}; expected a string, a safe integer or a bigint`,
+    )
+  }
+  const text = typeof key === 'number' || typeof key === 'bigint' ? String(key) : key
+  requireLength(subject, text, keyLengthMax)
+  return text
+}
+
 export function toStoredKey(runtime: Runtime, key: string): string {
   const isPlain =
     key.length <= 512 &&

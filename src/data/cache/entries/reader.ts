@@ -7,7 +7,7 @@ import type { CacheContext } from '../context.ts'
 import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
 import type { Loader, LoadResult } from '../loader.ts'
 import type { NearTier } from '../near-tier.ts'
-import type { SharedTier } from '../shared-tier.ts'
+import { readsMax, type SharedTier } from '../shared-tier.ts'
 import type { Tags } from './tags.ts'
 
 export interface Reader<Value> {
@@ -106,21 +106,30 @@ export function createReader<Value>(
     }
   }
 
+  const readPage: Reader<Value>['readAll'] = (keys, signal) => {
+    const hits = keys.map(([, storedKey]) => near?.get(storedKey))
+    const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
+    if (missing.length === 0) return Promise.all(hits)
+    const answers = calls.run(() => shared.readAll(missing).then(tags.filter))
+    const find = loads && findInTurns(loads, signal)
+    const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
+    let next = 0
+    const values = keys.map(
+      ([key, storedKey], index) =>
+        hits[index] ?? read(key, storedKey, undefined, answerAt(next++), find),
+    )
+    return untilAborted(Promise.all(values), signal)
+  }
+
   return {
     read,
-    readAll(keys, signal) {
-      const hits = keys.map(([, storedKey]) => near?.get(storedKey))
-      const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
-      if (missing.length === 0) return Promise.all(hits)
-      const answers = calls.run(() => shared.readAll(missing).then(tags.filter))
-      const find = loads && findInTurns(loads, signal)
-      const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
-      let next = 0
-      const values = keys.map(
-        ([key, storedKey], index) =>
-          hits[index] ?? read(key, storedKey, undefined, answerAt(next++), find),
-      )
-      return untilAborted(Promise.all(values), signal)
+    async readAll(keys, signal) {
+      const values: (Value | undefined)[] = []
+      for (let from = 0; from < keys.length; from += readsMax) {
+        if (signal?.aborted) throw abortedWaitError(signal)
+        values.push(...(await readPage(keys.slice(from, from + readsMax), signal)))
+      }
+      return values
     },
     async isLive(answer) {
       const [{ value, leftMs }] = (await tags.filter([answer])) as [CacheAnswer]
