@@ -3,12 +3,12 @@
  */
 
 import { InvalidArgumentError } from '../errors.ts'
-import { limitListing, limitRead } from '../messaging/dispatch/limited-reads.ts'
 import { requireNode, requireOneOf, requireOptions } from '../ports/arguments.ts'
 import type { JobKind, JobName } from '../ports/jobs/job-store.ts'
 import type { StoredJob } from '../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../ports/node.ts'
 import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
+import { limitListing, limitRead } from '../primitives/calls/limited-reads.ts'
 import { statusesByKind } from './core/job-client.ts'
 import { listAliases, listNames, toListedJob } from './core/listing.ts'
 import { isInvalidId, requireJobName, requireKey } from './core/options.ts'

@@ -5,9 +5,9 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { type ClosedError, outcomeOf } from '../../errors.ts'
-import { trackWrites } from '../../messaging/dispatch/pending-writes.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
+import { trackWrites } from '../../primitives/calls/pending-writes.ts'
 import { isBackfill } from '../../primitives/cron/backfill.ts'
 import { advancePosition, cursorOf } from '../../primitives/cron/clock-gaps.ts'
 import { type ControlAction, refuseTimedPause } from '../../primitives/cron/control.ts'

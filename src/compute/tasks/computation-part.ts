@@ -5,12 +5,12 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { CancelledError, KeyReusedError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
 import type { BeginOptions } from '../../ports/durable.ts'
 import type { Part } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { limitRead } from '../../primitives/calls/limited-reads.ts'
 import { completionWaiters } from '../../primitives/decision/completion-waiters.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'

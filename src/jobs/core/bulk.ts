@@ -4,9 +4,9 @@
 
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { endStatuses, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { reportMisuse } from '../../ports/options/misuse.ts'
+import { limitRead } from '../../primitives/calls/limited-reads.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import type { JobClient } from './internal-types.ts'

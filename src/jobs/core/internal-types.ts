@@ -2,7 +2,7 @@
  * The internal interfaces on which jobs and workflows are built. `JobClient` accesses the stored jobs of one name, and a
  * `Claim` is one job that a worker has leased.
  */
-import type { PendingWrites } from '../../messaging/dispatch/pending-writes.ts'
+
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type {
@@ -12,6 +12,7 @@ import type {
   StoredStatus,
 } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
+import type { PendingWrites } from '../../primitives/calls/pending-writes.ts'
 import type { Subscribers } from '../../runtime/notifier.ts'
 import type { HistoryRecorder } from './history/recorder.ts'
 import type { HistoryOptions, HistoryPoint } from './history/types.ts'

@@ -12,10 +12,10 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { trackWrites } from '../../messaging/dispatch/pending-writes.ts'
 import type { JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { AddResult, JobKind, JobStore, NewJob } from '../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../ports/jobs/stored-job.ts'
+import { trackWrites } from '../../primitives/calls/pending-writes.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../runtime/notifier.ts'

@@ -3,12 +3,12 @@
  */
 
 import { HoldfastError, isHoldfastError } from '../../errors.ts'
-import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
 import { requireObject, requireOneOf, requireOptions } from '../../ports/arguments.ts'
 import type { JobMove, JobWrite, WriteResult } from '../../ports/jobs/job-exchange.ts'
 import type { NewJob } from '../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredJob, type StoredStatus } from '../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { limitRead } from '../../primitives/calls/limited-reads.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { applyToAll, discardCommand } from '../core/bulk.ts'
 import type { JobClient, Target } from '../core/internal-types.ts'

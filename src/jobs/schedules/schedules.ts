@@ -3,8 +3,6 @@
  */
 
 import { CapabilityMissingError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
-import { limitRead } from '../../messaging/dispatch/limited-reads.ts'
-import { trackWrites } from '../../messaging/dispatch/pending-writes.ts'
 import {
   requireInteger,
   requireNode,
@@ -16,6 +14,8 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import { limitRead } from '../../primitives/calls/limited-reads.ts'
+import { trackWrites } from '../../primitives/calls/pending-writes.ts'
 import {
   hasSameBounds,
   passOverExcluded,

@@ -20,9 +20,9 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { Versioned } from '../../ports/schema.ts'
 import type { ByteCodec } from '../../ports/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../ports/values/codec.ts'
+import { trackWrites } from '../../primitives/calls/pending-writes.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
-import { trackWrites } from '../dispatch/pending-writes.ts'
 import { senders } from '../dispatch/senders.ts'
 import {
   type ConsumeAllOptions,

@@ -17,11 +17,11 @@ import { childSpanOptions } from '../../observability/tracing/propagation.ts'
 import { requireInteger, requireList, requireOptions } from '../../ports/arguments.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
+import type { PendingWrites } from '../../primitives/calls/pending-writes.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/index.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
-import type { PendingWrites } from '../dispatch/pending-writes.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import {
   buildHeaders,

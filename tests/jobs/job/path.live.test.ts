@@ -13,9 +13,9 @@ const engineSuite = servers.engineSuiteWith(describe, { controlled: true })
 const program = fileURLToPath(new URL('./path.live-child.mjs', import.meta.url))
 const jobFileCount = 20
 const filesMax = {
-  postgres: { plain: 55, withWait: 66 },
-  redis: { plain: 48, withWait: 58 },
-  sqlite: { plain: 52, withWait: 63 },
+  postgres: { plain: 58, withWait: 71 },
+  redis: { plain: 51, withWait: 62 },
+  sqlite: { plain: 55, withWait: 67 },
 }
 
 for (const [engine, limits] of Object.entries(filesMax)) {

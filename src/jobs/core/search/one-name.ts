@@ -1,10 +1,11 @@
 /**
  * `list` and `count` of a job or workflow.
  */
-import { limitListing, limitRead } from '../../../messaging/dispatch/limited-reads.ts'
+
 import { requireOneOf, requireOptions } from '../../../ports/arguments.ts'
 import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import { limitListing, limitRead } from '../../../primitives/calls/limited-reads.ts'
 import type { JobClient } from '../internal-types.ts'
 import { listAliases, listMerged, listNames, toListedJob, toPages } from '../listing.ts'
 import type { PagedListOptions } from '../types.ts'

@@ -3,7 +3,7 @@
  */
 
 import { outcomeOf } from '../../../errors.ts'
-import { limitRead } from '../../../messaging/dispatch/limited-reads.ts'
+import { limitRead } from '../../../primitives/calls/limited-reads.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
 import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'

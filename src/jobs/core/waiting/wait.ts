@@ -9,11 +9,11 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../../errors.ts'
-import { limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
 import type { JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
 import { hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import type { Waiting } from '../../../ports/node.ts'
+import { limitRead } from '../../../primitives/calls/limited-reads.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { abortedWaitError } from '../../../runtime/lifecycle/until-aborted.ts'
 import { notifier } from '../../../runtime/notifier.ts'

@@ -3,12 +3,12 @@
  */
 
 import { outcomeOf } from '../../../errors.ts'
-import { limitListing, limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import { requireOptions } from '../../../ports/arguments.ts'
 import type { JobLease } from '../../../ports/jobs/job-admin.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import { endStatuses, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import { limitListing, limitRead } from '../../../primitives/calls/limited-reads.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import type { JobClient } from '../internal-types.ts'

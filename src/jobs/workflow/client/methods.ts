@@ -2,7 +2,6 @@
  * The public methods of one version of a workflow. They validate their arguments, and call the job client or a command.
  */
 
-import { limitRead } from '../../../messaging/dispatch/limited-reads.ts'
 import {
   requireInteger,
   requireObject,
@@ -17,6 +16,7 @@ import {
   optionNames,
 } from '../../../ports/options/option-names.ts'
 import { parseMaybeAsync } from '../../../ports/schema.ts'
+import { limitRead } from '../../../primitives/calls/limited-reads.ts'
 import { applyToAll, discardCommand } from '../../core/bulk.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { requireKey } from '../../core/options.ts'
