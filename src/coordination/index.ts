@@ -62,8 +62,9 @@ export { acceptFence, type Fenced, fence, fenceTable, fenceTables } from './lock
 export type { Held } from './lock/held.ts'
 export type { HeldTogether } from './lock/held-together.ts'
 export type { RightHolder } from './lock/inspection.ts'
-export type { LockOptions, Permit, Rights, WaitMs } from './lock/keyed-leases.ts'
 export type { Lock } from './lock/lock.ts'
+export type { LockOptions } from './lock/options.ts'
+export type { Permit, Rights, WaitMs } from './lock/types.ts'
 export type { LeasedOptions } from './membership/leased.ts'
 export { leased } from './membership/leased.ts'
 export type {

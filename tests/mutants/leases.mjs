@@ -95,7 +95,7 @@ export const leases = [
   mutant(
     'permit-looks-at-its-signal-only',
     'sharing',
-    'src/coordination/lock/keyed-leases.ts',
+    'src/coordination/lock/permit.ts',
     'readonly isHeld = (): boolean => this.lease.isHeld()',
     'readonly isHeld = (): boolean => !this.lease.signal.aborted',
     'a permit is believed in until a timer fires, though another has it',

@@ -30,7 +30,7 @@ import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { anySignal, onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { scheduleTimeout, settledWithin } from '../../runtime/sleep.ts'
 import { scopedKey } from '../ids/tool-part.ts'
-import { ttlMsDefault } from '../lock/keyed-leases.ts'
+import { ttlMsDefault } from '../lock/options.ts'
 import { type BarrierRecord, breakRound, joinRound, leaveRound, roundState } from './rounds.ts'
 import { abortError, awaitRecord, changeRecord } from './shared-record.ts'
 

@@ -25,7 +25,7 @@ import { watchRegistry } from '../../primitives/registration/registry-watch.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Held } from '../lock/held.ts'
 import { escapedKeyPrefix } from '../lock/key-path.ts'
-import { ttlMsDefault } from '../lock/keyed-leases.ts'
+import { ttlMsDefault } from '../lock/options.ts'
 import { createCandidate } from './candidate.ts'
 
 const names = optionNames<ElectionOptions>({ ttlMs: true }, { leaseDuration: 'ttlMs' })

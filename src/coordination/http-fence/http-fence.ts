@@ -16,14 +16,11 @@ import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { requireDurableRecords, scopedKey } from '../ids/tool-part.ts'
 import { requireKey } from '../lock/key-path.ts'
-import {
-  createKeyedLeases,
-  type Permit,
-  requireLeaseOptions,
-  toPermit,
-  ttlMsDefault,
-} from '../lock/keyed-leases.ts'
+import { createKeyedLeases } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
+import { requireLeaseOptions, ttlMsDefault } from '../lock/options.ts'
+import { toPermit } from '../lock/permit.ts'
+import type { Permit } from '../lock/types.ts'
 
 const names = optionNames<HttpFenceOptions>({ ttlMs: true })
 

@@ -8,7 +8,7 @@ import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { fenceHeld } from './fence.ts'
 import { fenceOf, type Held } from './held.ts'
-import type { Permit } from './keyed-leases.ts'
+import type { Permit } from './types.ts'
 
 /** The locks that `acquireAll` acquired. `signal` aborts when any of them ends. */
 export interface HeldTogether extends Permit {

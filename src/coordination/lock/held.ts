@@ -8,7 +8,7 @@ import type { HeldLease } from '../../primitives/lease/lease-holder.ts'
 import type { RenewableLease } from '../../primitives/lease/types.ts'
 import { databaseOf } from '../../primitives/leased-row/leased-row.ts'
 import { fenceHeld, type HeldFence } from './fence.ts'
-import type { Permit } from './keyed-leases.ts'
+import type { Permit } from './types.ts'
 
 /** A held lock with a fencing token, which the protected resource can check. */
 export interface Held extends Permit {

@@ -16,18 +16,15 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Held, toHeldLock } from './held.ts'
 import { acquireTogether, type HeldTogether } from './held-together.ts'
 import { requireKey } from './key-path.ts'
+import { createKeyedLeases, type KeyedLeases } from './keyed-leases.ts'
 import {
-  createKeyedLeases,
-  type KeyedLeases,
   type LeaseDefinition,
   type LockOptions,
-  type Permit,
-  type Rights,
   requireLeaseOptions,
-  toPermit,
   ttlMsDefault,
-  type WaitMs,
-} from './keyed-leases.ts'
+} from './options.ts'
+import { toPermit } from './permit.ts'
+import type { Permit, Rights, WaitMs } from './types.ts'
 import { startWait } from './wait-limit.ts'
 
 /** A distributed lock with fencing tokens. Each key is locked separately. */

@@ -6,7 +6,9 @@ import { CancelledError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { asyncContext } from '../../runtime/lifecycle/async-context.ts'
-import { type KeyedLeases, type Permit, type Rights, toPermit } from '../lock/keyed-leases.ts'
+import type { KeyedLeases } from '../lock/keyed-leases.ts'
+import { toPermit } from '../lock/permit.ts'
+import type { Permit, Rights } from '../lock/types.ts'
 
 interface SharedRead {
   readonly leases: object

@@ -9,16 +9,11 @@
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
 import { type Held, toHeldLock } from '../lock/held.ts'
-import {
-  createKeyedLeases,
-  type LockOptions,
-  type Permit,
-  type Rights,
-  requireLeaseOptions,
-  toPermit,
-  ttlMsDefault,
-} from '../lock/keyed-leases.ts'
+import { createKeyedLeases } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
+import { type LockOptions, requireLeaseOptions, ttlMsDefault } from '../lock/options.ts'
+import { toPermit } from '../lock/permit.ts'
+import type { Permit, Rights } from '../lock/types.ts'
 import { withReentrantReads } from './nested-reads.ts'
 
 /** The two sides of a read-write lock. `list` and `evict` of either side cover readers and the writer. */

@@ -11,15 +11,14 @@ import { requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type Optional, withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
+import { createPermitPart } from '../lock/lock.ts'
 import {
   type LockOptions,
   lockAliases,
-  type Permit,
-  type Rights,
   requireLeaseOptions,
   ttlMsDefault,
-} from '../lock/keyed-leases.ts'
-import { createPermitPart } from '../lock/lock.ts'
+} from '../lock/options.ts'
+import type { Permit, Rights } from '../lock/types.ts'
 
 const names = optionNames<SemaphoreOptions>(
   { ttlMs: true, holdMaxMs: true, fair: true, permits: true },

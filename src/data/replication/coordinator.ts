@@ -5,7 +5,7 @@
  * that another still reaches. The lease prevents needless elections; safety comes from the terms on the servers.
  */
 
-import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
+import type { Permit, Rights } from '../../coordination/lock/types.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { elect } from './election.ts'

@@ -3,7 +3,7 @@
  * so transactions continue while the lease store is unavailable.
  */
 
-import type { Permit, Rights } from '../../coordination/lock/keyed-leases.ts'
+import type { Permit, Rights } from '../../coordination/lock/types.ts'
 import { CancelledError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'

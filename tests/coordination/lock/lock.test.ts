@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { election } from '../../../src/coordination/election/election.ts'
-import type { Permit, Rights } from '../../../src/coordination/lock/keyed-leases.ts'
 import { lock } from '../../../src/coordination/lock/lock.ts'
+import type { Permit, Rights } from '../../../src/coordination/lock/types.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { ClosedError, LeaseLostError } from '../../../src/errors.ts'
 import type { Driver } from '../../../src/ports/driver.ts'

@@ -1,0 +1,64 @@
+/**
+ * The methods that locks, semaphores and read-write locks share.
+ */
+
+import type { Waiting } from '../../ports/node.ts'
+import type { RightHolder } from './inspection.ts'
+
+/** A held lock or semaphore permit. It is a lease, so it can expire before you release it. */
+export interface Permit extends AsyncDisposable {
+  readonly key: string
+  /** Aborts when the lease is lost or released. */
+  readonly signal: AbortSignal
+  /** Checks the local clock: `true` only while the lease cannot have expired on the engine. */
+  isHeld(): boolean
+  /** How long the lease lasts if no further renewal succeeds. */
+  remainingMs(): number
+  /**
+   * Releases the lease. It is idempotent.
+   * @returns `false` if the lease was already lost, so your work may have overlapped with another holder's.
+   */
+  release(): Promise<boolean>
+}
+
+export interface WaitMs extends Waiting {
+  /**
+   * How long to wait for the key, also during an outage of the engine. 0 tries once. If the engine has not answered a
+   * second after this time, the call throws `deadline-exceeded`. 0 to 86_400_000.
+   * @defaultValue one try for `tryAcquire`, and no limit for `run` and `acquireAll`
+   */
+  readonly waitMs?: number
+}
+
+/** The methods that locks, semaphores and read-write locks share. Keys have 1 to 200 characters. */
+export interface Rights<Right extends Permit> {
+  /** Waits for the key until `signal` aborts. It throws if the engine fails for 10 seconds. */
+  acquire(key: string, options?: Waiting): Promise<Right>
+  /**
+   * Waits for the key for at most `waitMs`.
+   * @returns `undefined` if the key stayed taken.
+   */
+  tryAcquire(key: string, options?: WaitMs): Promise<Right | undefined>
+  /**
+   * Acquires the key, runs `work`, and releases the key even if `work` throws. A Holdfast error that escapes from
+   * `work` keeps its code and gets the outcome `unknown`. A refusal is passed on unchanged.
+   * @throws `busy` if the key stayed taken for `waitMs`.
+   */
+  run<Result>(
+    key: string,
+    work: (permit: Right) => Result | Promise<Result>,
+    options?: WaitMs,
+  ): Promise<Result>
+  /**
+   * Lists the holders, in no order. A key whose holder changes meanwhile can appear twice.
+   * @throws `capability-missing` if the engine cannot list leases.
+   */
+  list(): AsyncIterable<RightHolder>
+  /**
+   * Force-releases a key from all its holders. They notice within a third of `ttlMs`; until then only fencing stops
+   * them.
+   * @returns `false` if the key was free.
+   * @throws `capability-missing` if the engine cannot list leases.
+   */
+  evict(key: string): Promise<boolean>
+}
