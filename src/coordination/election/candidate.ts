@@ -29,6 +29,8 @@ export interface CandidateOptions {
 const backoff = { baseMs: 100, capMs: 10_000, jitter: 'equal' } as const
 /** A term below this length counts as short. */
 const termMsMin = 1_000
+/** A store without a wait queue cannot hand over, so a former leader lets the others poll it first. */
+const pollTurnMs = 1_500
 
 export interface Candidate extends Part {
   /** Aborts the work of this term; the process stands again. @returns `false` if it does not lead with this token. */
@@ -79,7 +81,7 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
     }
   }
 
-  async function campaign(holder: LeaseHolder): Promise<void> {
+  async function campaign(holder: LeaseHolder, pauseMsMin: number): Promise<void> {
     const signal = resigning
     for (let shortTerms = 0; !signal.aborted; ) {
       try {
@@ -92,8 +94,9 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
         shortTerms += 1
         observer.event('candidacyFailed', { name, ...errorFields(error) })
       }
-      if (shortTerms === 0) continue
-      const pauseMs = backoffMs(backoff, random, 'election-pause', shortTerms)
+      const delayMs = shortTerms && backoffMs(backoff, random, 'election-pause', shortTerms)
+      const pauseMs = Math.max(delayMs, pauseMsMin)
+      if (pauseMs === 0) continue
       await sleep(timers, pauseMs, { signal, background: true }).catch(() => {})
     }
   }
@@ -117,8 +120,9 @@ export function createCandidate(node: HoldfastNode, options: CandidateOptions): 
         lost: (_, { message }) => node.emit('leaseLost', { name, key: name, reason: message }),
       })
       leases = holder
+      const pauseMsMin = store.capabilities.line === 'none' ? pollTurnMs : 0
       campaigning = new Promise((resolve) => {
-        tasks.spawn('election', () => campaign(holder).finally(resolve))
+        tasks.spawn('election', () => campaign(holder, pauseMsMin).finally(resolve))
       })
     },
   }

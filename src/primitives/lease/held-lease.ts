@@ -37,6 +37,8 @@ export class ManagedLease implements RenewableLease {
   private lease: Lease
   private renewAtMs: number
   private endReason: 'released' | LeaseLostError | undefined
+  /** It was released under its running work. */
+  private isGivenUp = false
   private controller: AbortController | undefined
   private released: Promise<boolean> | undefined
 
@@ -131,13 +133,15 @@ export class ManagedLease implements RenewableLease {
     if (this.remainingAt(nowMs) > 0) return true
     if (this.endReason !== undefined) return false
     const { holdMaxMs, runtime, store } = this.context
+    const isOverdue = nowMs >= this.acquiredAtMs + holdMaxMs
     this.markLost(
-      nowMs - this.acquiredAtMs >= holdMaxMs
+      isOverdue
         ? `was held for longer than its holdMaxMs of ${holdMaxMs}`
         : 'expired before a renewal succeeded',
     )
-    // A session-scoped lease would otherwise last as long as this process.
-    if (store.capabilities.ttlScope === 'session') {
+    // The store would otherwise keep it for the rest of its TTL, or as long as this process lives.
+    if (isOverdue || store.capabilities.ttlScope === 'session') {
+      this.isGivenUp = true
       runtime.tasks.spawn('lease-give-up', () => this[Symbol.asyncDispose]())
     }
     return false
@@ -211,7 +215,8 @@ export class ManagedLease implements RenewableLease {
       ? this.queue.release(this.lease)
       : releaseLease(this.context, this.lease)
     return released.then(
-      (inTime) => {
+      (wasStored) => {
+        const inTime = wasStored && !this.isGivenUp
         renewals.remove(this)
         observer.event('leaseReleased', { name, token, holder, inTime })
         // The lease was evicted or lost in a failover, and the work ended before that was noticed.

@@ -3,13 +3,12 @@
  * is simply repeated. An abandoned attempt is withdrawn, so that it leaves no orphaned lease or wait queue entry.
  */
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
-import type { Lease, LeaseAnswer, LeaseStore, PlaceInLine } from '../../ports/lease-store.ts'
+import type { Lease, LeaseAnswer, PlaceInLine } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
 import type { HolderContext } from './types.ts'
 
-const withdrawTriesMax = 6
 const withdrawBackoff = { baseMs: 100, capMs: 3_200, jitter: 'equal' } as const
 const releaseBackoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 /** How long `release` retries while the store is unavailable. */
@@ -46,48 +45,58 @@ export class LeaseAttempt implements PlaceInLine {
     return this.wakeups.wait({ timeoutMs: delayMs })
   }
 
-  /** Withdraws the attempt in the background. If that fails, its entry or lease expires. */
-  abandon(store: LeaseStore, name: string): void {
+  /** Withdraws the attempt in the background. */
+  abandon(context: HolderContext, name: string): void {
     this.wake()
     const { pending } = this
     if (pending === undefined && !this.needsWithdrawal && this.unknownSinceMs === undefined) return
     this.runtime.tasks.spawn('lease-withdraw', async () => {
       // Wait for the request in flight. If it arrived after the withdrawal, it would join the wait queue again.
       await pending?.catch(() => {})
-      await this.withdraw(store, name)
+      await repeatUntilExpiry(context, () => context.store.withdraw(name, this.id))
     })
-  }
-
-  private async withdraw(store: LeaseStore, name: string): Promise<void> {
-    const { timers, random } = this.runtime
-    for (let tries = 1; tries <= withdrawTriesMax; tries += 1) {
-      try {
-        return await store.withdraw(name, this.id)
-      } catch (error) {
-        // This is not reported: the entry or lease expires, and the holder's next call reports any outage.
-        if (!isTransient(error)) return
-      }
-      const pauseMs = backoffMs(withdrawBackoff, random, 'lease-withdraw', tries)
-      await sleep(timers, pauseMs, { background: true })
-    }
   }
 }
 
-/** Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter. */
+/** Repeats a release or withdrawal that no caller awaits, until the store answers or the lease would have expired. */
+async function repeatUntilExpiry(
+  context: HolderContext,
+  request: () => Promise<unknown>,
+): Promise<void> {
+  const { clock, timers, random } = context.runtime
+  const endMs = clock.monotonicMs() + Math.max(context.ttlMs, releaseMsMax)
+  for (let tries = 1; ; tries += 1) {
+    try {
+      await request()
+      return
+    } catch (error) {
+      // This is not reported again: the failed release was, and the holder's next call reports any outage.
+      if (!isTransient(error)) return
+    }
+    const pauseMs = backoffMs(withdrawBackoff, random, 'lease-withdraw', tries)
+    await sleep(timers, pauseMs, { background: true })
+    if (clock.monotonicMs() >= endMs) return
+  }
+}
+
+/** Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter, and then in the background. */
 export async function releaseLease(context: HolderContext, lease: Lease): Promise<boolean> {
   const { store, ttlMs } = context
-  const { clock, timers, random } = context.runtime
+  const { clock, timers, random, tasks } = context.runtime
   const endMs = clock.monotonicMs() + Math.min(ttlMs, releaseMsMax)
   for (let failures = 1; ; failures += 1) {
     try {
       return (await store.release(lease)).held
     } catch (error) {
       const pauseMs = backoffMs(releaseBackoff, random, 'lease-release', failures)
-      if (
-        !isTransient(error) ||
-        clock.monotonicMs() + pauseMs >= Math.min(endMs, context.retriesEndMs)
-      )
+      const retryAtMs = clock.monotonicMs() + pauseMs
+      if (!isTransient(error) || retryAtMs >= context.retriesEndMs) throw error
+      if (retryAtMs >= endMs) {
+        if (lease.validUntilMs > retryAtMs) {
+          tasks.spawn('lease-release', () => repeatUntilExpiry(context, () => store.release(lease)))
+        }
         throw error
+      }
       await sleep(timers, pauseMs)
     }
   }

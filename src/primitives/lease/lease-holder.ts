@@ -75,7 +75,7 @@ export interface LeaseHolder {
    * @throws {UnavailableError | StoreBusyError} the store has failed for 10 seconds.
    * @throws {OutcomeUnknownError} the same, and the lease may have been granted. It is cleaned up as after a
    * cancellation.
-   * @throws {LimitExceededError} 10_000 calls of this holder are already waiting, or the store's wait queue is full.
+   * @throws {LimitExceededError} 10_000 calls of this holder already wait for this name, or the store's wait queue is full.
    * @throws {ClosedError | InvalidArgumentError}
    */
   acquire(name: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<HeldLease>
@@ -99,7 +99,7 @@ export interface TryAcquireOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Calls of one holder that may wait at the same time, over all names. */
+/** Calls of one holder that may wait for one name. */
 const waitersMax = 10_000
 /** Below the time for which a stopping node waits. It then cancels its timers, and a retry would never end. */
 const closeRetriesMs = 2_000
@@ -130,7 +130,6 @@ export function leaseHolder(
   const unpublish = publishWaiters(context, queues)
   const longWaitMonitor = options.waitsLong && monitorLongWaits(timers, queues, options.waitsLong)
   let closed: ClosedError | undefined
-  let waiting = 0
 
   function onEmpty(queue: LeaseWaitQueue): void {
     tryOnceQueues.delete(queue)
@@ -144,10 +143,6 @@ export function leaseHolder(
     if (existing === undefined) queues.set(name, queue)
     else tryOnceQueues.add(queue)
     return queue
-  }
-
-  function onSettled(): void {
-    waiting -= 1
   }
 
   const heldLeases = (): readonly RenewableLease[] =>
@@ -164,14 +159,11 @@ export function leaseHolder(
       requireText('name', name, 512)
       if (closed !== undefined) throw closed
       if (signal?.aborted) throw cancelledError(name, signal)
-      if (waiting >= waitersMax) {
-        throw new LimitExceededError(
-          `${waitersMax} calls already wait for leases such as "${name}"`,
-        )
-      }
-      waiting += 1
-      const waiter = new LeaseWaiter(resolve, reject, onSettled)
       const queue = getQueue(name, triesOnce)
+      if (queue.waiting.length >= waitersMax) {
+        throw new LimitExceededError(`${waitersMax} calls already wait for "${name}"`)
+      }
+      const waiter = new LeaseWaiter(resolve, reject)
       waiter.isTimedOut = triesOnce
       if (waitMs === 0) queue.limitResponse(waiter)
       else if (waitMs !== noLimit) {

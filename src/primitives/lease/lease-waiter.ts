@@ -13,17 +13,11 @@ export class LeaseWaiter {
   timer: Timer | undefined
   private readonly resolve: (lease: HeldLease | undefined) => void
   private readonly reject: (error: unknown) => void
-  private readonly onSettled: () => void
   private stopListening: (() => void) | undefined
 
-  constructor(
-    resolve: (lease: HeldLease | undefined) => void,
-    reject: (error: unknown) => void,
-    onSettled: () => void,
-  ) {
+  constructor(resolve: (lease: HeldLease | undefined) => void, reject: (error: unknown) => void) {
     this.resolve = resolve
     this.reject = reject
-    this.onSettled = onSettled
   }
 
   listen(signal: AbortSignal, onAbort: () => void): void {
@@ -45,6 +39,5 @@ export class LeaseWaiter {
   private end(): void {
     this.timer?.cancel()
     this.stopListening?.()
-    this.onSettled()
   }
 }

@@ -28,7 +28,8 @@ export interface HeldLease {
   assertHeld(): void
   /**
    * Ends the lease, and frees the name or passes it to the next waiter in this process. It is idempotent. If the store
-   * is unavailable, it retries for `ttlMs` or 5 seconds, whichever is shorter; the lease then expires by itself.
+   * is unavailable, it retries for `ttlMs` or 5 seconds, whichever is shorter. It then throws, and goes on in the
+   * background until the lease would have expired.
    * @returns `false` if the lease was already lost, so the protected work may have overlapped.
    * @throws {UnavailableError | StoreBusyError | OutcomeUnknownError} the store did not answer.
    */

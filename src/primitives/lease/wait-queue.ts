@@ -72,13 +72,17 @@ export class LeaseWaitQueue {
     this.cleanUpIfEmpty()
   }
 
-  /** Handles a waiter's timeout. If a request is in flight or the store is failing, the next response settles it. */
+  /**
+   * Handles a waiter's timeout. The first waiter gets a last try, because a wake-up can be late or lost. The next response also
+   * settles any other, if a request is in flight or the store is failing.
+   */
   onTimeout(waiter: LeaseWaiter): void {
     const isRequesting = this.attempt?.pending !== undefined
     waiter.isTimedOut = true
     waiter.hasTimeLeft = false
-    if (!isRequesting && this.failingSinceMs === undefined) {
-      this.settle(isTimedOut, refuse)
+    const getsLastTry = this.attempt !== undefined && this.waiters[0] === waiter
+    if (!getsLastTry && !isRequesting && this.failingSinceMs === undefined) {
+      this.settle((other) => other === waiter, refuse)
       return
     }
     this.hasTimeouts = true
@@ -190,9 +194,8 @@ export class LeaseWaitQueue {
 
   private sendRequest(attempt: LeaseAttempt): Promise<LeaseAnswer> {
     // A caller that tries only once does not join the store's wait queue.
-    const shouldQueue = this.waiters.length > 1 || this.waiters[0]?.isTimedOut === false
-    attempt.needsWithdrawal ||= shouldQueue
-    return this.context.store.acquire(this.buildRequest(attempt, shouldQueue))
+    attempt.needsWithdrawal ||= this.waiters.length > 1 || this.waiters[0]?.isTimedOut === false
+    return this.context.store.acquire(this.buildRequest(attempt, attempt.needsWithdrawal))
   }
 
   private buildRequest(attempt: LeaseAttempt, shouldQueue: boolean): LeaseRequest {
@@ -205,13 +208,12 @@ export class LeaseWaitQueue {
   }
 
   private onGranted(attempt: LeaseAttempt, lease: Lease): void {
-    const { store, runtime } = this.context
-    const nowMs = runtime.clock.monotonicMs()
+    const nowMs = this.context.runtime.clock.monotonicMs()
     this.attempt = undefined
     if (lease.validUntilMs <= nowMs) {
       // The lease expired before the response arrived. Withdraw it, and continue with a new attempt.
       attempt.needsWithdrawal = true
-      attempt.abandon(store, this.name)
+      attempt.abandon(this.context, this.name)
       this.settle(isTimedOut, refuse)
     } else {
       this.held += 1
@@ -259,7 +261,7 @@ export class LeaseWaitQueue {
     if (this.waiters.length > 0) return
     const { attempt } = this
     this.attempt = undefined
-    attempt?.abandon(this.context.store, this.name)
+    attempt?.abandon(this.context, this.name)
     if (this.held === 0) this.onEmpty(this)
   }
 }

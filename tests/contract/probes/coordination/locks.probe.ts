@@ -103,9 +103,6 @@ export const probes = [
         await succeeds(seats.tryAcquire('free'), 'a call for a free key')
       },
     },
-    failing: {
-      'isolation/crowded key': '10,000 waiters for one key make it refuse all other keys.',
-    },
   }),
   probe({
     name: 'fencing',
