@@ -1,42 +1,77 @@
-/**
- * Eviction policies of the near tier: least recently used, and least frequently used with ageing. The second is W-TinyLFU
- * (Einziger, Friedman and Manes, ACM Transactions on Storage, 2017) with a plain LRU as its main part.
- */
+/** The options of the near tier, and the choice of its eviction policy. */
 
 import { LRUCache } from 'lru-cache'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { createFrequencySketch } from './frequency-sketch.ts'
+import type { BoundedMap, MapLimits } from './eviction/bounded-map.ts'
+import { LirsMap } from './eviction/lirs.ts'
 
 export interface EvictionOptions {
-  /** The capacity of the in-process tier, 2 to 10_000_000 entries. Its index is allocated up front. */
+  /** The capacity of the in-process tier, 2 to 10_000_000 entries. It is required unless `bytesMax` is given. */
   readonly entriesMax: number
+  /**
+   * The capacity in bytes, at least 1_024. An entry counts as its key and encoded value in UTF-8, plus 200 bytes. Decoded
+   * objects can take a few times as much heap.
+   * @defaultValue no limit
+   */
+  readonly bytesMax?: number
+  /**
+   * While the engine is unavailable, an entry is served for this long after it was loaded or last confirmed. It can then miss
+   * the removals of other processes. 0 to 86_400_000.
+   * @defaultValue 3_000
+   */
+  readonly outageMs?: number
 }
 
 export interface Eviction extends EvictionOptions {
   readonly eviction: 'lru' | 'lfu'
 }
 
+const entriesLimit = 10_000_000
 const evictionNames = optionNames<EvictionOptions>(
-  { entriesMax: true },
+  { entriesMax: true, bytesMax: true, outageMs: true },
   { max: 'entriesMax', maxSize: 'entriesMax' },
 )
 
 /** Least-recently-used eviction for the `near` tier of a cache. */
-export function lru(options: EvictionOptions): Eviction {
+export function lru(
+  options: EvictionOptions | (Partial<EvictionOptions> & { readonly bytesMax: number }),
+): Eviction {
   return createEviction('lru', options)
 }
 
-/** Least-frequently-used eviction (W-TinyLFU) for the `near` tier of a cache. A scan does not evict the hot keys. */
-export function lfu(options: EvictionOptions): Eviction {
+/**
+ * Eviction for the `near` tier of a cache that prefers keys in repeated use (adaptive LIRS). A scan does not evict the hot
+ * keys, and where only recency counts it acts like `lru`.
+ */
+export function lfu(
+  options: EvictionOptions | (Partial<EvictionOptions> & { readonly bytesMax: number }),
+): Eviction {
   return createEviction('lfu', options)
 }
 
-function createEviction(eviction: Eviction['eviction'], options: EvictionOptions): Eviction {
-  requireObject(`options of ${eviction}`, options, ['entriesMax'])
-  const policy = { eviction, entriesMax: options.entriesMax }
+function createEviction(
+  eviction: Eviction['eviction'],
+  options: Partial<EvictionOptions>,
+): Eviction {
+  requireObject(
+    `options of ${eviction}`,
+    options,
+    options?.bytesMax === undefined ? ['entriesMax'] : [],
+  )
+  const {
+    bytesMax,
+    outageMs,
+    entriesMax = bytesMax === undefined ? undefined : entriesLimit,
+  } = options
+  const policy = {
+    eviction,
+    entriesMax: entriesMax as number,
+    ...(bytesMax !== undefined && { bytesMax }),
+    ...(outageMs !== undefined && { outageMs }),
+  }
   requireEviction(eviction, policy)
   return deferUnknownOptions(`${eviction}()`, options, evictionNames, policy)
 }
@@ -46,65 +81,49 @@ export function requireEviction(subject: string, value: Eviction): void {
   if (value?.eviction !== 'lru' && value?.eviction !== 'lfu') {
     throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected lru(…) or lfu(…)`)
   }
-  requireInteger(`entriesMax of ${subject}`, value.entriesMax, 2, 10_000_000)
+  const { entriesMax, bytesMax, outageMs } = value
+  requireInteger(`entriesMax of ${subject}`, entriesMax, 2, entriesLimit)
+  if (bytesMax !== undefined)
+    requireInteger(`bytesMax of ${subject}`, bytesMax, 1_024, Number.MAX_SAFE_INTEGER)
+  if (outageMs !== undefined) requireInteger(`outageMs of ${subject}`, outageMs, 0, 86_400_000)
 }
 
-export interface BoundedMap<Item> {
-  readonly size: number
-  get(key: string): Item | undefined
-  set(key: string, item: Item): void
-  delete(key: string): void
-  clear(): void
+const entryOverheadBytes = 200
+
+/** What an entry counts towards `bytesMax`. */
+export function entryBytes({ bytesMax }: Eviction, key: string, text: string): number {
+  if (bytesMax === undefined) return 1
+  return entryOverheadBytes + Buffer.byteLength(key) + Buffer.byteLength(text)
 }
 
 /** @param onEvict is called once for each item that is evicted for lack of space. */
 export function createBoundedMap<Item extends object>(
-  { eviction, entriesMax }: Eviction,
+  policy: Eviction,
   onEvict: () => void,
 ): BoundedMap<Item> {
-  return eviction === 'lru'
-    ? createLru<Item>(entriesMax, onEvict)
-    : createTinyLfu(entriesMax, onEvict)
+  return policy.eviction === 'lru' ? createLru(policy, onEvict) : new LirsMap(policy, onEvict)
 }
 
 function createLru<Item extends object>(
-  max: number,
-  onEvict: (key: string, item: Item) => void,
-): LRUCache<string, Item> {
-  return new LRUCache<string, Item>({
-    max,
-    dispose(item, key, reason) {
-      if (reason === 'evict') onEvict(key, item)
-    },
-  })
-}
-
-/** New keys enter a small window. One that leaves it stays only if it is more frequent than the key it would push out. */
-function createTinyLfu<Item extends object>(
-  entriesMax: number,
+  { entriesMax, bytesMax }: MapLimits,
   onEvict: () => void,
 ): BoundedMap<Item> {
-  const sketch = createFrequencySketch(entriesMax)
-  const windowMax = Math.ceil(entriesMax / 100)
-  const main = createLru<Item>(entriesMax - windowMax, onEvict)
-  const newest = createLru<Item>(windowMax, (key, item) => {
-    const [victim] = main.size < main.max ? [] : main.rkeys()
-    if (victim === undefined || sketch.estimate(key) > sketch.estimate(victim)) main.set(key, item)
-    else onEvict()
+  const items = new LRUCache<string, Item>({
+    // The library allocates its index for `max` entries up front.
+    max: bytesMax !== undefined && entriesMax * entryOverheadBytes >= bytesMax ? 0 : entriesMax,
+    maxSize: bytesMax ?? 0,
+    dispose(_item, _key, reason) {
+      if (reason === 'evict') onEvict()
+    },
   })
   return {
     get size() {
-      return main.size + newest.size
+      return items.size
     },
-    get(key) {
-      sketch.add(key)
-      return main.get(key) ?? newest.get(key)
-    },
-    set: (key, item) => (main.has(key) ? main : newest).set(key, item),
-    delete: (key) => main.delete(key) || newest.delete(key),
-    clear() {
-      main.clear()
-      newest.clear()
-    },
+    get: (key) => items.get(key),
+    set: (key, item, size = 1) =>
+      items.set(key, item, bytesMax === undefined ? undefined : { size }),
+    delete: (key) => items.delete(key),
+    clear: () => items.clear(),
   }
 }

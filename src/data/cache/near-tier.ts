@@ -6,8 +6,8 @@ import type { Timer } from '../../runtime/clock.ts'
 import type { CacheContext } from './context.ts'
 import { tagPrefix } from './entries/keys.ts'
 import { tagVersionsOf } from './entry.ts'
-import { createBoundedMap, type Eviction } from './eviction.ts'
-import { hashKey } from './frequency-sketch.ts'
+import { createBoundedMap, type Eviction, entryBytes } from './eviction.ts'
+import { hashKey } from './hash-key.ts'
 
 export interface NearTier<Value> {
   size(): number
@@ -83,12 +83,8 @@ export function createNearTier<Value>(
       const tagSlots = tagVersionsOf(text)?.map(([tagKey]) => tagSlotOf(tagKey))
       // A coherent read must hold the lines of the tags too, which the shared tier checks.
       if (tagSlots && isReadable) return void entries.delete(key)
-      entries.set(key, {
-        result: isShared ? Promise.resolve(value) : text,
-        untilMs,
-        requestedAt,
-        tagSlots,
-      })
+      const result = isShared ? Promise.resolve(value) : text
+      entries.set(key, { result, untilMs, requestedAt, tagSlots }, entryBytes(eviction, key, text))
     },
     invalidate(keys) {
       if (keys === 'all') return clear()

@@ -49,3 +49,57 @@ it('CA-2: keys that were hot once give way to those that are hot now', () => {
   read('old', 100, 100)
   expect(read('new', 80, 40)).toBeGreaterThan(72)
 })
+
+it('lfu follows lru where keys are busy for a while and then never again', () => {
+  const [recent, frequent] = [lru, lfu].map((eviction) => {
+    const { read } = filled(eviction({ entriesMax }))
+    let hits = 0
+    for (let order = 0; order < 2_000; order += 1) {
+      hits += read(`${order}/`, 1) + read(`${order - 30}/`, 1)
+    }
+    return hits
+  })
+  expect(frequent).toBeGreaterThan(0.95 * recent)
+})
+
+it('lfu keeps most of a loop that is larger than the cache', () => {
+  expect(filled(lfu({ entriesMax })).read('row', 150, 5)).toBeGreaterThan(90)
+})
+
+const bytesMax = 10_000
+
+it.each(
+  [lru, lfu].flatMap((policy) => [policy({ bytesMax }), policy({ bytesMax, entriesMax: 5 })]),
+)(
+  '$eviction keeps within bytesMax and $entriesMax entries, and returns only the latest item',
+  (eviction) => {
+    const map = createBoundedMap<{ bytes: number }>(eviction, () => {})
+    const latest = new Map<string, { bytes: number }>()
+    let seed = 1
+    const below = (limit: number) => {
+      seed = (seed * 48_271) % 2_147_483_647
+      return seed % limit
+    }
+    let fullest = 0
+    for (let round = 0; round < 200; round += 1) {
+      for (let step = 0; step < 50; step += 1) {
+        const key = `key${below(40)}`
+        const item = { bytes: 200 + below(below(10) === 0 ? 12_000 : 600) }
+        latest.set(key, item)
+        if (below(8) === 0) map.delete(key)
+        else map.set(key, item, item.bytes)
+        map.get(`key${below(40)}`)
+      }
+      const kept = [...latest].filter(([key, item]) => map.get(key) === item)
+      expect(kept).toHaveLength(map.size)
+      expect(map.size).toBeLessThanOrEqual(eviction.entriesMax)
+      fullest = Math.max(
+        fullest,
+        kept.reduce((sum, [, item]) => sum + item.bytes, 0),
+      )
+      if (round % 50 === 0) map.clear()
+    }
+    expect(fullest).toBeGreaterThan(0.9 * bytesMax)
+    expect(fullest).toBeLessThanOrEqual(bytesMax)
+  },
+)

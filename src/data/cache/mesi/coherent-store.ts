@@ -4,7 +4,7 @@
  * first use.
  */
 
-import { ClosedError } from '../../../errors.ts'
+import { ClosedError, InvalidArgumentError } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
 import type { CacheAnswer, CacheStore, FillRight } from '../../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -36,6 +36,11 @@ export function createCoherentStore<Value>(
   node: HoldfastNode,
   { name, timeoutMs, ttlMs = 6_000, near }: Settings<Value>,
 ): CoherentStore {
+  if (near?.bytesMax !== undefined || near?.outageMs !== undefined) {
+    throw new InvalidArgumentError(
+      `near of the cache "${name}" takes only entriesMax, because MESI counts lines and serves no unconfirmed value; remove bytesMax and outageMs`,
+    )
+  }
   const eviction = lru({ entriesMax: near?.entriesMax ?? 10_000 })
   let host: MesiHost<CacheLine> | undefined
   let isClosed = false
