@@ -15,6 +15,7 @@ import { dns } from './dns/command-line.ts'
 import { doctor } from './doctor/command-line.ts'
 import { example } from './example/command-line.ts'
 import { lab } from './lab/command-line.ts'
+import { lockCommands } from './locks/command-line.ts'
 import { logs } from './logs/command-line.ts'
 import { migrate } from './migrate/command-line.ts'
 import { move } from './move/command-line.ts'
@@ -41,7 +42,7 @@ export const sections: readonly CommandSection[] = [
   { title: 'Get started', commands: [demo, example, lab, completion] },
   {
     title: 'Inspect and repair',
-    commands: [consoleCommand, ...workCommands, ...transactionCommands, logs],
+    commands: [consoleCommand, ...workCommands, ...transactionCommands, ...lockCommands, logs],
   },
   { title: 'Manage stores', commands: [doctor, migrate, tables, move, reencrypt] },
   { title: 'Run services', commands: [up, ...clusterCommands, agent, dns, policy] },

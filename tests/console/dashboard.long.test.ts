@@ -170,10 +170,10 @@ it('pauses a consumer, drains a service, makes a leader resign and evicts a hold
     ['Resign', 'billing'],
     ['Take away', 'ledger'],
   ] as const) {
-    const row = `[data-lock*=${name}]`
-    const token = await page.locator(row).getAttribute('data-token')
-    await confirm(verb, page.locator(verb === 'Resign' ? 'main' : row))
-    await page.locator(`${row}:not([data-token="${token}"])`).waitFor()
+    const row = page.locator(`[data-lock*=${name}], [data-row="election/${name}"]`)
+    const token = await row.locator('.mono').innerText()
+    await confirm(verb, row)
+    await row.locator('.mono', { hasText: /\d/, hasNotText: token }).waitFor()
   }
 })
 

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { election, lock, semaphore } from '../../src/coordination/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { job } from '../../src/jobs/index.ts'
 import { flawsOnPhone, keepPicture, openBrowser, openPage } from './browser.ts'
@@ -97,9 +98,45 @@ it('opens a page that the menu does not list', async () => {
   await page.locator('[data-page=locks][aria-current]').waitFor()
 })
 
+const oddKey = '<b>订单</b>\u001b'
+const shownKey = '<b>订单</b>\\u001b'
+
+it('shows the locks and leaders of a process that is not inspectable, and evicts', async () => {
+  await see('Nothing is locked')
+  election(app, 'reports').lead(({ signal }) => once(signal, 'abort'))
+  const invoices = lock(app, 'invoice')
+  const bank = semaphore(app, 'bank', { permits: 2 })
+  const permits = await Promise.all([
+    invoices.acquire(oddKey),
+    bank.acquire('acme'),
+    bank.acquire('acme'),
+  ])
+  const store = await app.port('leases')
+  await store.acquire({ name: 'outbox/orders', ttlMs: 600_000, attemptId: 'relay' })
+  const row = page.locator('[data-lock^="lock/invoice"]')
+  await row.getByText(`invoice/${shownKey}`).waitFor()
+  await row.getByText(app.runtime.identity.process).waitFor()
+  await page.getByRole('table', { name: 'Elections' }).getByText('reports').waitFor()
+  await see('(1 hidden)')
+  await picture('stored-locks')
+  await page.getByRole('checkbox').check()
+  await see('outbox/orders')
+  await row.getByRole('button', { name: 'Take away' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Take away' }).click()
+  await page.getByText(/was taken from/).waitFor()
+  expect((await invoices.inspect(oddKey)).holders).toEqual([])
+  await Promise.all(permits.map((permit) => permit.release()))
+  expect(open.complaints).toEqual([])
+})
+
 it('says so when the store cannot be read', async () => {
   const error = { message: 'connection refused' }
-  await page.route(/api=work\/names/, (route) => route.fulfill({ status: 503, json: { error } }))
+  await page.route(/api=work\/(names|locks)/, (route) =>
+    route.fulfill({ status: 503, json: { error } }),
+  )
   await go('overview')
   await see('The store cannot be read')
+  await go('locks')
+  await see('locks may be missing here: connection refused')
+  expect(await page.getByText('Nothing is locked').count()).toBe(0)
 })

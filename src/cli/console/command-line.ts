@@ -4,7 +4,7 @@
 import { type Command, command } from '../command-line/command.ts'
 import { flag, optional, withDefault } from '../command-line/option.ts'
 import { listOf, text, wholeNumber } from '../command-line/value-kinds.ts'
-import { storeForms, storeNotes, storeOptions } from '../store/store-options.ts'
+import { leasesOption, storeForms, storeNotes, storeOptions } from '../store/store-options.ts'
 
 export const consoleCommand: Command = command({
   name: 'console',
@@ -15,6 +15,7 @@ export const consoleCommand: Command = command({
   operands: [{ name: 'STORE', about: storeForms, count: 'at most one' }],
   options: {
     ...storeOptions,
+    leases: leasesOption,
     port: withDefault(wholeNumber(0, 65_535), '8090', 'the port; 0 takes any free one'),
     host: withDefault(text('ADDRESS', 255), '127.0.0.1', 'the address to listen on'),
     names: optional(

@@ -59,7 +59,7 @@ async function openEngines(values: StoreValues) {
 export async function openNode(values: StoreValues): Promise<HoldfastNode> {
   const { drivers, found } = await openEngines(values)
   const allNamespaces = new Set(found)
-  for (const port of ['queues', 'jobs', 'database'] as const) {
+  for (const port of ['queues', 'jobs', 'database', 'leases'] as const) {
     const url = values[port]
     if (url === undefined) continue
     const { driver, namespaces } = await open(`--${port}`, url, values)
@@ -69,3 +69,7 @@ export async function openNode(values: StoreValues): Promise<HoldfastNode> {
   const namespace = chooseNamespace(values.namespace, [...allNamespaces])
   return holdfast({ namespace, secrets: readEnvSecrets(), ...drivers })
 }
+
+/** Who runs this command, for the action log. */
+export const operatorName = (): string =>
+  `${process.env.USER ?? process.env.USERNAME ?? 'unknown'} (command line)`

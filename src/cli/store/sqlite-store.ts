@@ -43,7 +43,11 @@ export function listSqliteNamespaces(path: string): readonly string[] | undefine
     const spaces = tables.includes('holdfast_document')
       ? queryNames('SELECT DISTINCT space AS name FROM holdfast_document')
       : []
-    return [...new Set([...listed, ...spaces.flatMap((space) => namespaceOfScope(space) ?? [])])]
+    const leases = tables.includes('holdfast_lease_holder')
+      ? queryNames('SELECT DISTINCT key AS name FROM holdfast_lease_holder')
+      : []
+    const scopes = [...spaces, ...leases]
+    return [...new Set([...listed, ...scopes.flatMap((space) => namespaceOfScope(space) ?? [])])]
   } finally {
     database.close()
   }

@@ -8,7 +8,9 @@ export const storeForms = 'postgres://…, mysql://…, mariadb://…, redis://�
 
 type Name = 'namespace' | 'schema' | 'queues' | 'jobs' | 'database' | 'engine'
 
-export type StoreValues = Readonly<Record<Name | 'store', string | undefined>>
+export interface StoreValues
+  extends Readonly<Record<'store' | 'namespace' | 'schema' | 'engine', string | undefined>>,
+    Readonly<Partial<Record<'queues' | 'jobs' | 'database' | 'leases', string | undefined>>> {}
 
 export const storeOptions: Readonly<Record<Name, Option<string | undefined>>> = {
   namespace: optional(text('NAME', 100), 'the namespace (default: the only one in the store)'),
@@ -24,6 +26,11 @@ export const storeOptions: Readonly<Record<Name, Option<string | undefined>>> = 
     'in place of the store: a JavaScript module that exports a driver as "otherwise", and others by port',
   ),
 }
+
+export const leasesOption: Option<string | undefined> = optional(
+  text('URL'),
+  'the engine of locks and elections, if it is another',
+)
 
 export const storeNotes: string =
   'Without a store it takes HOLDFAST_STORE from the environment, which keeps a password out of the process list, or else the file in .holdfast. ' +

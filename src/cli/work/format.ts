@@ -13,7 +13,7 @@ import type { LiveWorker } from '../../jobs/core/types.ts'
 
 const formatTime = (atMs: number | undefined): string =>
   atMs === undefined ? '' : (new Date(atMs).toJSON() ?? 'never')
-const joinFields = (...fields: readonly (string | undefined)[]): string =>
+export const joinFields = (...fields: readonly (string | undefined)[]): string =>
   fields.filter((field) => field).join('  ')
 const indent = (text: string): string => text.replace(/^/gm, '  ')
 

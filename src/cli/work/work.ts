@@ -13,7 +13,7 @@ import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseInstant } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
-import { openNode } from '../store/open-node.ts'
+import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
 import { formatDetail, formatEntry, formatWorker, sanitize } from './format.ts'
 
@@ -179,7 +179,7 @@ export function act(request: ActRequest): Promise<number> {
   const target = ids?.length ? { ids } : status ? { filter: toFilter(request, status) } : {}
   const signal = request.signal ? { name: request.signal, payload: request.payload } : undefined
   const details = { reason, signal, priority, dueAtMs: parseTime('--at', request.at, 1) }
-  const user = `${process.env.USER ?? process.env.USERNAME ?? 'unknown'} (command line)`
+  const user = operatorName()
   return withWork(request, async (work, node) => {
     const { kind } = await requireName(work, node, request)
     const total = { applied: 0, skipped: 0 }

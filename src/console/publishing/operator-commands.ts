@@ -4,11 +4,12 @@
  */
 import type { Configuration } from '../../coordination/configuration/configuration.ts'
 import type { Candidate } from '../../coordination/election/candidate.ts'
-import { CapabilityMissingError, InvalidArgumentError, refuse } from '../../errors.ts'
+import { InvalidArgumentError, refuse } from '../../errors.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
 import { requireList, requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { Durable } from '../../ports/durable.ts'
 import type { HoldfastNode, Pausable } from '../../ports/node.ts'
+import { evictLease } from '../work/locks/reader.ts'
 import type { DeadLetterSummary, NodeInfo } from './sections.ts'
 
 type Commands = Readonly<Record<string, (node: HoldfastNode, input: never) => Promise<unknown>>>
@@ -52,21 +53,10 @@ const writeCommands: Commands = {
     if (!requirePart<Candidate>(node, 'candidate', name).resign(token))
       throw refuse('that term has ended already')
   },
-  /**
-   * The token keeps a stale page from evicting a later holder, unless that holder acquires the lease between the check and the
-   * eviction.
-   */
   async 'leases/evict'(node, { name, token }: { name: string; token: string }) {
     requireText('name of the lease', name, 1_000)
-    const store = await node.port('leases')
-    if (store.inspection === undefined)
-      throw new CapabilityMissingError(
-        'this engine cannot evict (inspection); ask the engine itself',
-      )
-    const isHeld = (await store.read(name)).some((lease) => String(lease.token) === token)
-    if (!isHeld || !(await store.inspection.evict(name)))
+    if (!(await evictLease(node, { lease: name, token: token ?? '' })))
       throw refuse('that holder has it no longer')
-    node.observer.event('leaseEvicted', { name })
   },
   async 'transactions/operate'(node, input) {
     if (await (await loadTransactions()).runOperatorAction(node, input)) return

@@ -21,12 +21,15 @@ export interface WorkCall {
     | 'submit'
     | 'actions'
     | 'record'
+    | 'locks'
+    | 'lock'
+    | 'evict'
   readonly args: readonly unknown[]
 }
 
 /** @returns a function that unregisters the command. */
 export function offerWorkCommand(node: HoldfastNode): () => void {
-  const { names, list, find, show, history, workers, act, form, submit, log } =
+  const { names, list, find, show, history, workers, act, form, submit, log, locks } =
     createStoredWork(node)
   const record = async (intent: ActionIntent, result: ActionResult) =>
     (await log.begin(intent))(result)
@@ -42,6 +45,9 @@ export function offerWorkCommand(node: HoldfastNode): () => void {
     submit,
     actions: log.list,
     record,
+    locks: locks.list,
+    lock: locks.show,
+    evict: locks.evict,
   }
   return node.observer.command(workCommand, { access: 'act' }, (input) => {
     const { method, args }: WorkCall = Object(input)

@@ -19,6 +19,8 @@ import { type ActionLog, type ActionResult, createActionLog } from './action-log
 import type { WorkForms } from './forms/types.ts'
 import type { WorkWorker } from './health/types.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
+import { createStoredLocks } from './locks/stored-locks.ts'
+import type { StoredLocks } from './locks/types.ts'
 import { patternLengthMax } from './search/error-pattern.ts'
 import { anyStatus } from './search/report.ts'
 import { searchPage } from './search/search.ts'
@@ -62,6 +64,7 @@ export interface ActRequest extends WorkTarget {
 export interface StoredWork extends WorkForms {
   readonly kinds: readonly WorkKind[]
   readonly log: ActionLog
+  readonly locks: StoredLocks
   names(kind: WorkKind): Promise<KindNames>
   list(kind: WorkKind, name: string, query: WorkQuery): Promise<WorkPage>
   history(kind: WorkKind, query: HistoryQuery): Promise<readonly WorkHistory[]>
@@ -111,6 +114,7 @@ export function createStoredWork(
   return {
     kinds,
     log,
+    locks: createStoredLocks(node, log),
     form: async (request) => (await loadForms()).form(request),
     submit: async (request, user) => (await loadForms()).submit(request, user),
     async names(kind) {

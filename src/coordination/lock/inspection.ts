@@ -1,8 +1,8 @@
 /**
- * Reads the holders of a lock's keys from the store.
+ * Reads the holders and waiters of a lock's keys from the store.
  */
 import { CapabilityMissingError } from '../../errors.ts'
-import type { LeaseStore } from '../../ports/lease-store.ts'
+import type { LeaseInfo, LeaseStore, LeaseWaiterInfo } from '../../ports/lease-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 
 export interface RightHolder {
@@ -11,6 +11,25 @@ export interface RightHolder {
   readonly holder: string
   /** The time until the lease expires. Absent on engines that tie leases to a session. */
   readonly remainingMs?: number
+}
+
+/** The state of one key in the store. It may be stale when you get it. */
+export interface LockState {
+  /** Newest first, and empty if the key is free. `holder` is the machine and process. */
+  readonly holders: readonly LeaseInfo[]
+  /**
+   * The waiting processes, head of the wait queue first. Calls that wait for a holder in their own process may be missing.
+   * Absent if the engine cannot list waiters.
+   */
+  readonly waiters?: readonly LeaseWaiterInfo[]
+}
+
+export async function inspectLease(store: LeaseStore, name: string): Promise<LockState> {
+  const [holders, waiters] = await Promise.all([
+    store.read(name),
+    store.inspection?.waiters?.(name),
+  ])
+  return waiters === undefined ? { holders } : { holders, waiters }
 }
 
 /** The number of concurrent reads in `list`. */

@@ -21,7 +21,7 @@ import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { listHolders, requireInspection } from './inspection.ts'
+import { inspectLease, listHolders, requireInspection } from './inspection.ts'
 import { escapedKeyPrefix, requireKey } from './key-path.ts'
 import { type LeaseDefinition, requireCapabilities, tryNames } from './options.ts'
 import type { Permit, Rights, WaitMs } from './types.ts'
@@ -197,6 +197,10 @@ export function createKeyedLeases<Right extends Permit>(
       return await runUnder(wrapLease(key, await take(key, wait)), work, wait?.signal)
     },
     list: () => listHolders(node, subject, prefix),
+    async inspect(key) {
+      const path = leaseName(key)
+      return inspectLease(await node.port('leases'), path)
+    },
     async evict(key) {
       const path = leaseName(key)
       const wasHeld = await (await requireInspection(node, subject)).inspection.evict(path)

@@ -3,7 +3,7 @@
  */
 
 import type { Waiting } from '../../ports/node.ts'
-import type { RightHolder } from './inspection.ts'
+import type { LockState, RightHolder } from './inspection.ts'
 
 /** A held lock or semaphore permit. It is a lease, so it can expire before you release it. */
 export interface Permit extends AsyncDisposable {
@@ -54,6 +54,12 @@ export interface Rights<Right extends Permit> {
    * @throws `capability-missing` if the engine cannot list leases.
    */
   list(): AsyncIterable<RightHolder>
+  /**
+   * Reads the holders and waiters of a key from the store. Use it for monitoring, and not to decide whether to acquire.
+   * @example
+   * const { holders, waiters } = await lock(node, 'order').inspect('42')
+   */
+  inspect(key: string): Promise<LockState>
   /**
    * Force-releases a key from all its holders. They notice within a third of `ttlMs`; until then only fencing stops
    * them.

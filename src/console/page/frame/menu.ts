@@ -2,9 +2,10 @@
  * Which pages the menu lists: those that the application uses. The others keep their addresses and keys.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { LockList } from '../../work/locks/types.ts'
 import type { WorkKind } from '../../work/types.ts'
 import { type ConsoleView, session, view } from '../data/view.ts'
-import { knownKinds, namesByKind } from '../work/requests.ts'
+import { knownKinds, namesByKind, useWork } from '../work/requests.ts'
 import { type NavItem, navItems, route } from './route.ts'
 
 interface UsageRule {
@@ -48,7 +49,12 @@ export function useMenu(): typeof navItems {
     return () => clearTimeout(timer)
   }, [])
   const [now, kindList, results] = [view.value, knownKinds.value, namesByKind.value]
-  const isRead = kindList.length > 0 && kindList.every((kind) => results[kind] !== undefined)
+  const seeksLocks = session.value?.readsStore === true && !listed.has('locks')
+  const locks = useWork<LockList>(seeksLocks ? 'locks' : undefined, { limit: 0 }, 15_000)
+  const isRead =
+    (locks.output ?? locks.error) !== undefined &&
+    kindList.length > 0 &&
+    kindList.every((kind) => results[kind] !== undefined)
   const isLoaded = now !== undefined && (isRead || session.value?.readsStore === false)
   if (listed.size === 0 && !isLoaded && !isOverdue) return []
   const keys = now === undefined ? [] : publishedKeys(now)
@@ -59,6 +65,7 @@ export function useMenu(): typeof navItems {
     if (page === 'overview' || page === route.value.page) return true
     if (page === 'actions') return session.value?.readsStore === true
     if (page === 'processes' || page === 'settings') return (now?.processes.length ?? 0) > 0
+    if (page === 'locks' && locks.output && mayHaveLocks(locks.output)) return true
     const { kinds = [], published = [] } = usageRules[page] ?? {}
     return (
       kinds.some(isStored) || published.some((prefix) => keys.some((key) => key.startsWith(prefix)))
@@ -68,6 +75,9 @@ export function useMenu(): typeof navItems {
   for (const { page } of navItems) if (!listed.has(page) && isUsed(page)) listed.add(page)
   return navItems.filter(({ page }) => listed.has(page))
 }
+
+const mayHaveLocks = ({ more, lagMs, failure }: LockList): boolean =>
+  more > 0 || (lagMs === undefined && failure?.code !== 'capability-missing')
 
 function publishedKeys({ snapshots, silentSnapshots }: ConsoleView): string[] {
   const all = [...Object.values(snapshots), ...Object.values(silentSnapshots)]

@@ -2,65 +2,40 @@
  * Contention: who waits for which lock, and the elections with their leaders and candidates.
  */
 import type { JSX } from 'preact'
-import { groupBy, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { ActionButton } from '../parts/action-button.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { Panel } from '../parts/panel.tsx'
-import { formatDuration, formatTime, pluralize } from '../parts/quantity.tsx'
-import { matches } from '../parts/rows.tsx'
-import { type HeldLock, selectLocks } from './lock-list.ts'
+import { formatTime } from '../parts/quantity.tsx'
+import { Duration, Evict, Holders, LockName, Waiters } from './cells.tsx'
+import type { LockRow } from './lock-rows.ts'
 
-interface Wait {
-  readonly name: string
-  readonly calls: number
-  readonly waitedMs: number
-}
-
-const electionPrefix = 'election/'
-
-function selectLeases(view: ConsoleView) {
-  const all = readSections<readonly Wait[]>(view, 'waiters')
-    .flatMap(({ instance, part, old }) => (old ? [] : part.map((wait) => ({ ...wait, instance }))))
-    .sort((a, b) => b.waitedMs - a.waitedMs)
-  const waits = groupBy(all, ({ name }) => name)
-  const held = groupBy(
-    selectLocks(view).held.filter(({ old }) => !old),
-    ({ name }) => name,
+/** Only a leader that the console can reach can be asked to resign. */
+function Resign({ name, holders: [leader] }: LockRow): JSX.Element | null {
+  if (leader?.instance === undefined) return null
+  const { instance, token } = leader
+  return (
+    <ActionButton
+      instance={instance}
+      command="elections/resign"
+      input={{ name, token }}
+      verb="Resign"
+      title={`Ask ${instance} to resign from ${name}?`}
+      say="Its work is told to stop, and the next candidate leads once it has. It stands again, and may be elected again."
+      done={`${instance} resigns.`}
+    />
   )
-  return [...new Set([...waits.keys(), ...held.keys()])].map((name) => ({
-    name: name.replace(/^(lock|election)\//, ''),
-    isElection: name.startsWith(electionPrefix),
-    waits: waits.get(name) ?? [],
-    holders: held.get(name) ?? [],
-  }))
 }
 
-const formatInstances = (list: readonly { readonly instance: string }[]): string =>
-  [...new Set(list.map(({ instance }) => instance))].join(', ') || 'none that answers'
-
-const Resign = ({ name, instance, token }: HeldLock): JSX.Element => (
-  <ActionButton
-    instance={instance}
-    command="elections/resign"
-    input={{ name, token }}
-    verb="Resign"
-    title={`Ask ${instance} to resign from ${name}?`}
-    say="Its work is told to stop, and the next candidate leads once it has. It stands again, and may be elected again."
-    done={`${instance} resigns.`}
-  />
-)
-
-export function Contention({
-  view,
-  search,
-}: {
+export function Contention(props: {
   readonly view: ConsoleView
-  readonly search: string
+  readonly rows: readonly LockRow[]
 }): JSX.Element {
-  const leases = selectLeases(view).filter(({ name }) => matches(search, name))
-  const contended = leases.filter(({ isElection, waits }) => !isElection && waits.length > 0)
-  const elections = leases.filter(({ isElection }) => isElection)
+  const { view, rows } = props
+  const contended = rows.filter(
+    ({ kind, waiters = [] }) => kind !== 'election' && waiters.length > 0,
+  )
+  const elections = rows.filter(({ kind }) => kind === 'election')
   const formatChanges = (name: string): string =>
     view.events
       .filter(({ election }) => election === name)
@@ -70,24 +45,15 @@ export function Contention({
   return (
     <>
       {contended.length > 0 && (
-        <Panel id="waiters" title="Waiting" aside="counted from when the console first saw it">
+        <Panel id="waiters" title="Waiting">
           <ColumnTable
             label="Locks with waiters"
             rows={contended}
-            keyOf={({ name }) => name}
+            keyOf={({ lease }) => lease}
             columns={[
-              ['name', ({ name }) => name],
-              ['holder', ({ holders }) => formatInstances(holders), 'w'],
-              [
-                'waiting, the longest first',
-                ({ waits }) =>
-                  waits
-                    .map(
-                      ({ instance, calls, waitedMs }) =>
-                        `${instance} (${pluralize(calls, 'call')}, ${formatDuration(waitedMs)})`,
-                    )
-                    .join(', '),
-              ],
+              ['name', (row) => <LockName row={row} />, 'user-text'],
+              ['holder', (row) => <Holders row={row} />, 'user-text w'],
+              ['waiters', (row) => <Waiters row={row} />, 'user-text'],
             ]}
           />
         </Panel>
@@ -97,20 +63,22 @@ export function Contention({
           <ColumnTable
             label="Elections"
             rows={elections}
-            keyOf={({ name }) => name}
+            keyOf={({ lease }) => lease}
             columns={[
-              ['name', ({ name }) => name],
-              ['leader', ({ holders }) => formatInstances(holders)],
-              [
-                'leads for',
-                ({ holders: [leader] }) => leader && formatDuration(view.nowMs - leader.sinceMs),
-                'num',
-              ],
-              ['other candidates', ({ waits }) => formatInstances(waits), 'w'],
+              ['name', (row) => <LockName row={row} />, 'user-text'],
+              ['leader', (row) => <Holders row={row} />, 'user-text'],
+              ['token', ({ holders }) => holders[0]?.token, 'num w mono'],
+              ['leads for', ({ holders }) => <Duration ms={holders[0]?.heldMs} />, 'num'],
+              ['other candidates', (row) => <Waiters row={row} />, 'user-text w'],
               ['last changes', ({ name }) => formatChanges(name) || 'none seen', 'w'],
               [
                 'actions',
-                ({ name, holders: [leader] }) => leader && <Resign {...leader} name={name} />,
+                (row) => (
+                  <div class="row">
+                    <Resign {...row} />
+                    <Evict row={row} />
+                  </div>
+                ),
                 'w',
               ],
             ]}

@@ -4,22 +4,44 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { findInstance } from '../data/commands.ts'
-import { type ConsoleView, view as shown } from '../data/view.ts'
-import { hrefOf } from '../frame/route.ts'
-import { ActionButton } from '../parts/action-button.tsx'
+import type { LockList } from '../../work/locks/types.ts'
+import { type ConsoleView, session } from '../data/view.ts'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
-import { AsOf, formatCount, pluralize, Quantity, timeParts } from '../parts/quantity.tsx'
-import { More, matches, rowsMax, Search } from '../parts/rows.tsx'
+import { formatDuration, pluralize } from '../parts/quantity.tsx'
+import { More, rowsMax, Search } from '../parts/rows.tsx'
+import { Failure } from '../work/parts.tsx'
+import { useWork } from '../work/requests.ts'
+import { Duration, Evict, Holders, LockName } from './cells.tsx'
 import { ClusterPanel } from './cluster.tsx'
 import { Contention } from './contention.tsx'
-import { type HeldLock, selectCluster, selectLocks } from './lock-list.ts'
+import { selectCluster } from './lock-list.ts'
+import { type LockRow, selectLockRows } from './lock-rows.ts'
+
+/** An older list is not presented as the current state. */
+const lagMaxMs = 2_000
 
 export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
-  const { held, total } = selectLocks(view)
+  const [text, setText] = useState('')
+  const [withInternal, setWithInternal] = useState(false)
+  const readsStore = session.value?.readsStore === true
+  const { output, error } = useWork<LockList>(readsStore ? 'locks' : undefined, {
+    text,
+    internal: withInternal ? 1 : undefined,
+    limit: rowsMax,
+  })
+  const list = error === undefined ? output : undefined
+  const failure = readsStore
+    ? (error ?? list?.failure?.message)
+    : 'this console has no connection to it'
+  const { more = 0, hidden = 0, lagMs = Number.POSITIVE_INFINITY } = list ?? {}
+  const isCurrent = lagMs <= lagMaxMs
+  const rows = selectLockRows(view, list, { text, withInternal })
+  const held = rows.filter(
+    ({ kind, holders, isStored }) =>
+      kind !== 'election' && holders.length > 0 && (isStored || more === 0),
+  )
+  const total = held.length + more
   const cluster = selectCluster(view)
-  const visible = held.filter(({ name, holder }) => matches(search, name, holder))
   const isLeaderless = cluster !== undefined && cluster.leader === undefined
   return (
     <>
@@ -27,56 +49,53 @@ export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
         title={isLeaderless ? 'The cluster has no leader: locks are refused' : 'Locks and leaders'}
         say="A larger token always means a later holder."
       >
-        <Search label="Name or holder" text={search} change={setSearch} />
+        <Search label="Name or key" text={text} change={setText} />
       </Head>
-      <Panel id="held" title="Held now" aside={pluralize(total, 'lock')}>
-        {visible.length === 0 ? (
-          <EmptyState title={held.length === 0 ? 'Nothing is locked' : 'None like that'}>
+      <Failure
+        error={
+          failure === undefined
+            ? undefined
+            : `The store cannot be read, so locks may be missing here: ${failure}`
+        }
+      />
+      <Panel
+        id="held"
+        title="Held now"
+        aside={isCurrent || total > 0 ? pluralize(total, 'lock') : 'unknown'}
+      >
+        {held.length > 0 && <HeldLocks rows={held.slice(0, rowsMax)} />}
+        {total === 0 && isCurrent && (
+          <EmptyState title={text === '' ? 'Nothing is locked' : 'None like that'}>
             A lock appears here while a process holds it.
           </EmptyState>
-        ) : (
-          <HeldLocks locks={visible.slice(0, rowsMax)} nowMs={view.nowMs} />
         )}
-        <More of={visible.length} shown={rowsMax} />
-        {total > held.length && (
-          <p class="more">
-            {formatCount(total - held.length)} others are held; no process lists them all.
-          </p>
-        )}
+        <More of={total} shown={Math.min(held.length, rowsMax)} />
+        {failure === undefined && !isCurrent && <p class="more">{describeScan(list)}</p>}
+        <p class="more">
+          <label class="row">
+            <input
+              type="checkbox"
+              checked={withInternal}
+              onChange={() => setWithInternal(!withInternal)}
+            />
+            Show Holdfast’s own leases{hidden > 0 && ` (${hidden} hidden)`}
+          </label>
+        </p>
       </Panel>
-      <Contention view={view} search={search} />
+      <Contention view={view} rows={rows} />
       {cluster && <ClusterPanel cluster={cluster} />}
     </>
   )
 }
 
-/** Any process can evict, and the holder may be the one that hangs. */
-function Evict({
-  name,
-  token,
-  instance,
-}: Record<'name' | 'token' | 'instance', string>): JSX.Element {
-  const target =
-    shown.value &&
-    findInstance(shown.value, 'leases/evict', [instance, ...Object.keys(shown.value.snapshots)])
-  return (
-    <ActionButton
-      instance={target ?? instance}
-      command="leases/evict"
-      input={{ name, token }}
-      verb="Take away"
-      hard
-      title={`Take ${name} from ${instance}?`}
-      say="All its holders lose it, and the next may have it at once. They learn of it at their next renewal: until then they go on, and only a fence stops their writes."
-      done={`${name} was taken from ${instance}.`}
-    />
-  )
+function describeScan(list: LockList | undefined): string {
+  if (list === undefined) return 'Reading the store …'
+  return list.lagMs === undefined
+    ? 'Only a part of the store has been read so far, so locks may be missing.'
+    : `The store is large or slow: locks of the last ${formatDuration(list.lagMs)} may be missing.`
 }
 
-function HeldLocks(props: {
-  readonly locks: readonly HeldLock[]
-  readonly nowMs: number
-}): JSX.Element {
+function HeldLocks({ rows }: { readonly rows: readonly LockRow[] }): JSX.Element {
   return (
     <>
       <table aria-labelledby="held">
@@ -99,35 +118,34 @@ function HeldLocks(props: {
           </tr>
         </thead>
         <tbody>
-          {props.locks.map(({ name, token, instance, remainingMs, sinceMs, old, atMs }) => (
-            <tr
-              key={`${name} ${token}`}
-              class={old ? 'old' : ''}
-              data-lock={name}
-              data-token={token}
-            >
-              <th scope="row" class="id">
-                {name.replace(/^lock\//, '')}
-                <AsOf old={old} atMs={atMs} />
-              </th>
-              <td>
-                <a href={hrefOf('processes', instance)}>{instance}</a>
-              </td>
-              <td class="num w mono">{token ?? 'none'}</td>
-              <td class="num w">
-                <Quantity of={timeParts(props.nowMs - sinceMs)} />
-              </td>
-              <td class="num" data-ends>
-                <Quantity of={timeParts(remainingMs)} />
-              </td>
-              <td class="w">{token && <Evict name={name} token={token} instance={instance} />}</td>
-            </tr>
-          ))}
+          {rows.map((row) => {
+            const { token, heldMs, remainingMs } = row.holders.at(-1) ?? {}
+            return (
+              <tr key={row.lease} data-lock={row.lease} data-token={token}>
+                <th scope="row" class="user-text">
+                  <LockName row={row} />
+                </th>
+                <td class="user-text">
+                  <Holders row={row} />
+                </td>
+                <td class="num w mono">{token ?? 'none'}</td>
+                <td class="num w">
+                  <Duration ms={heldMs} />
+                </td>
+                <td class="num" data-ends>
+                  <Duration ms={remainingMs} />
+                </td>
+                <td class="w">
+                  <Evict row={row} />
+                </td>
+              </tr>
+            )
+          })}
         </tbody>
       </table>
       <p class="more">
         “ends in”: how long after its holder dies another process may take over. A living holder
-        renews it.
+        renews it. Where a key has several holders, the figures are those of the oldest.
       </p>
     </>
   )

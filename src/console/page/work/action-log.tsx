@@ -4,6 +4,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ActionPage, LoggedAction } from '../../work/action-log.ts'
+import { visibleText } from '../../work/visible-text.ts'
 import { workHref } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'
 import { EmptyState, Head } from '../parts/panel.tsx'
@@ -79,7 +80,7 @@ function Target({ of }: { readonly of: LoggedAction }): JSX.Element {
           {name}
         </a>
       ) : (
-        [name, ...ids].join(' ')
+        visibleText([name, ...ids].join(' '))
       )}
       {idCount > 1 && <p class="q">{ids.join(', ') + more}</p>}
       {filter &&

@@ -11,6 +11,7 @@ import type { ActRequest, FindResult, StoredWork } from '../../work/stored-work.
 import { readEach } from '../../work/stores.ts'
 import type { WorkActResult, WorkEntry, WorkKind } from '../../work/types.ts'
 import { readMergedHistory } from './merged-history.ts'
+import { createMergedLocks } from './merged-locks.ts'
 import { createStoreDirectory, type Provider, queryAll } from './store-directory.ts'
 
 /** @param providers returns the ready services in a fixed order, and at least one. */
@@ -33,6 +34,7 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
     kinds,
     names,
     log: createMergedLog(providers),
+    locks: createMergedLocks(providers),
     history: (kind, query) => readMergedHistory({ distinct, locate }, kind, query),
     async workers(name) {
       const stores = [...new Set([...distinct('job'), ...distinct('workflow')])]

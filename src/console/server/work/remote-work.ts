@@ -13,7 +13,7 @@ import type { Provider } from './store-directory.ts'
 
 const timeoutMs = 30_000
 const offersTtlMs = 5_000
-const writeMethods: readonly WorkCall['method'][] = ['act', 'submit', 'record']
+const writeMethods: readonly WorkCall['method'][] = ['act', 'submit', 'record', 'evict']
 
 /** @returns a getter that resolves with `undefined` until a process offers the command. */
 export function createRemoteWork(
@@ -109,6 +109,11 @@ function createProxy(
     act: (request) => call('act', request),
     form: (request) => call('form', request),
     submit: (request) => call('submit', request),
+    locks: {
+      list: (query) => call('locks', query),
+      show: (lease) => call('lock', lease),
+      evict: (eviction) => call('evict', eviction),
+    },
     log: {
       list: (page) => call('actions', page),
       // A command must work while the log cannot be reached. Its process has emitted `operatorActed`.

@@ -8,6 +8,7 @@ import { requireInteger, requireText } from '../../../ports/arguments.ts'
 import type { LoggedAction } from '../../work/action-log.ts'
 import type { FormRequest } from '../../work/forms/types.ts'
 import type { HistoryQuery } from '../../work/history.ts'
+import type { Eviction } from '../../work/locks/types.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
 import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/types.ts'
 import type { Session } from '../view.ts'
@@ -48,6 +49,13 @@ const routes: Readonly<Record<string, Route>> = {
     const page = await work.log.list({ after, limit })
     return access === 'act' ? page : { ...page, actions: page.actions.map(withoutSearchedInput) }
   },
+  'GET work/locks': (work, { query }) =>
+    work.locks.list({
+      text: query.get('text') ?? undefined,
+      withInternal: query.has('internal'),
+      limit: parseNumber(query, 'limit') ?? pageSize,
+    }),
+  'POST work/evict': operatorRoute<Eviction>((work, body, user) => work.locks.evict(body, user)),
   'POST work/act': operatorRoute<ActRequest>((work, body, user) => work.act(body, user)),
   'POST work/form': operatorRoute<FormRequest>((work, body) => work.form(body)),
   'POST work/submit': operatorRoute<FormRequest>((work, body, user) => work.submit(body, user)),

@@ -3,6 +3,7 @@ import { dashboard, inspectable } from '../../../../src/console/index.ts'
 import { lock } from '../../../../src/coordination/index.ts'
 import { holdfast } from '../../../../src/index.ts'
 import { alert, burnRate, profile } from '../../../../src/observability/index.ts'
+import { tcc } from '../../../../src/transactions/index.ts'
 import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { drivers } from '../../harness/servers.ts'
@@ -118,13 +119,31 @@ export const probes = [
         await inspectable(peer).stop()
         await lock(peer, 'invoice', { ttlMs: 60_000 }).acquire('held')
         const { feature } = await scene.start()
-        const known = JSON.stringify(await readJson(feature, 'work/kinds'))
-        check(/lock|lease/.test(known), `the console reads only ${known} from the store`)
+        const known = JSON.stringify(await readJson(feature, 'work/locks'))
+        check(/invoice.*held.*peer/.test(known), `the console reads only ${known} from the store`)
+      },
+      async 'visibility/stored transactions'(scene) {
+        const peer = await startPeer(scene)
+        await inspectable(peer).stop()
+        let failures = 0
+        function confirm() {
+          failures += 1
+          throw new Error('billing is down')
+        }
+        await tcc(peer, 'checkout', { version: 1, ttlMs: 60_000 })
+          .step('pay', { try() {}, confirm, cancel() {} })
+          .begin({})
+        await eventually(() => failures > 1, 'confirm was not retried')
+        const { feature } = await scene.start()
+        const { statuses, names } = (await readJson(feature, 'work/names&kind=saga')).output
+        const [{ counts, health }] = names
+        const isBad = statuses.some(({ status, tone }) => tone === 'bad' && counts[status] > 0)
+        check(isBad || health !== undefined, `the overview gets only ${JSON.stringify(counts)}`)
       },
     },
     failing: {
-      'visibility/stored locks':
-        'It says that nothing is locked or needs attention, without reading locks and failing transactions from the store.',
+      'visibility/stored transactions':
+        'It says that nothing needs attention, without reading failing transactions from the store.',
     },
   }),
   probe({
