@@ -40,6 +40,12 @@ const correct = `
   same(sqlite(untyped), sqlite('a.db'))
   same(await participant(node, 'a').apply(untyped, 'id', run), Number())
   same(await cache(node, 'a', declared).get('k'), order)
+
+  const batched = cache(node, 'a', { freshMs: 1, loadAll: async (ids, { addTags }) => new Map(ids.map((id) => [Number(id), order])) })
+  same(await batched.get(1), valid as Order | undefined)
+  const dated = cache(node, 'a', { freshMs: 1, load: async (id) => new Date(id), loadAll: async (ids) => new Map(ids.map((id) => [id, new Date()])) })
+  same(await dated.get(1n), valid as string | undefined)
+  same(await cache(node, 'a', { freshMs: 1, schema, loadAll: async (ids) => new Map(ids.map((sku) => [sku, order])) }).get(1), valid as Order | undefined)
 `
 
 const messages = new Map<string, string>()

@@ -45,6 +45,12 @@ export const mistakes: readonly (readonly [call: string, message: RegExp])[] = [
   ["holdfast({ namespace: 'a', otherwize: database })", unknown('otherwize')],
   ["cache(node, 'a', { load })", missing('freshMs')],
   ["cache(node, 'a', { load, ttlMs: 1 })", missing('freshMs')],
+  ["cache(node, 'a', { loadAll: async () => new Map([[1, 1]]) })", missing('freshMs')],
+  ["cache(node, 'a', { freshMs: 1, loadAll: async () => [1] })", /ReadonlyMap/],
+  [
+    "cache(node, 'a', { freshMs: 1, schema, loadAll: async () => new Map([[1, { sku: 1 }]]) })",
+    notString,
+  ],
   ["cache<Order>(node, 'a', { load })", missing('freshMs')],
   ["cache(node, 'a', { load: async () => '1', schema: converting })", missing('freshMs')],
   ["cache(node, 'a', { load, freshMs: 1, stale: 1 })", unknown('stale')],

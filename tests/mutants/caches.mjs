@@ -4,9 +4,9 @@ const mutant = (id, file, from, to, breaks) => ({ id, scenario: 'cache', file, f
 export const caches = [
   mutant(
     'fill-without-right',
-    'src/data/cache/loader.ts',
+    'src/data/cache/loads/fills.ts',
     'store.fill(lease, text, retainMs)',
-    'store.put(name, key, text, retainMs).then(() => true)',
+    'store.put(name, lease.key, text, retainMs).then(() => true)',
     'a load from before a change puts the old value back',
   ),
   mutant(

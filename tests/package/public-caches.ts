@@ -10,7 +10,8 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
   const rows = cache(node, 'rows', { freshMs: 1_000, load: work })
   const number = optional(only(500))
   const paired = (good: unknown) => notYet(optional(only(good)))
-  const key = { good: 'a', legal: [...text().legal, 'empty text', 'a lone surrogate'] }
+  const tag = { good: 'a', legal: [...text().legal, 'empty text', 'a lone surrogate'] }
+  const key = { ...tag, legal: [...tag.legal, '-1'] }
   const list = { good: ['a'], legal: ['a list'] }
   const calls = {
     cache: row(cache, () => [
@@ -25,6 +26,7 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
         entriesMax: number,
         version: number,
         load: paired(work),
+        loadAll: optional(only(undefined)),
         save: optional(only(work)),
         saveEveryMs: optional(only(undefined)),
         near: optional(only(lru({ entriesMax: 5 }))),
@@ -37,7 +39,7 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
     lfu: row(lfu, () => [options({ entriesMax: only(5) })]),
     'cache().get': row(rows.get, () => [key, waiting]),
     'cache().getAll': row(rows.getAll, () => [list, waiting]),
-    'cache().deleteTag': row(rows.deleteTag, () => [key]),
+    'cache().deleteTag': row(rows.deleteTag, () => [tag]),
     'cache().clear': row(rows.clear, () => []),
     'cache().set': row(rows.set, () => [
       key,

@@ -29,12 +29,14 @@ import { createWriter } from './entries/writer.ts'
 import { createEntryCodec } from './entry.ts'
 import { createInvalidations, type Invalidations } from './invalidations.ts'
 import { createLoader } from './loader.ts'
+import { batchKeysMax } from './loads/batches.ts'
 import { createCoherentStore } from './mesi/coherent-store.ts'
 import { createNearTier } from './near-tier.ts'
 import {
   type CacheOptions,
   type CacheSetOptions,
   type Load,
+  type LoadAll,
   type OptionsWithLoad,
   resolveSettings,
   type Saves,
@@ -50,8 +52,9 @@ import { type WarmOptions, warmUp } from './warm-up.ts'
  */
 export interface Cache<Value, Miss, Input = Value> {
   /**
-   * Returns the cached value. On a miss it calls `load`, or returns `undefined` if the cache has none.
-   * @throws the error of `load`, if no stale value is left. Without `load`, the error of the engine.
+   * Returns the cached value. On a miss it calls `load`, or returns `undefined` if the cache has none. An entry that
+   * cannot be decoded is a miss, and so is a read while the engine is unavailable.
+   * @throws the error of `load`, if no stale value is left.
    */
   get(key: CacheKey, options?: Waiting): Promise<Value | Miss>
   /**
@@ -107,6 +110,17 @@ interface AllOptions<Value, Input> extends Omit<CacheOptions<Value>, 'schema'> {
   readonly schema?: SchemaOption<Value, Input>
   /** Reads the value from its source on a miss. */
   readonly load?: Load<NoInfer<Input>>
+  /** Reads up to 1_000 values in one call, for the misses of one tick, refreshes and `warm`. */
+  readonly loadAll?: LoadAll<NoInfer<Input>>
+}
+interface NoLoadAll {
+  readonly loadAll?: undefined
+}
+interface BatchLoads<Value> {
+  /** Reads up to 1_000 values in one call, for the misses of one tick, refreshes and `warm`. */
+  readonly loadAll: LoadAll<Value>
+  /** Reads a key that misses alone. */
+  readonly load?: Load<Value | undefined>
 }
 
 const keysMax = 1_000_000
@@ -127,32 +141,47 @@ const warmNames = optionNames<WarmOptions>({ count: true, everyMs: true, signal:
 export function cache<Value, Input = Value>(
   node: HoldfastNode,
   name: string,
-  options: SchemaOptions<Value, Input> & { readonly load: Load<NoInfer<Input>> },
+  options: SchemaOptions<Value, Input> & { readonly load: Load<NoInfer<Input>> } & NoLoadAll,
 ): Cache<Value, never, Input>
 export function cache<Value, Input = Value>(
   node: HoldfastNode,
   name: string,
-  options: SchemaOptions<Value, Input> & { readonly load?: undefined },
+  options: SchemaOptions<Value, Input> & { readonly load?: undefined } & NoLoadAll,
 ): Cache<Value, undefined, Input>
 export function cache<Value>(
   node: HoldfastNode,
   name: IfJsonChanges<Value, string>,
-  options: JsonOptions<Value> & { readonly load: Load<Value> },
+  options: JsonOptions<Value> & { readonly load: Load<Value> } & NoLoadAll,
 ): Cache<AsJson<Value>, never, Value>
 export function cache<Value>(
   node: HoldfastNode,
   name: IfJsonChanges<Value, string>,
-  options: JsonOptions<Value> & { readonly load?: undefined },
+  options: JsonOptions<Value> & { readonly load?: undefined } & NoLoadAll,
 ): Cache<AsJson<Value>, undefined, Value>
 export function cache<Value>(
   node: HoldfastNode,
   name: string,
-  options: CacheOptions<Value> & { readonly load: Load<Value> },
+  options: CacheOptions<Value> & { readonly load: Load<Value> } & NoLoadAll,
 ): Cache<Value, never>
 export function cache<Value>(
   node: HoldfastNode,
   name: string,
-  options: CacheOptions<Value>,
+  options: CacheOptions<Value> & NoLoadAll,
+): Cache<Value, undefined>
+export function cache<Value, Input = Value>(
+  node: HoldfastNode,
+  name: string,
+  options: SchemaOptions<Value, Input> & BatchLoads<NoInfer<Input>>,
+): Cache<Value, undefined, Input>
+export function cache<Value>(
+  node: HoldfastNode,
+  name: IfJsonChanges<Value, string>,
+  options: JsonOptions<Value> & BatchLoads<Value>,
+): Cache<AsJson<Value>, undefined, Value>
+export function cache<Value>(
+  node: HoldfastNode,
+  name: string,
+  options: CacheOptions<Value> & BatchLoads<Value>,
 ): Cache<Value, undefined>
 /** Defines a distributed cache with any of its options. The compiler reports mistakes against this last signature. */
 export function cache<Value, Input = Value>(
@@ -211,14 +240,17 @@ function createCachePart<Value>(
   const storeTimeoutMs = coherent ? 2 * timeoutMs : Math.max(1_000, Math.ceil(timeoutMs / 5))
   const openStore = coherent?.open ?? replicatedStoreOpener(node, settings, storeTimeoutMs)
   const cleanup = createCleanup(context, settings.entriesMax)
-  const sharedOptions = { timeoutMs: storeTimeoutMs, hasLoad: settings.load !== undefined }
+  const sharedOptions = { timeoutMs: storeTimeoutMs, hasLoad: settings.hasLoad }
   const shared = createSharedTier(context, sharedOptions, near?.invalidate, cleanup, openStore)
   const tags = createTags(context, shared, storeTimeoutMs)
   const catchUp = (): Promise<void> => outbox.catchUp()
   const source = createSource(context, settings, entries.values, drop, catchUp)
-  const { load, discard } = source
-  const loads = load && createLoader(context, settings, { shared, entries, tags, cleanup, load })
-  const reader = createReader(context, concurrency, { shared, entries, tags, near, loads })
+  const { discard } = source
+  const { stopping } = lifecycle
+  const loads = settings.hasLoad
+    ? createLoader(context, settings, { shared, entries, tags, cleanup, source, stopping })
+    : undefined
+  const reader = createReader(context, settings, { shared, entries, tags, near, loads })
   const requireOpen = (): void => lifecycle.stopping.throwIfAborted()
   const writer = createWriter(context, settings, {
     shared,
@@ -271,6 +303,20 @@ function createCachePart<Value>(
     }
   }
 
+  async function getAll(
+    keys: readonly CacheKey[],
+    options?: Waiting,
+  ): Promise<(Value | undefined)[]> {
+    if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)
+    requireOptions('options of getAll', options)
+    checkSignalOption(node, `getAll() of the cache "${name}"`, options)
+    if (options?.signal?.aborted) throw abortedWaitError(options.signal)
+    return reader.readAll(
+      Array.from(keys, (key) => [keyText(key), requireKey(key)] as const),
+      options?.signal,
+    )
+  }
+
   return {
     ...lifecycle.running,
     get,
@@ -278,16 +324,7 @@ function createCachePart<Value>(
     deleteTag: (tag) => calls.run(() => writer.deleteTag(tag)),
     clear: () => calls.run(writer.clear),
     stats,
-    async getAll(keys, options) {
-      if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)
-      requireOptions('options of getAll', options)
-      checkSignalOption(node, `getAll() of the cache "${name}"`, options)
-      if (options?.signal?.aborted) throw abortedWaitError(options.signal)
-      return reader.readAll(
-        Array.from(keys, (key) => [keyText(key), requireKey(key)] as const),
-        options?.signal,
-      )
-    },
+    getAll,
     // The deletion has succeeded even if the old entry cannot be checked. The shared tier reports a failure.
     delete: (key) =>
       calls.run(async () => reader.isLive(await writer.take(keyText(key))).catch(() => true)),
@@ -297,10 +334,10 @@ function createCachePart<Value>(
       const texts = Array.from(keys, keyText)
       if (texts.length > 0) requireOpen()
       checkOptionNames(node, `warm() of the cache "${name}"`, options, warmNames)
-      await warmUp(
-        { runtime, concurrency, keys: texts, get, stopping: lifecycle.stopping },
-        options,
-      )
+      const pace = settings.loadAll
+        ? { concurrency: 1, pageSize: batchKeysMax, read: getAll }
+        : { concurrency, pageSize: 1, read: ([key]: readonly string[]) => get(key as string) }
+      await warmUp({ ...pace, runtime, keys: texts, stopping }, options)
     },
     /** An unreachable engine does not fail the start, but an engine without a cache does. */
     async start() {

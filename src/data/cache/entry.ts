@@ -26,7 +26,7 @@ interface Extras {
   readonly tags?: TagVersions
   /** Replaces that of the head. */
   readonly freshMs: number
-  /** The TTL was given to `set`, so that of the cache does not cap it. */
+  /** The TTL was given to `set` or `setFreshMs`, so that of the cache does not cap it. */
   readonly hasOwnTtl?: true
   readonly isUndefined?: true
 }
@@ -44,6 +44,16 @@ export const hasTags = (text: string | undefined): boolean =>
 export function tagVersionsOf(text: string | undefined): TagVersions | undefined {
   if (text === undefined || !hasTags(text)) return undefined
   return (JSON.parse(text.slice(text.lastIndexOf('{'), -1)) as Extras).tags
+}
+
+/** The whole TTL of an entry, or 0 if the text holds no value or is not an entry. */
+export function retainMsOfValue(text: string): number {
+  try {
+    const [, freshMs, staleMs, , json = null, , extras] = parseEntry('a value', text)
+    return json === null ? 0 : (extras?.freshMs ?? freshMs) + staleMs
+  } catch {
+    return 0 // its reader has reported it
+  }
 }
 
 /** A loaded value that is in its stored form already, so that no transform is applied to it twice. */
@@ -107,16 +117,13 @@ export function createEntryCodec<Value>(
     const retainMs = storedFreshMs + storedStaleMs
     // A `null` that was set, not loaded, has exactly `freshMs`.
     const isAbsent =
-      json === null &&
-      !extras?.hasOwnTtl &&
-      settings.load !== undefined &&
-      storedFreshMs !== settings.freshMs
+      json === null && !extras?.hasOwnTtl && settings.hasLoad && storedFreshMs !== settings.freshMs
     const freshMs = extras?.hasOwnTtl
       ? storedFreshMs
       : Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
     const staleMs = retainMs - freshMs
     // A process without `load` cannot have a `staleMs`, and follows that of the loading processes.
-    const allowedStaleMs = settings.load === undefined ? storedStaleMs : settings.staleMs
+    const allowedStaleMs = settings.hasLoad ? settings.staleMs : storedStaleMs
     const expiredMs = Math.max(0, staleMs - (isAbsent ? 0 : allowedStaleMs))
     const earlyMs = loadMs === 0 ? 0 : -loadMs * Math.log(1 - random.fraction('cache-refresh'))
     const refreshMs = staleMs + Math.floor(Math.min(earlyMs, freshMs / 4))

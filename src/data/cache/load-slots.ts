@@ -3,23 +3,41 @@
  * against the one it waits for: otherwise waiting loads could hold every slot. Loads that wait for each other get an error.
  */
 import { CancelledError, InvalidArgumentError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { asyncContext } from '../../runtime/lifecycle/async-context.ts'
+import {
+  createDeadline,
+  createDeadlines,
+  type Deadlines,
+} from '../../runtime/lifecycle/deadlines.ts'
+
+export interface SlotRequest {
+  readonly keys: readonly string[]
+  /** Nobody waits for it, so other loads go first. */
+  readonly isRefresh: boolean
+  signal(): AbortSignal
+}
 
 export interface LoadSlots {
-  /** Runs a load when it has a slot. The slot is free when the load has ended, even if `signal` aborted earlier. */
-  run<Result>(key: string, signal: AbortSignal, load: () => Promise<Result>): Promise<Result>
+  /**
+   * Runs a load when it has a slot. An aborted load may still burden the source, so it keeps the slot until it ends, or for
+   * half of `timeoutMs` beyond that limit.
+   */
+  run<Result>(request: SlotRequest, load: () => Promise<Result>): Promise<Result>
   /**
    * Wraps every wait for the load of a key.
    * @throws {InvalidArgumentError} the caller is a load, and the load of this key waits for it.
    */
   waitFor<Result>(key: string, wait: () => Promise<Result>): Promise<Result>
+  close(): void
 }
 
-interface Load {
+/** Refreshes leave a quarter of the slots to callers. */
+export const refreshSlotsOf = (concurrency: number): number =>
+  Math.max(1, Math.floor(0.75 * concurrency))
+
+interface Load extends SlotRequest {
   readonly slots: Slots
-  readonly key: string
-  readonly signal: AbortSignal
   readonly waits: Set<Wait>
   isEnded: boolean
 }
@@ -30,7 +48,7 @@ interface Wait {
 }
 
 interface QueuedLoad {
-  readonly key: string
+  readonly keys: readonly string[]
   admit(): void
 }
 
@@ -41,50 +59,83 @@ let loadsRunning = 0
 class Slots implements LoadSlots {
   readonly #name: string
   readonly #concurrency: number
-  readonly #timers: Timers
+  readonly #node: HoldfastNode
+  readonly #deadlines: Deadlines
+  readonly #holdMs: number
   readonly #cycleMs: number
   /** A key has several loads if it was changed during one. */
   readonly #running = new Map<string, Set<Load>>()
   readonly #queued = new Set<QueuedLoad>()
+  readonly #queuedRefreshes = new Set<QueuedLoad>()
   /** For each key, the number of loads that wait for it. */
   readonly #awaited = new Map<string, number>()
   #taken = 0
+  #refreshing = 0
   /** Those of `#taken` that wait for another load. */
   #blocked = 0
 
-  constructor(timers: Timers, { name, concurrency, timeoutMs }: SlotOptions) {
+  constructor(node: HoldfastNode, { name, concurrency, timeoutMs }: SlotOptions) {
     this.#name = name
     this.#concurrency = concurrency
-    this.#timers = timers
+    this.#node = node
     this.#cycleMs = Math.min(500, timeoutMs / 4)
+    this.#holdMs = 1.5 * timeoutMs
+    this.#deadlines = createDeadlines(node.runtime.clock, node.runtime.timers, { areFixed: true })
   }
 
-  async run<Result>(
-    key: string,
-    signal: AbortSignal,
-    work: () => Promise<Result>,
-  ): Promise<Result> {
-    if (this.#hasFreeSlot(key)) this.#taken += 1
-    else await this.#queue(key, signal)
-    const load: Load = { slots: this, key, signal, waits: new Set(), isEnded: false }
-    const loads = this.#running.get(key) ?? new Set()
-    this.#running.set(key, loads.add(load))
+  async run<Result>(request: SlotRequest, work: () => Promise<Result>): Promise<Result> {
+    const { keys, isRefresh, signal } = request
+    if (isRefresh ? this.#hasSlotForRefresh() : this.#hasFreeSlot(keys)) this.#take(request)
+    else await this.#queue(request)
+    const load: Load = { slots: this, keys, isRefresh, signal, waits: new Set(), isEnded: false }
+    for (const key of keys) this.#running.set(key, (this.#running.get(key) ?? new Set()).add(load))
     loadsRunning += 1
+    const deadline = createDeadline(this.#node.runtime.clock.monotonicMs() + this.#holdMs, () => {
+      this.#deadlines.remove(deadline)
+      this.#node.observer.event('cacheLoadAbandoned', { cache: this.#name, afterMs: this.#holdMs })
+      this.#end(load)
+    })
+    this.#deadlines.add(deadline)
     try {
       return await current.run(load, work, load)
     } finally {
-      loadsRunning -= 1
-      if (loadsRunning === 0) current.disable()
-      load.isEnded = true
-      if (load.waits.size > 0) this.#blocked -= 1
-      loads.delete(load)
-      if (loads.size === 0) this.#running.delete(key)
-      this.#taken -= 1
-      this.#admit()
+      this.#deadlines.remove(deadline)
+      this.#end(load)
     }
   }
 
+  #take({ isRefresh }: SlotRequest): void {
+    this.#taken += 1
+    if (isRefresh) this.#refreshing += 1
+  }
+
+  #end(load: Load): void {
+    if (load.isEnded) return
+    load.isEnded = true
+    loadsRunning -= 1
+    if (loadsRunning === 0) current.disable()
+    if (load.waits.size > 0) this.#blocked -= 1
+    for (const key of load.keys) {
+      const loads = this.#running.get(key)
+      if (loads?.delete(load) && loads.size === 0) this.#running.delete(key)
+    }
+    this.#taken -= 1
+    if (load.isRefresh) this.#refreshing -= 1
+    this.#admit()
+  }
+
+  close(): void {
+    this.#deadlines.close()
+  }
+
   waitFor<Result>(key: string, wait: () => Promise<Result>): Promise<Result> {
+    // A queued refresh holds the fill lease, so this caller waits for it.
+    for (const queued of this.#queuedRefreshes) {
+      if (!queued.keys.includes(key)) continue
+      this.#queuedRefreshes.delete(queued)
+      this.#queued.add(queued)
+      this.#admit()
+    }
     const caller = current.getStore()
     return caller === undefined || caller.isEnded ? wait() : this.#waitAs(caller, key, wait)
   }
@@ -111,10 +162,10 @@ class Slots implements LoadSlots {
   /** The check is delayed, because a load may prefetch a key without awaiting it, and that cycle resolves by itself. */
   #rejectOnDeadlock<Result>(edge: Wait, caller: Load, waiting: Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const timer = this.#timers.schedule(this.#cycleMs, () => {
+      const timer = this.#node.runtime.timers.schedule(this.#cycleMs, () => {
         const cycle = Slots.#findCycle(edge, caller)
         if (cycle === undefined) return
-        const steps = [caller, ...cycle].map(
+        const steps = [...cycle.slice(-1), ...cycle].map(
           ({ slots, key }) => `${JSON.stringify(key.slice(0, 60))} of cache "${slots.#name}"`,
         )
         const shown = steps.length > 6 ? [...steps.slice(0, 3), '…', ...steps.slice(-2)] : steps
@@ -133,7 +184,7 @@ class Slots implements LoadSlots {
     const before = new Map<Wait, Wait | undefined>([[first, undefined]])
     for (const wait of before.keys()) {
       for (const load of wait.slots.#running.get(wait.key) ?? []) {
-        if (load.signal.aborted) continue
+        if (load.signal().aborted) continue
         if (load === caller) {
           const path: Wait[] = []
           for (let step: Wait | undefined = wait; step; step = before.get(step)) path.push(step)
@@ -145,37 +196,48 @@ class Slots implements LoadSlots {
     return undefined
   }
 
-  #hasFreeSlot(key: string): boolean {
-    const counted = this.#awaited.has(key) ? this.#taken - this.#blocked : this.#taken
-    return counted < this.#concurrency
+  #hasFreeSlot(keys: readonly string[]): boolean {
+    const isAwaited = this.#awaited.size > 0 && keys.some((key) => this.#awaited.has(key))
+    return (isAwaited ? this.#taken - this.#blocked : this.#taken) < this.#concurrency
+  }
+
+  #hasSlotForRefresh(): boolean {
+    return this.#taken < this.#concurrency && this.#refreshing < refreshSlotsOf(this.#concurrency)
   }
 
   #admit(): void {
     for (const queued of this.#queued) {
       if (this.#taken - this.#blocked >= this.#concurrency) return
-      if (this.#hasFreeSlot(queued.key)) queued.admit()
+      if (this.#hasFreeSlot(queued.keys)) queued.admit()
       else if (this.#awaited.size === 0) return
+    }
+    for (const queued of this.#queuedRefreshes) {
+      if (!this.#hasSlotForRefresh()) return
+      queued.admit()
     }
   }
 
-  #queue(key: string, signal: AbortSignal): Promise<void> {
+  #queue(request: SlotRequest): Promise<void> {
+    const signal = request.signal()
     return new Promise((resolve, reject) => {
+      const leave = () => this.#queued.delete(queued) || this.#queuedRefreshes.delete(queued)
       const abort = (): void => {
-        this.#queued.delete(queued)
+        leave()
         reject(new CancelledError('aborted before the load began', { cause: signal.reason }))
       }
       const queued: QueuedLoad = {
-        key,
+        keys: request.keys,
         admit: () => {
-          this.#queued.delete(queued)
+          leave()
           signal.removeEventListener('abort', abort)
-          this.#taken += 1
+          this.#take(request)
           resolve()
         },
       }
       if (signal.aborted) return abort()
       signal.addEventListener('abort', abort, { once: true })
-      this.#queued.add(queued)
+      if (request.isRefresh) this.#queuedRefreshes.add(queued)
+      else this.#queued.add(queued)
     })
   }
 }
@@ -186,6 +248,6 @@ interface SlotOptions {
   readonly timeoutMs: number
 }
 
-export function createLoadSlots(timers: Timers, options: SlotOptions): LoadSlots {
-  return new Slots(timers, options)
+export function createLoadSlots(node: HoldfastNode, options: SlotOptions): LoadSlots {
+  return new Slots(node, options)
 }

@@ -5,31 +5,24 @@
  */
 
 import { errorFields } from '../../errors/describe-error.ts'
-import { throwIfRefusal } from '../../errors/inner-outcome.ts'
-import { ClosedError, DeadlineExceededError, outcomeOf } from '../../errors.ts'
-import type { FillRight } from '../../ports/data/cache-store.ts'
-import { timeoutExecutor } from '../../resilience/timeout.ts'
+import { ClosedError, DeadlineExceededError } from '../../errors.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { abortedWaitError, untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import type { CacheContext } from './context.ts'
 import type { Cleanup } from './entries/cleanup.ts'
-import { toTagKeys } from './entries/keys.ts'
 import type { Tags } from './entries/tags.ts'
+import { selectVersion } from './entries/versions.ts'
 import type { EntryCodec } from './entry.ts'
 import { createLoadSlots } from './load-slots.ts'
+import { createFailureNotices } from './loads/failure-notices.ts'
+import { createFills, type LoadResult } from './loads/fills.ts'
+import { createRefresh, type Refresh } from './loads/refreshes.ts'
+import { createSourceCalls } from './loads/source-calls.ts'
 import { retainMaxMs, type Settings } from './options.ts'
 import { rethrowInvalid, type SharedTier } from './shared-tier.ts'
-import { createSingleFlight } from './single-flight.ts'
-import type { SourceLoad } from './source.ts'
-
-export interface LoadResult {
-  readonly text: string
-  /** The expiry time on the monotonic clock. It is 0 if the value was not stored, so that it is not cached locally. */
-  readonly endsMs: number
-  /** A `tick` at which this value included every completed change. */
-  readonly currentAt: number
-}
+import { createSingleFlight, type Flight } from './single-flight.ts'
+import type { Source } from './source.ts'
 
 export interface Loader {
   /** @returns a value that was current at the `tick` or later. */
@@ -39,8 +32,7 @@ export interface Loader {
     since: number,
     signal: AbortSignal | undefined,
   ): Promise<LoadResult>
-  /** Reloads in the background, unless another caller is loading or the remaining TTL now exceeds `staleMs`. */
-  refresh(key: string, storedKey: string, staleMs: number): void
+  readonly refresh: Refresh
   /** Called when the key changes, so that later readers do not wait for the load in flight. */
   detach(storedKey: string): void
   detachAll(): void
@@ -51,87 +43,40 @@ interface LoaderParts<Value> {
   readonly entries: EntryCodec<Value>
   readonly tags: Tags
   readonly cleanup: Cleanup
-  readonly load: SourceLoad
+  readonly source: Source<Value>
+  readonly stopping: AbortSignal
 }
 
 const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
-/** After a failed refresh, no process refreshes that key for this long. */
-const failedPauseMs = 1_000
 /** A waiter that has seen this many unusable entries loads without the lease, which a busy process could keep taking. */
 const unusableMax = 3
 
 export function createLoader<Value>(
-  { node, name, stopped, calls, counters, tick, pause }: CacheContext,
-  { timeoutMs, concurrency }: Settings<Value>,
-  { shared, entries, tags, cleanup, load }: LoaderParts<Value>,
+  context: CacheContext,
+  settings: Settings<Value>,
+  parts: LoaderParts<Value>,
 ): Loader {
-  const { runtime, observer } = node
-  const { clock, timers, random } = runtime
-  const timed = timeoutExecutor(runtime, { timeoutMs })
-  const slots = createLoadSlots(timers, { name, concurrency, timeoutMs })
-  const flights = createSingleFlight<LoadResult>(stopped)
-  const refreshes = createSingleFlight<boolean>(stopped)
-  const refreshing = new Set<string>()
-  /** A load that ignores its signal must not keep the fill lease beyond a shutdown. */
-  const untilStopped = {
-    subject: `a load of the cache "${name}"`,
-    signal: stopped,
-    outcome: 'not-applied',
-  } as const
+  const { node, name, stopped, calls, tick } = context
+  const { timeoutMs, version = 1 } = settings
+  const { shared, entries, tags, source } = parts
+  const { clock, timers, random } = node.runtime
+  const slots = createLoadSlots(node, settings)
+  stopped.addEventListener('abort', () => slots.close(), { once: true })
+  const flights = createSingleFlight<LoadResult>(stopped, source.loadAll ? 100_000 : 10_000)
+  const notices = createFailureNotices(context, shared)
+  const sourceCalls = createSourceCalls(context, settings, source, slots)
+  const fills = createFills(context, settings, { ...parts, sourceCalls, notices })
 
-  /** Errors are ignored, because an unreleased lease expires. */
-  async function release(lease: FillRight | undefined): Promise<void> {
-    if (lease) await shared.execute((store) => store.release(lease)).catch(() => {})
-  }
-
-  async function loadAndFill(
-    key: string,
-    lease: FillRight | undefined,
-    signal: AbortSignal,
-    isRefresh = false,
-  ): Promise<LoadResult> {
-    const position = lease && (await tags.position())
-    let tagKeys: readonly string[] = []
-    function addTags(more: readonly string[]): void {
-      tagKeys = toTagKeys(runtime, name, more, tagKeys)
+  const pauses = new Map<number, Promise<void>>()
+  /** Keys in the same round poll together, so that their claims, and the loads that may follow, stay in batches. */
+  function pauseAfter(round: number): Promise<void> {
+    let pause = pauses.get(round)
+    if (!pause) {
+      const delayMs = backoffMs(pollBackoff, random, 'cache-wait', round)
+      pause = sleep(timers, delayMs, { signal: stopped }).finally(() => pauses.delete(round))
+      pauses.set(round, pause)
     }
-    const [loadedAt, beganMs] = [tick(), clock.monotonicMs()]
-    const callLoad = ({ signal }: { readonly signal: AbortSignal }): Promise<unknown> =>
-      slots.run(key, signal, () => {
-        counters.forUpdate().loads += 1
-        return observer.span('cache load', { attributes: { cache: name } }, async () =>
-          throwIfRefusal(await load(key, { signal, addTags })),
-        )
-      })
-    const value = await timed.execute(
-      (attempt) => limitCall(runtime, untilStopped, () => callLoad(attempt)),
-      { signal },
-    )
-    const nowMs = clock.monotonicMs()
-    observer.measure('cacheLoadMs', nowMs - beganMs, { cache: name })
-    let { text, retainMs, withTags } = await entries.encode(value, nowMs - beganMs)
-    const filledAt = tick()
-    try {
-      if (lease && tagKeys.length > 0) {
-        text = withTags(await tags.versions(tagKeys, retainMs))
-        if (await tags.mayBeDeletedSince(position, tagKeys)) {
-          // A version that no tag has makes this a miss, which shows the waiters that a load was discarded.
-          const discarded = withTags([[tagKeys[0] as string, random.id('cache-tag')]])
-          if (isRefresh) await release(lease)
-          else await shared.execute((store) => store.fill(lease, discarded, timeoutMs))
-          return { text, endsMs: 0, currentAt: loadedAt }
-        }
-      }
-      if (lease && (await shared.execute((store) => store.fill(lease, text, retainMs)))) {
-        cleanup.countWrite()
-        return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
-      }
-    } catch (error) {
-      if (outcomeOf(error) === 'invalid')
-        observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
-      runtime.tasks.spawn('cache-release', () => release(lease))
-    }
-    return { text, endsMs: 0, currentAt: loadedAt }
+    return pause
   }
 
   async function isUsable(text: string, leftMs: number): Promise<boolean> {
@@ -140,45 +85,54 @@ export function createLoader<Value>(
     try {
       return leftMs >= (await entries.decode(text)).expiredMs
     } catch (error) {
-      observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
+      node.observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
       return false
     }
   }
 
-  async function readOrLoad(
-    key: string,
-    storedKey: string,
-    signal: AbortSignal,
-  ): Promise<LoadResult> {
+  async function readOrLoad(key: string, storedKey: string, flight: Flight): Promise<LoadResult> {
     // Allow for one crashed loader and its successor, even on an engine that counts in seconds.
     const waitMs = 2 * timeoutMs + 2_000
     const deadlineMs = clock.monotonicMs() + waitMs
     let unusable: string | undefined
     let unusableCount = 0
+    let hasLoadFailed: (() => Promise<boolean>) | undefined
+
     /** @returns `undefined` while another process has the fill lease. */
     async function attempt(): Promise<LoadResult | undefined> {
-      const [currentAt, requestedMs] = [tick(), clock.monotonicMs()]
-      const claim = { ttlMs: timeoutMs, staleMs: unusable === undefined ? 0 : retainMaxMs }
-      const response = await shared.read(storedKey, claim).catch(rethrowInvalid)
-      const { value: text, leftMs = 0, right } = response ?? {}
-      if (text !== undefined && text !== unusable && (await isUsable(text, leftMs))) {
-        await release(right)
+      const currentAt = tick()
+      const requestedMs = clock.monotonicMs()
+      const staleMs = unusable === undefined ? 0 : retainMaxMs
+      const answer = await fills.claim(storedKey, staleMs).catch(rethrowInvalid)
+      const right = answer?.right
+      const { value: text, leftMs } = selectVersion(answer ?? { leftMs: 0 }, version)
+      const isNew = text !== undefined && text !== unusable
+      if (isNew && (await isUsable(text, leftMs))) {
+        await fills.release(right)
         return { text, endsMs: requestedMs + leftMs, currentAt }
       }
-      if (text !== undefined && text !== unusable) unusableCount += 1
+      if (isNew) unusableCount += 1
       unusable = text
-      if (right || !response || unusableCount >= unusableMax) {
-        return loadAndFill(key, right, signal).catch(async (error: unknown) => {
-          await release(right)
-          throw stopped.aborted ? stopped.reason : error
-        })
+      if (answer && !right && unusableCount < unusableMax) {
+        // Only the unusable entry may be in the way, so there is nothing to wait for yet.
+        if (isNew && staleMs === 0) return attempt()
+        hasLoadFailed ??= notices.watch(storedKey)
+        if (!(await hasLoadFailed())) return undefined
       }
-      return undefined
+      try {
+        return await fills.loadAndFill(key, { answer, requestedMs }, flight)
+      } catch (error) {
+        // One waiter takes over from an abandoned load. So it does after a timeout, when the source may be overloaded.
+        const isHandedOver = flight.isAborted || clock.monotonicMs() - requestedMs >= timeoutMs
+        await (isHandedOver ? fills.release(right) : fills.giveUp(right))
+        throw stopped.aborted ? stopped.reason : error
+      }
     }
     for (let round = 1; clock.monotonicMs() < deadlineMs; round += 1) {
       const result = await calls.run(attempt)
       if (result) return result
-      await sleep(timers, backoffMs(pollBackoff, random, 'cache-wait', round), { signal })
+      if (flight.isAborted) throw abortedWaitError(flight.signal)
+      await untilAborted(pauseAfter(round), flight.canBeAbandoned ? flight.signal : undefined)
     }
     throw new DeadlineExceededError(
       'not-applied',
@@ -186,32 +140,13 @@ export function createLoader<Value>(
     )
   }
 
-  /** @returns whether it got the fill lease. */
-  async function refresh(
-    key: string,
-    storedKey: string,
-    staleMs: number,
-    signal: AbortSignal,
-  ): Promise<boolean> {
-    const { right } = await shared.read(storedKey, { ttlMs: timeoutMs, staleMs })
-    if (!right) return false
-    await loadAndFill(key, right, signal, true).catch(async (error: unknown) => {
-      if (!stopped.aborted) {
-        observer.event('cacheRefreshFailed', { cache: name, ...errorFields(error) })
-        await pause(failedPauseMs)
-      }
-      await release(right)
-    })
-    return true
-  }
-
   return {
     find: (key, storedKey, since, signal) =>
       slots.waitFor(key, async () => {
         let isOwn = false
-        function begin(abandoned: AbortSignal): Promise<LoadResult> {
+        function begin(flight: Flight): Promise<LoadResult> {
           isOwn = true
-          return readOrLoad(key, storedKey, abandoned)
+          return readOrLoad(key, storedKey, flight)
         }
         // A stopping node may refuse the caller that began the flight, and still admit this one.
         const join = (): Promise<LoadResult> =>
@@ -223,16 +158,7 @@ export function createLoader<Value>(
         // The joined load may predate a change that this caller has seen. The next load cannot.
         return result.currentAt > since ? result : join()
       }),
-    refresh(key, storedKey, staleMs) {
-      if (refreshing.has(key)) return
-      refreshing.add(key)
-      // The shared tier reports its own failures, and the next reader tries again.
-      const end = () => refreshing.delete(key)
-      refreshes
-        .join(key, (signal) => calls.run(() => refresh(key, storedKey, staleMs, signal)), undefined)
-        .then((wasLeased) => (wasLeased ? undefined : pause(pollBackoff.capMs)))
-        .then(end, end)
-    },
+    refresh: createRefresh(context, settings, fills, parts.stopping),
     detach: flights.detach,
     detachAll: flights.detachAll,
   }

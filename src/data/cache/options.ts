@@ -18,11 +18,22 @@ import type { Versioned } from '../../ports/schema.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
 import type { ReplicaPlacement } from '../keyspace/placement.ts'
+import type { CacheKey } from './entries/keys.ts'
 import { type Eviction, requireEviction } from './eviction.ts'
 
 export interface CacheLoadOptions extends Required<Waiting> {
   /** Tags the entry that is being loaded, for `deleteTag`. Call it before `load` ends. An entry has at most 100 tags. */
   addTags(tags: readonly string[]): void
+  /** Gives this entry its own TTL, without jitter. At least 1 ms, and together with `staleMs` at most 30 days. */
+  setFreshMs(freshMs: number): void
+}
+
+/** What `loadAll` gets beside its keys. Calls for other keys are ignored. */
+export interface CacheLoadAllOptions extends Required<Waiting> {
+  /** Tags the entry of one key, for `deleteTag`. Call it before `loadAll` ends. An entry has at most 100 tags. */
+  addTags(key: CacheKey, tags: readonly string[]): void
+  /** Gives the entry of one key its own TTL, without jitter. At least 1 ms, and together with `staleMs` at most 30 days. */
+  setFreshMs(key: CacheKey, freshMs: number): void
 }
 
 export interface CacheSetOptions {
@@ -36,6 +47,12 @@ export interface CacheSetOptions {
 }
 
 export type Load<Value> = (key: string, options: CacheLoadOptions) => Promise<Value>
+
+/** Loads 1 to 1_000 distinct keys. A key that the map lacks is "not found", and keys that were not asked for are ignored. */
+export type LoadAll<Value> = (
+  keys: string[],
+  options: CacheLoadAllOptions,
+) => Promise<ReadonlyMap<CacheKey, Value>>
 
 export interface SaveOptions extends Required<Waiting> {
   /** With `saveEveryMs`: a fencing token that grows with each save of the key. Reject smaller ones in the source. */
@@ -107,7 +124,8 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPl
    */
   readonly timeoutMs?: number
   /**
-   * The maximum number of concurrent loads in this process. Others wait, within `timeoutMs`. 1 to 10_000.
+   * The maximum number of concurrent loads in this process. A call of `loadAll` counts as one. Others wait, within
+   * `timeoutMs`. 1 to 10_000.
    * @defaultValue 32
    */
   readonly concurrency?: number
@@ -118,13 +136,18 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPl
   readonly outbox?: boolean
 }
 
-export type OptionsWithLoad<Value> = CacheOptions<Value> & { readonly load?: Load<Value> }
+export type OptionsWithLoad<Value> = CacheOptions<Value> & {
+  readonly load?: Load<Value>
+  readonly loadAll?: LoadAll<Value>
+}
 
 export type Settings<Value> = OptionsWithLoad<Value> &
   Required<
     Pick<CacheOptions<Value>, 'staleMs' | 'absentMs' | 'timeoutMs' | 'concurrency' | 'outbox'>
   > & {
     readonly name: string
+    /** It has `load` or `loadAll`. */
+    readonly hasLoad: boolean
   }
 
 export const retainMaxMs = 2_592_000_000
@@ -143,6 +166,7 @@ const cacheNames = optionNames<OptionsWithLoad<unknown>>(
     coherence: true,
     ttlMs: true,
     load: true,
+    loadAll: true,
     save: true,
     saveEveryMs: true,
     timeoutMs: true,
@@ -172,7 +196,7 @@ export function resolveSettings<Value>(
   checkOptionNames(node, subject, options, cacheNames)
   reportDeferredOptions(node, options.near)
   requireVersioned(subject, options)
-  const { freshMs, near, load, save, saveEveryMs } = options
+  const { freshMs, near, load, loadAll, save, saveEveryMs } = options
   requireInteger(`freshMs of ${subject}`, freshMs, 1, retainMaxMs)
   const { staleMs = 0, absentMs = Math.min(freshMs, 5_000) } = options
   const { timeoutMs = 10_000, concurrency = 32, outbox = true } = options
@@ -185,8 +209,11 @@ export function resolveSettings<Value>(
   if (saveEveryMs !== undefined)
     requireInteger(`saveEveryMs of ${subject}`, saveEveryMs, 1, 86_400_000)
   if (save !== undefined || saveEveryMs !== undefined) requireHandler(`save of ${subject}`, save)
-  if (load !== undefined || save !== undefined) requireHandler(`load of ${subject}`, load)
-  if (load === undefined && staleMs > 0) {
+  if (loadAll !== undefined) requireHandler(`loadAll of ${subject}`, loadAll)
+  const hasLoad = load !== undefined || loadAll !== undefined
+  if (load !== undefined || (save !== undefined && !hasLoad))
+    requireHandler(`load of ${subject}`, load)
+  if (!hasLoad && staleMs > 0) {
     throw new InvalidArgumentError(`staleMs of ${subject} is ${staleMs}; expected 0 without load`)
   }
   const { coherence = 'invalidate', ttlMs } = options
@@ -206,5 +233,5 @@ export function resolveSettings<Value>(
       )
     }
   }
-  return { ...options, name, staleMs, absentMs, timeoutMs, concurrency, outbox }
+  return { ...options, name, hasLoad, staleMs, absentMs, timeoutMs, concurrency, outbox }
 }

@@ -2,24 +2,30 @@
  * The source of a cache is the user's `load` and `save`. With write-behind, a journal stands in front of them.
  */
 
-import { escapedError } from '../../errors/inner-outcome.ts'
+import { escapedError, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { InvalidArgumentError, isRefusal, outcomeOf } from '../../errors.ts'
+import { shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { copyValue } from '../../ports/values/copy-value.ts'
 import type { StoredValue, VersionedValues } from '../../ports/versioned.ts'
 import { timeoutExecutor } from '../../resilience/timeout.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import type { CacheContext, Timestamp } from './context.ts'
-import { toStoredKey } from './entries/keys.ts'
+import { toKeyText, toStoredKey } from './entries/keys.ts'
 import { AlreadyStored } from './entry.ts'
-import type { Load, SaveOptions, Settings } from './options.ts'
+import type { CacheLoadAllOptions, Load, LoadAll, SaveOptions, Settings } from './options.ts'
 import { createJournal, type Journal } from './write-behind.ts'
 
 /** Gives what the user's `load` gives, or an `AlreadyStored`. */
 export type SourceLoad = Load<unknown>
+export type SourceLoadAll = (
+  keys: string[],
+  options: CacheLoadAllOptions,
+) => Promise<Map<string, unknown>>
 
 export interface Source<Value> {
   readonly load: SourceLoad | undefined
+  readonly loadAll: SourceLoadAll | undefined
   /** Once this resolves, `load` returns this value or a later one. The value is encoded immediately and written after `ready`. */
   write?(key: string, value: Value, ready: () => Promise<unknown>): Promise<void>
   /** Once this resolves, no value that was set up to `upTo` is loaded or saved. */
@@ -28,12 +34,13 @@ export interface Source<Value> {
 
 export function createSource<Value>(
   context: CacheContext,
-  { load, save, saveEveryMs, timeoutMs, coherence, copies }: Settings<Value>,
+  { load, loadAll: givenLoadAll, save, saveEveryMs, timeoutMs, coherence, copies }: Settings<Value>,
   values: VersionedValues<Value, unknown>,
   drop: (keys: readonly string[]) => Promise<void>,
   beforeSaves: () => Promise<void>,
 ): Source<Value> {
-  if (!load || !save) return { load }
+  const loadAll = givenLoadAll && withTextKeys(context.name, givenLoadAll)
+  if (!save) return { load, loadAll }
   const { node, name, calls, stopped } = context
   const storedKey = (key: string): string => toStoredKey(node.runtime, key)
   const timed = timeoutExecutor(node.runtime, { timeoutMs })
@@ -70,7 +77,7 @@ export function createSource<Value>(
   // The search for a journal must not be what creates the default SQLite file.
   const usesDefaultFile = !node.hasEngine('cache') && coherence !== 'mesi' && copies === undefined
   if (saveEveryMs === undefined && !node.hasEngine('records') && !usesDefaultFile)
-    return { load, write: writeThrough(saveNow) }
+    return { load, loadAll, write: writeThrough(saveNow) }
   const unsaved = node.part('cache journal', name, {}, () =>
     createJournal(context, {
       saveEveryMs,
@@ -84,13 +91,10 @@ export function createSource<Value>(
   )
   const find =
     saveEveryMs === undefined ? createLeftoverLookup(node, unsaved, timeoutMs) : unsaved.get
-  const loadLatest: SourceLoad = async (key, options) => {
-    const stored = await find(storedKey(key))
-    return stored ? new AlreadyStored(stored) : load(key, options)
-  }
+  const latest = preferUnsaved({ load, loadAll }, (key) => find(storedKey(key)))
   if (saveEveryMs === undefined) {
     return {
-      load: loadLatest,
+      ...latest,
       async discard(key, upTo) {
         if (await find(key)) await unsaved.discard(key, upTo)
       },
@@ -103,7 +107,7 @@ export function createSource<Value>(
   }
   return {
     discard: unsaved.discard,
-    load: loadLatest,
+    ...latest,
     async write(key, value, ready) {
       // Any process may save a record of the journal, and release 0.4 would pass a digest to `save`.
       if (storedKey(key) !== key) {
@@ -118,6 +122,54 @@ export function createSource<Value>(
   }
 }
 
+function withTextKeys(name: string, loadAll: LoadAll<unknown>): SourceLoadAll {
+  const subject = `the result of loadAll of the cache "${name}"`
+  const keySubject = `a key in ${subject}`
+  return async (keys, options) => {
+    const result = throwIfRefusal(await loadAll(keys, options))
+    if (typeof result?.get !== 'function' || typeof result[Symbol.iterator] !== 'function') {
+      throw new InvalidArgumentError(
+        `${subject} is ${shownValue(result)}; expected a Map from keys to values`,
+      )
+    }
+    const values = new Map<string, unknown>()
+    for (const [key, value] of result) values.set(toKeyText(keySubject, key), value)
+    return values
+  }
+}
+
+type Loads = Pick<Source<unknown>, 'load' | 'loadAll'>
+
+/** A value in the journal is newer than that of the source. */
+function preferUnsaved(
+  { load, loadAll }: Loads,
+  find: (key: string) => Promise<StoredValue | undefined>,
+): Loads {
+  return {
+    load:
+      load &&
+      (async (key, options) => {
+        const stored = await find(key)
+        return stored ? new AlreadyStored(stored) : load(key, options)
+      }),
+    loadAll:
+      loadAll &&
+      (async (keys, options) => {
+        const unsaved: (StoredValue | undefined)[] = []
+        for (let from = 0; from < keys.length; from += lookupsMax)
+          unsaved.push(...(await Promise.all(keys.slice(from, from + lookupsMax).map(find))))
+        const others = keys.filter((_, index) => !unsaved[index])
+        const values =
+          others.length > 0 ? await loadAll(others, options) : new Map<string, unknown>()
+        for (const [index, stored] of unsaved.entries())
+          if (stored) values.set(keys[index] as string, new AlreadyStored(stored))
+        return values
+      }),
+  }
+}
+
+/** More at once could time out while they wait for a connection. */
+const lookupsMax = 32
 const lookupTimeoutMs = 1_000
 const pauseMs = 5_000
 

@@ -23,12 +23,14 @@ export interface WarmUp {
   readonly concurrency: number
   readonly keys: readonly string[]
   readonly stopping: AbortSignal
-  get(key: string): Promise<unknown>
+  /** The most keys for one `read`. */
+  readonly pageSize: number
+  read(keys: readonly string[]): Promise<unknown>
 }
 
 /** Stops at the first failure and throws it. */
 export async function warmUp(
-  { runtime, concurrency, keys, stopping, get }: WarmUp,
+  { runtime, concurrency, keys, stopping, pageSize, read }: WarmUp,
   options: WarmOptions = {},
 ): Promise<void> {
   requireOptions('options of warm', options)
@@ -46,7 +48,7 @@ export async function warmUp(
     nextMs = runtime.clock.monotonicMs() + everyMs
     const remaining = keys.slice(from, from + count).reverse()
     const workers = Array.from({ length: Math.min(concurrency, remaining.length) }, async () => {
-      for (let key = remaining.pop(); key !== undefined; key = remaining.pop()) await get(key)
+      while (remaining.length > 0) await read(remaining.splice(-pageSize).reverse())
     })
     await untilAborted(Promise.all(workers), signal).finally(() => remaining.splice(0))
   }

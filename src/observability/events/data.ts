@@ -94,6 +94,9 @@ export const caches: Section = {
   cacheValueRefused: warn(
     '{cache}: a value cannot be cached or decoded[: {error}]; it is loaded from the source',
   ),
+  cacheLoadAbandoned: warn(
+    '{cache}: a load ignores its signal, and lost its slot after {afterMs}; give its client a timeout',
+  ),
   cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the stale value is served'),
   cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; retrying'),
   cacheSaveParked: error(

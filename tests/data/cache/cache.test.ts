@@ -190,9 +190,8 @@ describe('reading', () => {
       const schema = z.string()
       expect(await rows({ schema, version: 2, upgrade: { 1: String } }).get('a')).toBe('1')
       const mismatch = { code: 'schema-mismatch', message: expect.stringContaining('cache "rows"') }
-      await expect(cache(node(), 'rows', { freshMs: 1, schema }).get('a')).rejects.toMatchObject(
-        mismatch,
-      )
+      expect(await cache(node(), 'rows', { freshMs: 60_000, schema }).get('a')).toBeUndefined()
+      expect(events.splice(0)).toContain('cacheValueRefused')
       await expect(rows({ schema }).set('a', 7)).rejects.toMatchObject(mismatch)
       source.row = 'text'
       expect([await rows({ schema }).get('a'), await rows().get('a'), source.saves]).toEqual([

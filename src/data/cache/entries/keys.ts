@@ -45,6 +45,9 @@ export function toStoredKey(runtime: Runtime, key: string): string {
   return isPlain ? key : `${reservedPrefix}key:${digest(runtime, key)}`
 }
 
+export const toNoticeKey = (runtime: Runtime, storedKey: string): string =>
+  `${reservedPrefix}failed:${digest(runtime, storedKey)}`
+
 export function toTagKey(runtime: Runtime, name: string, tag: string): string {
   requireLength(`tag of the cache "${name}"`, tag, keyLengthMax)
   return tagPrefix + digest(runtime, tag)

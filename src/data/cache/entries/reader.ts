@@ -1,14 +1,19 @@
 /**
  * Reads the keys that the near tier lacks: from the shared tier, and then through the loader.
  */
+import { errorFields } from '../../../errors/describe-error.ts'
+import { ClosedError, outcomeOf } from '../../../errors.ts'
 import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
 import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import type { CacheContext } from '../context.ts'
 import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
-import type { Loader, LoadResult } from '../loader.ts'
+import type { Loader } from '../loader.ts'
+import type { LoadResult } from '../loads/fills.ts'
 import type { NearTier } from '../near-tier.ts'
+import type { Settings } from '../options.ts'
 import { readsMax, type SharedTier } from '../shared-tier.ts'
 import type { Tags } from './tags.ts'
+import { selectVersion, type VersionAnswer } from './versions.ts'
 
 export interface Reader<Value> {
   read(key: string, storedKey: string, signal: AbortSignal | undefined): Promise<Value | undefined>
@@ -32,11 +37,16 @@ interface ReaderParts<Value> {
 const ageSampling = 64
 
 export function createReader<Value>(
-  { node, name, calls, counters, tick }: CacheContext,
-  concurrency: number,
+  { node, name, stopped, calls, counters, tick }: CacheContext,
+  { concurrency, loadAll, version = 1 }: Settings<Value>,
   { shared, entries, tags, near, loads }: ReaderParts<Value>,
 ): Reader<Value> {
   const { runtime, observer } = node
+  const select = (answer: CacheAnswer): VersionAnswer => selectVersion(answer, version)
+
+  /** The shared tier reports it. */
+  const isOutage = (error: unknown): boolean =>
+    !stopped.aborted && !(error instanceof ClosedError) && outcomeOf(error) !== 'invalid'
 
   function countHit({ staleMs, retainMs }: Entry<Value>, leftMs: number): void {
     const counts = counters.forUpdate()
@@ -58,17 +68,20 @@ export function createReader<Value>(
     const requestedAt = tick()
     const requestedMs = runtime.clock.monotonicMs()
     const end = batched ? undefined : calls.begin()
+    let isDecoding = false
     try {
-      let response = await (batched ?? untilAborted(shared.read(storedKey), signal))
+      let response = select(await (batched ?? untilAborted(shared.read(storedKey), signal)))
       if (!batched && hasTags(response.value))
         response = (await untilAborted(tags.filter([response]), signal))[0] as CacheAnswer
       if (response.value !== undefined) {
+        isDecoding = true
         const decoded = entries.decode(response.value)
         const entry = decoded instanceof Promise ? await decoded : decoded
         const leftMs = Math.min(response.leftMs, entry.retainMs)
         if (leftMs >= entry.expiredMs) {
           countHit(entry, leftMs)
-          if (leftMs <= entry.refreshMs) loads?.refresh(key, storedKey, entry.refreshMs)
+          if (leftMs <= entry.refreshMs)
+            loads?.refresh(key, storedKey, entry.refreshMs, response.hasOthers)
           near?.set(
             storedKey,
             entry.value,
@@ -81,7 +94,9 @@ export function createReader<Value>(
       }
     } catch (error) {
       // The loader meets the same failure, and decides whether it can bypass the store.
-      if (!loads) throw error
+      if (!loads && isDecoding)
+        observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
+      else if (!loads && (signal?.aborted || !isOutage(error))) throw error
     } finally {
       end?.()
     }
@@ -93,12 +108,12 @@ export function createReader<Value>(
     return value
   }
 
-  /** Loads `concurrency` keys at a time, so that the later keys of a long list do not time out while they wait. */
+  /** Without `loadAll`, loads `concurrency` keys at a time, so that the later keys of a long list do not time out while they wait. */
   function findInTurns({ find }: Loader, signal: AbortSignal | undefined): Loader['find'] {
     const chains: Promise<LoadResult>[] = []
     let count = 0
     return (...request) => {
-      const index = count++ % concurrency
+      const index = count++ % (loadAll ? readsMax : concurrency)
       const begin = () =>
         signal?.aborted ? Promise.reject(abortedWaitError(signal)) : find(...request)
       chains[index] = chains[index]?.then(begin) ?? begin()
@@ -110,7 +125,9 @@ export function createReader<Value>(
     const hits = keys.map(([, storedKey]) => near?.get(storedKey))
     const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
     if (missing.length === 0) return Promise.all(hits)
-    const answers = calls.run(() => shared.readAll(missing).then(tags.filter))
+    const answers = calls.run(() =>
+      shared.readAll(missing).then((all) => tags.filter(all.map(select))),
+    )
     const find = loads && findInTurns(loads, signal)
     const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
     let next = 0
@@ -132,7 +149,7 @@ export function createReader<Value>(
       return values
     },
     async isLive(answer) {
-      const [{ value, leftMs }] = (await tags.filter([answer])) as [CacheAnswer]
+      const [{ value, leftMs }] = (await tags.filter([select(answer)])) as [CacheAnswer]
       return value !== undefined && leftMs >= entries.expiredMsOf(value)
     },
   }

@@ -1,7 +1,7 @@
-import { equal } from 'node:assert/strict'
+import { deepEqual, equal } from 'node:assert/strict'
 import { cache, lru } from '../../../../src/data/index.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
-import type { Scene } from '../../harness/scene.ts'
+import { request, type Scene } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'
 
 const lasting = { freshMs: 3_600_000, timeoutMs: 60_000, outbox: false }
@@ -14,6 +14,12 @@ const loading = ({ node, callback }, name: string, options = {}) =>
     ...lasting,
     load: (key, { signal }) => callback(key, signal).then(() => key),
     ...options,
+  })
+
+const batching = (node, name: string, work) =>
+  cache(node, name, {
+    ...lasting,
+    loadAll: (keys) => work().then(() => new Map(keys.map((key) => [key, key]))),
   })
 
 const saving = ({ node, scene, version, callback }, name: string, options = {}) =>
@@ -132,9 +138,37 @@ export const probes = [
         await eventually(hasRecovered, 'no recovery was reported')
       },
     },
-    failing: {
-      'isolation/hung loads': 'Loads that never end keep their slots, and stop all other loads.',
-      'deploys/without upgrade': "Without `upgrade`, two versions evict each other's entries.",
+  }),
+  probe({
+    name: 'caches',
+    variant: 'loadAll',
+    covers: ['cache'],
+    engines: ['redis'],
+    define: ({ node }) => batching(node, 'pages', async () => {}),
+    run: read,
+    waits,
+    cases: {
+      async 'context/batch'(scene) {
+        const seen = new Set()
+        const pages = batching((await scene.start()).node, 'shared', async () =>
+          seen.add(request.getStore()),
+        )
+        await Promise.all(names('page', 40).map((key) => request.run(key, () => pages.get(key))))
+        deepEqual([...seen], [undefined])
+      },
+      async 'shutdown/batch'(scene) {
+        const own = await scene.start()
+        const proceed = scene.block('batch')
+        const pages = batching(own.node, 'nested', () =>
+          own.callback('batch').then(() => own.feature.get('inner')),
+        )
+        const reading = pages.getAll(['a', 'b'])
+        await scene.entered('batch')
+        const stop = own.node.stop(graceful)
+        await pause(100)
+        proceed()
+        await succeeds(Promise.all([reading, stop]), 'a batch that uses the node during stop()')
+      },
     },
   }),
   probe({
@@ -204,7 +238,6 @@ export const probes = [
       equal(await prices.get(key), id)
     },
     waits,
-    reads: { get: (prices, key) => prices.get(key) },
     register: {
       write: (prices, key, value) => prices.set(key, value),
       remove: (prices, key) => prices.delete(key),
