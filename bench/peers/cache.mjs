@@ -1,4 +1,4 @@
-// Caches: a hot read, a read that misses memory and hits Redis, and 1,000 callers missing at once.
+// Caches: a hot read, a read that misses memory and hits Redis, 1,000 callers missing at once, and the cost of a miss.
 // Instance: get(key) => value or a promise of it, set(key, value), fetch(key, load) => Promise<value>
 // (get, or load once and keep). For `tier2`: open(env) gives an instance whose memory holds 10 entries.
 
@@ -219,6 +219,69 @@ await bench({
   measures: [
     { metric: 'two-tier-redis-hit-1', ...rate, run: spread(1) },
     { metric: 'two-tier-redis-hit-64', ...rate, run: spread(64) },
+  ],
+})
+
+// ---- misses
+
+/** Instance: get(key) and getAll(keys), which load and store keys that are not cached. */
+const oursCold = (name, loads) => ({
+  name,
+  version: version('holdfast'),
+  async open({ port }) {
+    const node = holdfast({ namespace: 'cold', cache: redisEngine(new Redis(port)) })
+    const { get, getAll } = data.cache(node, 'users', { freshMs: 60_000, ...loads })
+    return { get, getAll, close: () => node.stop() }
+  },
+})
+const bentoCold = async ({ port }) => {
+  const store = bentostore().useL2Layer(redisDriver({ connection: new Redis(port) }))
+  const bento = new BentoCache({ default: 'cold', ttl: '60s', stores: { cold: store } })
+  return {
+    get: (key) => bento.getOrSet({ key, factory: async () => VALUE }),
+    close: () => bento.disconnectAll(),
+  }
+}
+let coldKeys = 0
+const coldKey = () => `cold:${coldKeys++}`
+const missTime = (width) => async (c, ms) => {
+  const [keysBefore, before] = [coldKeys, process.cpuUsage()]
+  await load(ms, width, async () => check((await c.get(coldKey())).id === 1, 'the value is loaded'))
+  const { user, system } = process.cpuUsage(before)
+  return { value: (user + system) / (coldKeys - keysBefore) }
+}
+const admin = new Redis(server.port)
+const coldScripts = async (c) => {
+  await admin.config('RESETSTAT')
+  const values = await c.getAll(Array.from({ length: 1_000 }, coldKey))
+  check(
+    values.every(({ id }) => id === 1),
+    'the values are loaded',
+  )
+  const calls = (await admin.info('commandstats')).matchAll(/cmdstat_eval\w*:calls=(\d+)/g)
+  return { value: [...calls].reduce((sum, [, count]) => sum + Number(count), 0) }
+}
+const processorTime = { unit: 'µs of CPU/get', better: 'lower', warmMs: 2_000 }
+await bench({
+  subject: 'cache',
+  env: server,
+  rounds: 5,
+  contestants: [
+    {
+      name: 'bentocache redis',
+      version: version('bentocache'),
+      open: bentoCold,
+      skip: ['cold-get-all-1000'],
+    },
+    oursCold('holdfast load', { load: async () => VALUE }),
+    oursCold('holdfast loadAll', {
+      loadAll: async (keys) => new Map(keys.map((key) => [key, VALUE])),
+    }),
+  ],
+  measures: [
+    { metric: 'redis-miss-1', ...processorTime, run: missTime(1) },
+    { metric: 'redis-miss-64', ...processorTime, run: missTime(64) },
+    { metric: 'cold-get-all-1000', unit: 'scripts', better: 'lower', run: coldScripts },
   ],
 })
 await server.stop()

@@ -106,6 +106,11 @@ export interface FillRight {
   readonly space: string
   readonly key: string
   readonly token: string
+  /**
+   * The fill keeps a part of the old value. An engine whose `clear` can delete a value and leave its lease must refuse the fill
+   * if the value is gone.
+   */
+  readonly needsValue?: true
 }
 
 export interface CacheCapabilities {

@@ -39,9 +39,7 @@ it(
     }
     expect([here.stats().loads, there.stats().loads]).toEqual([1, 0])
     expect(there.stats().nearHits).toBeGreaterThan(0)
-    await expect(cache(plain, 'rules', { freshMs }).get('eu')).rejects.toThrow(
-      'stored with a codec',
-    )
+    await expect(cache(plain, 'rules', { freshMs }).get('eu')).resolves.toBeUndefined()
   }),
 )
 
