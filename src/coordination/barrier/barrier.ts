@@ -122,7 +122,8 @@ function createBarrier(
         address,
         (before) => {
           const value = next(before ?? { rounds: [] })
-          return value && { value, expiresInMs: retainMs, wakes: value.rounds[0]?.state !== 'open' }
+          const wakes = value?.rounds[0]?.state !== 'open'
+          return value && { value, expiresInMs: retainMs, wakes, isAwaited: true }
         },
         part.signal,
       )

@@ -104,7 +104,7 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
           const isLast = count >= parties
           if (isOpen || (ids.includes(id) && !isLast)) return undefined
           const value = isLast ? { ids: [], isOpen: true, count } : { ids: [...ids, id], isOpen }
-          return { value, expiresInMs: retainMs, wakes: isLast }
+          return { value, expiresInMs: retainMs, wakes: isLast, isAwaited: true }
         }
         await calls.run(async () =>
           changeRecord(

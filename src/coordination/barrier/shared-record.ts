@@ -15,11 +15,7 @@ import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
 import { type Runtime, sleep } from '../../runtime/index.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
-
-export interface RecordAddress {
-  readonly space: string
-  readonly key: string
-}
+import { type RecordAddress, watchKey, writeHint } from './keyed-wakes.ts'
 
 export interface Change<Value> {
   readonly value: Value
@@ -27,6 +23,8 @@ export interface Change<Value> {
   readonly expiresInMs?: number
   /** Whether to notify waiters. */
   readonly wakes: boolean
+  /** The waiters use `awaitRecord`, and need to know which key has changed. */
+  readonly isAwaited?: true
 }
 
 const formatVersion = 1
@@ -57,10 +55,13 @@ export async function changeRecord<Value extends object>(
       const before = record && parseRecord<Value>(address, record.value)
       const next = change(before)
       if (next === undefined) return before
-      const { value } = next
+      const { value, isAwaited, ...settings } = next
       const expected: RecordWrite['expected'] = record?.version ?? 'absent'
-      const write = { ...address, ...next, expected, value: encodeRecord(value) }
-      if ((await records.put(write)) !== undefined) return value
+      const write = { ...address, ...settings, expected, value: encodeRecord(value) }
+      if ((await records.put(write)) !== undefined) {
+        if (next.wakes && isAwaited) await writeHint(runtime, records, address)
+        return value
+      }
       failures = 0
     } catch (error) {
       failures += 1
@@ -89,14 +90,15 @@ export interface AwaitOptions<Value> {
  * @throws {CancelledError | ClosedError} the signal aborted.
  */
 export async function awaitRecord<Value extends object>(
-  { timers, random }: Runtime,
+  runtime: Runtime,
   records: RecordStore,
   address: RecordAddress,
   isDone: (record: Value | undefined) => boolean,
   { pollMs, outage, signal, onPoll, waitsLong }: AwaitOptions<Value>,
 ): Promise<void> {
+  const { timers, random } = runtime
   const changes = notifier(timers)
-  const stopListening = records.watch(address.space, changes.notify)
+  const stopListening = watchKey(runtime, records, address, changes.notify)
   const longWaitTimer = waitsLong && timers.schedule(longWaitMs, waitsLong, { background: true })
   try {
     for (let failures = 0; ; ) {

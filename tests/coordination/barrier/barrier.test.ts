@@ -124,6 +124,22 @@ describe('barrier', () => {
 
 describe('latch', () => {
   it(
+    'wakes the last of many waiters without waiting for its poll',
+    withNode(async ({ node, another }) => {
+      const { clock, timers } = node.runtime
+      const tills = latch(another(), 'tills', { parties: 1 })
+      const waits = Array.from({ length: 12 }, (_, day) => tills.wait(`day-${day}`))
+      await sleep(timers, 100)
+      const beganMs = clock.monotonicMs()
+      for (let day = 11; day >= 0; day -= 1) {
+        await latch(node, 'tills', { parties: 1 }).countDown(`day-${day}`, { id: 'till' })
+        await waits[day]
+      }
+      expect(clock.monotonicMs() - beganMs).toBeLessThan(3_000)
+    }),
+  )
+
+  it(
     'LX-4: opens when all have counted down, each once, and stays open',
     withNode(async ({ node, another }) => {
       const tills = latch(node, 'tills', { parties: 3 })

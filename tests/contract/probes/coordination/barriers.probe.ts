@@ -55,9 +55,6 @@ export const probes = [
       await imported.wait(key)
     },
     waits: { 'wait: signal': (imported, key, limit) => imported.wait(key, limit) },
-    failing: {
-      'cost/other waiters': 'Opening one key makes the waiters of all keys read the store.',
-    },
     cases: {
       async 'cost/other waiters'(scene) {
         const network = await meter(scene)
