@@ -2,6 +2,7 @@
  * Stores a failed attempt: the job is retried after its backoff, or it fails.
  */
 
+import { isCausedByClosed } from '../../errors/causes.ts'
 import { errorFields } from '../../errors/describe-error.ts'
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { isRefusal, LeaseLostError, type Outcome } from '../../errors.ts'
@@ -13,7 +14,6 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
 import { durationMaxMs } from '../core/options.ts'
 import { toJobError, withUnknownOutcome } from '../core/values.ts'
-import { isCausedByClosed } from '../core/worker/causes.ts'
 import { shortProcessName } from '../core/worker/lease-format.ts'
 import type { ConsumerConfig } from './consumer-config.ts'
 import { readInput } from './context.ts'

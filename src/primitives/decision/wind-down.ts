@@ -2,8 +2,9 @@
  * What a runner still works on between the start of its node's stop and its own drain. Code that the node drains may await a
  * decision, so those go on. The others are left to other processes, because the end of the stop could cut a step short.
  */
+
+import { isCausedByClosed } from '../../errors/causes.ts'
 import { errorFields } from '../../errors/describe-error.ts'
-import { isHoldfastError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { AwaitedKeys } from './completion-waiters.ts'
 
@@ -16,12 +17,6 @@ export interface AwaitedKind {
 /** The poll interval while winding down. A poll reads the store only if there is something that it may claim. */
 export const windDownPollMs = 250
 
-/** The depth is bounded, because causes can form a cycle. */
-function isCausedByClose(error: unknown, depth = 10): boolean {
-  if (isHoldfastError(error) && error.code === 'closed') return true
-  return depth > 0 && error instanceof Error && isCausedByClose(error.cause, depth - 1)
-}
-
 export class WindDown {
   hasBegun = false
   /** The keys of decisions that need something which has already stopped in this process. */
@@ -33,7 +28,7 @@ export class WindDown {
   }
 
   interruptIfClosed(key: string, error: unknown): boolean {
-    if (!this.hasBegun || !isCausedByClose(error)) return false
+    if (!this.hasBegun || !isCausedByClosed(error)) return false
     this.#interrupted.add(key)
     this.#observer.event('decisionInterrupted', { key, ...errorFields(error) })
     return true

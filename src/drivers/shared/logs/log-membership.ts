@@ -185,7 +185,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
     await running
     stopListening()
     resolveJoined()
-    await engine.leave(log, group, member).catch(() => {}) // otherwise the member expires
+    await engine.leave(log, group, member).catch((error: unknown) => outage?.failed(error)) // otherwise the member expires
   }
 
   /** Only a heartbeat renews a partition. It also counts its sender as a member, which therefore leaves again at once. */
@@ -197,7 +197,7 @@ export function joinGroup(options: GroupOptions): ClosableMembership {
       if (drained.aborted || !assigned.hasWork()) return
       // After a failure, the partition or the member expires.
       await assigned.heartbeat(() => true).catch((error: unknown) => outage?.failed(error))
-      await engine.leave(log, group, member).catch(() => {})
+      await engine.leave(log, group, member).catch((error: unknown) => outage?.failed(error))
     }
   }
   let left: Promise<void> | undefined

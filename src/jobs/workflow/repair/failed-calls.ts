@@ -2,8 +2,8 @@
  * Finds the calls whose failure has ended a workflow function, so that an operator can retry them.
  */
 
+import { listCauses } from '../../../errors/causes.ts'
 import type { JobError } from '../../core/types.ts'
-import { listCauses } from '../../core/worker/causes.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { keysMax } from '../replay/difference.ts'

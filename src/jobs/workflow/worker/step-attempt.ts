@@ -4,6 +4,7 @@
  */
 
 import { isStoreMisconfigured } from '../../../drivers/shared/batcher.ts'
+import { isCausedByClosed } from '../../../errors/causes.ts'
 import { errorFields, errorMessage } from '../../../errors/describe-error.ts'
 import { checkResponse } from '../../../errors/http-response.ts'
 import { innerOutcomeOf, throwIfRefusal } from '../../../errors/inner-outcome.ts'
@@ -20,7 +21,6 @@ import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import type { JobError } from '../../core/types.ts'
 import { toJobError, toJournalError, withUnknownOutcome } from '../../core/values.ts'
 import { getWindDown } from '../../core/waiting/wind-down.ts'
-import { isCausedByClosed } from '../../core/worker/causes.ts'
 import type { WorkflowStepContext } from '../flow-types.ts'
 import { attemptsBeforeParking } from '../repair/parked-retry.ts'
 import type { Call } from '../replay/call.ts'

@@ -1,7 +1,7 @@
 /**
  * Inspects the causes of an error that user code has thrown.
  */
-import { isHoldfastError, isRefusal } from '../../../errors.ts'
+import { isHoldfastError, isRefusal } from '../errors.ts'
 
 const causesMax = 10_000
 
