@@ -34,6 +34,7 @@ export type {
   CacheChanges,
   CacheClaim,
   CacheLimits,
+  CachePolls,
   CacheStore,
   FillRight,
 } from './data/cache-store.ts'

@@ -241,7 +241,7 @@ function createCachePart<Value>(
   const openStore = coherent?.open ?? replicatedStoreOpener(node, settings, storeTimeoutMs)
   const cleanup = createCleanup(context, settings.entriesMax)
   const sharedOptions = { timeoutMs: storeTimeoutMs, hasLoad: settings.hasLoad }
-  const shared = createSharedTier(context, sharedOptions, near?.invalidate, cleanup, openStore)
+  const shared = createSharedTier(context, sharedOptions, near, cleanup, openStore)
   const tags = createTags(context, shared, storeTimeoutMs)
   const catchUp = (): Promise<void> => outbox.catchUp()
   const source = createSource(context, settings, entries.values, drop, catchUp)

@@ -1,7 +1,11 @@
 /**
  * The in-process tier of a cache. Entries expire on access, without timers. An invalidation can overtake a read of the same
  * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
+ *
+ * Each successful poll of the change log confirms all entries. Without one, an entry is served for `outageMs` after it was
+ * read or last confirmed.
  */
+import type { CachePolls } from '../../ports/data/cache-store.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { CacheContext } from './context.ts'
 import { tagPrefix } from './entries/keys.ts'
@@ -12,8 +16,21 @@ import { hashKey } from './hash-key.ts'
 export interface NearTier<Value> {
   size(): number
   get(key: string): Promise<Value> | undefined
-  /** @param requestedAt a `tick` from before the value was requested. */
-  set(key: string, value: Value, text: string, untilMs: number, requestedAt: number): void
+  /**
+   * @param requestedAt a `tick` from before the value was requested.
+   * @param requestedMs the monotonic time of that tick.
+   * @param unstored why the store does not have the value.
+   */
+  set(
+    key: string,
+    value: Value,
+    text: string,
+    untilMs: number,
+    requestedAt: number,
+    requestedMs?: number,
+    unstored?: 'refused' | 'unavailable',
+  ): void
+  readonly polls: CachePolls
   invalidate(keys: readonly string[] | 'all'): void
 }
 
@@ -22,6 +39,8 @@ interface NearEntry<Value> {
   readonly result: Promise<Value> | string
   readonly untilMs: number
   readonly requestedAt: number
+  /** Until then it needs no confirmation. */
+  readonly recentUntilMs: number
   readonly tagSlots: readonly number[] | undefined
 }
 
@@ -50,6 +69,11 @@ export function createNearTier<Value>(
   const hasDeletedTag = ({ tagSlots, requestedAt }: NearEntry<Value>) =>
     tagSlots?.some((slot) => requestedAt < (tagTombstones?.[slot] ?? 0))
   let trustedUntilMs = Number.POSITIVE_INFINITY
+  const { outageMs = pauseMaxMs } = eviction
+  let polledMs = 0
+  let confirmedMs = Number.NEGATIVE_INFINITY
+  /** A store that reports no polls invalidates all entries during an outage. */
+  let confirmedUntilMs = Number.POSITIVE_INFINITY
   let timer: Timer | undefined
   function clear(): void {
     tombstones.fill(tick())
@@ -66,25 +90,49 @@ export function createNearTier<Value>(
   stopped.addEventListener('abort', () => timer?.cancel(), { once: true })
   return {
     size: () => entries.size,
+    polls: {
+      began() {
+        polledMs = clock.monotonicMs()
+        if (confirmedMs === Number.NEGATIVE_INFINITY) confirmedUntilMs = confirmedMs
+      },
+      succeeded() {
+        confirmedMs = polledMs
+        // A short `outageMs` must not expire entries between the polls of a healthy engine.
+        confirmedUntilMs = confirmedMs + Math.max(outageMs, pauseMaxMs)
+      },
+      failed() {
+        confirmedUntilMs = confirmedMs + outageMs
+      },
+    },
     get(key) {
       const entry = entries.get(key)
       if (entry === undefined || isReadable?.(key) === false) return undefined
+      const nowMs = clock.monotonicMs()
       if (
-        clock.monotonicMs() >= Math.min(entry.untilMs, trustedUntilMs) ||
+        nowMs >= Math.min(entry.untilMs, trustedUntilMs) ||
+        (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) ||
         (tagTombstones && hasDeletedTag(entry))
       )
         return void entries.delete(key)
       counters.forUpdate().nearHits += 1
       return typeof entry.result === 'string' ? decode(entry.result) : entry.result
     },
-    set(key, value, text, untilMs, requestedAt) {
+    set(key, value, text, untilMs, requestedAt, requestedMs = Number.NEGATIVE_INFINITY, unstored) {
       const isShared = freeze(value)
       if (requestedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
       const tagSlots = tagVersionsOf(text)?.map(([tagKey]) => tagSlotOf(tagKey))
       // A coherent read must hold the lines of the tags too, which the shared tier checks.
-      if (tagSlots && isReadable) return void entries.delete(key)
-      const result = isShared ? Promise.resolve(value) : text
-      entries.set(key, { result, untilMs, requestedAt, tagSlots }, entryBytes(eviction, key, text))
+      if ((tagSlots || unstored) && isReadable) return void entries.delete(key)
+      const recentUntilMs = requestedMs + outageMs
+      const entry = {
+        result: isShared ? Promise.resolve(value) : text,
+        // While the key's server fails, so do its removals, and the log confirms nothing about it.
+        untilMs: unstored === 'unavailable' ? Math.min(untilMs, recentUntilMs) : untilMs,
+        recentUntilMs,
+        requestedAt,
+        tagSlots,
+      }
+      entries.set(key, entry, entryBytes(eviction, key, text))
     },
     invalidate(keys) {
       if (keys === 'all') return clear()

@@ -8,7 +8,7 @@ import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Request } from '../../protocols/keyspace/types.ts'
 import { join, type Vector } from '../../protocols/keyspace/vector.ts'
-import type { ReplicaPlacement } from './placement.ts'
+import { assignShards, type ReplicaPlacement } from './placement.ts'
 import { getReplicatedStore } from './replicated-store.ts'
 
 /** The fill lease is the tag of the slot, so any other write revokes it. */
@@ -24,8 +24,10 @@ export async function openReplicatedCache(
 ): Promise<CacheStore> {
   const quorum = { read: Math.ceil(options.copies / 2), write: 1 }
   const definition = { ...options, kind: 'cache', name, quorum, evicts: true }
-  const { call, position, start } = getReplicatedStore(node, definition)
+  const { call, position, shardOf, start } = getReplicatedStore(node, definition)
   await start()
+  /** The replicas of a key fail as a group, when too few of them are left. */
+  const groups = assignShards(options).map((members) => members.join(', '))
 
   /** Stores how long before the slot the value and the lease expire, so that only the members' clocks matter. */
   async function write(key: string, slot: Slot, condition: Pick<Request, 'expected'> = {}) {
@@ -77,8 +79,9 @@ export async function openReplicatedCache(
       },
       hasLaggingLog: true,
       changes: (_, after) => changes(after),
-      readMany: (keys) =>
-        Promise.all(keys.map(async ({ key }) => (await read(key, 'eventual')).found)),
+      servers: () => groups,
+      serverOf: (_, key) => groups[shardOf(key) ?? 0],
+      readMany: async (keys) => keys.map(async ({ key }) => (await read(key, 'eventual')).found),
       async claim({ space, key }, { ttlMs, staleMs }) {
         const { found, rightMs, tag } = await read(key, 'serial')
         if (rightMs > 0 || found.leftMs > staleMs) return found

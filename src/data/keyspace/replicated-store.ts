@@ -37,6 +37,8 @@ export interface ReplicatedStore extends Part {
   /** Resolves with an `ok` or `conflict` response, and throws for any other. */
   call(request: Request, options?: CallOptions): Promise<CallResult>
   position(): readonly Vector[]
+  /** `undefined` until the store is open. */
+  shardOf(key: string): number | undefined
 }
 
 const loadHost = lazyModule(() => import('./replica-host.ts'))
@@ -146,6 +148,7 @@ export function createReplicatedStore(
 
   return {
     call,
+    shardOf: (key) => opened.current?.shardOf(key),
     position: () =>
       opened.current?.position() ??
       assignShards(definition).map(({ length }) => zeroVector(length)),

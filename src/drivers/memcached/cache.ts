@@ -35,7 +35,7 @@ const capabilities: CacheCapabilities = {
 }
 
 export function memcachedCache(
-  { request, serverOf }: Pick<MemcachedServers, 'request' | 'serverOf'>,
+  { request, serverOf, addresses = [] }: Omit<MemcachedServers, 'close'>,
   {
     runtime,
     namespace,
@@ -101,6 +101,7 @@ export function memcachedCache(
     changes,
     hasLaggingLog: true,
     release,
+    servers: () => addresses,
     readMany: async (keys) =>
       (await request(keys.map((key) => `mg ${itemKey(key)} v t`))).map(parseValue),
     async claim(key, { ttlMs, staleMs }) {
@@ -156,6 +157,7 @@ function withReadsByServer(
   const readers = new Map<string, CacheStore>()
   return {
     ...open(),
+    serverOf: (space, key) => serverOf({ space, key }),
     async read(space, key, claim) {
       const server = serverOf({ space, key })
       const reader = readers.get(server) ?? open()

@@ -13,6 +13,8 @@ import { changesItem } from './replies.ts'
 export interface MemcachedServers extends MemcachedConnection {
   /** Absent if there is only one. */
   readonly serverOf?: (item: string) => string
+  /** `host:port` of each. Absent if there is only one. */
+  readonly addresses?: readonly string[]
 }
 
 /** MurmurHash3's finalizer. */
@@ -48,6 +50,7 @@ export function memcachedServers(
 
   return {
     serverOf,
+    addresses: [...connections.keys()],
     async request(commands, session) {
       const owners = commands.map((command) => serverOf(command.split(' ', 2)[1] ?? ''))
       const commandsOf = (server: string) => commands.filter((_, at) => owners[at] === server)

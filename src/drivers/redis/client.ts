@@ -32,6 +32,8 @@ export interface RedisConnection {
   readonly address?: string | undefined
   /** In a cluster: the address of the primary that serves this key, as far as is known. */
   addressOf?(key: string): string | undefined
+  /** In a cluster: the addresses of the primaries, as far as they are known. */
+  addresses?(): readonly string[]
   /**
    * `script` adds this prefix to its keys, but the caller of `command` must add it. As in the clients, channels have no
    * prefix.

@@ -62,6 +62,8 @@ export function encryptedCache(
     ...(inner.clear && { clear: inner.clear.bind(inner) }),
     ...(inner.trim && { trim: inner.trim.bind(inner) }),
     ...(inner.sweep && { sweep: inner.sweep.bind(inner) }),
-    watch: (space, onChange) => inner.watch(space, onChange),
+    ...(inner.servers && { servers: inner.servers.bind(inner) }),
+    ...(inner.serverOf && { serverOf: inner.serverOf.bind(inner) }),
+    watch: (space, onChange, polls) => inner.watch(space, onChange, polls),
   }
 }

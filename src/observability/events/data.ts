@@ -88,9 +88,13 @@ export const replicas: Section = {
 
 export const caches: Section = {
   cacheLost: warn(
-    '{cache}: its store does not answer[: {error}]; each process loads from the source',
+    '{cache}: its store does not answer[ (server {server})][: {error}]; each process loads from the source',
   ),
-  cacheFound: recovery('{cache}: its store answers again'),
+  cacheFound: recovery('{cache}: its store answers again[ (server {server})]'),
+  cacheWriteFailed: warn(
+    '{cache}: a write to its store failed[: {error}]; new values are not shared, and removals are retried',
+  ),
+  cacheWriteRecovered: recovery('{cache}: its store accepts writes again'),
   cacheValueRefused: warn(
     '{cache}: a value cannot be cached or decoded[: {error}]; it is loaded from the source',
   ),

@@ -45,9 +45,20 @@ export interface CacheStore {
   /**
    * Reports the keys of every `drop` and `put`, including those of this process. It reports `all` when the watch starts, after
    * any gap, and every few seconds while the engine is unavailable. The callback must not throw.
+   * @param polls a store may report an unavailable engine here instead of with `all`.
    * @returns a function that stops the watch.
    */
-  watch(space: string, onChange: (keys: readonly string[] | 'all') => void): () => void
+  watch(
+    space: string,
+    onChange: (keys: readonly string[] | 'all') => void,
+    polls?: CachePolls,
+  ): () => void
+
+  /** The servers that can fail separately, as far as they are known. Their names are shown to operators, and hold no secrets. */
+  servers?(): readonly string[]
+
+  /** Which of the `servers` has a key, if that is known. The empty key stands for the change log of the space. */
+  serverOf?(space: string, key: string): string | undefined
 
   /** Creates tables, which can take longer than a cache allows for a call. The other methods do not require it. Idempotent. */
   prepare?(): Promise<void>
@@ -72,6 +83,16 @@ export interface CacheStore {
    * @returns whether more may be left.
    */
   sweep?(): Promise<boolean>
+}
+
+/** Tells a watcher how current it is. One poll runs at a time. */
+export interface CachePolls {
+  /** A poll is about to be sent. */
+  began(): void
+  /** The changes from before that poll have been reported. */
+  succeeded(): void
+  /** The engine did not answer. The next successful poll reports the missed changes, or `all`. */
+  failed(): void
 }
 
 export interface CacheChanges {

@@ -136,8 +136,12 @@ export function redisCache(
 
   const engine: CacheEngine = {
     capabilities,
+    ...(isCluster && {
+      servers: () => connection.addresses?.() ?? [],
+      serverOf: (space, key) => connection.addressOf?.(keyPrefix + hashTagged(space, key)),
+    }),
     async readMany(keys) {
-      if (isCluster) return Promise.all(keys.map(readInCluster))
+      if (isCluster) return keys.map(readInCluster)
       const sentMs = clock.monotonicMs()
       const request = connection.command('mget', ...keys.map((key) => keyPrefix + valueKey(key)))
       const texts = (await withClockSync(request, sentMs)) as readonly (string | null)[]

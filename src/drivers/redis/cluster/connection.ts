@@ -87,6 +87,7 @@ function createRoutedConnection(
     keyPrefix: '',
     outages,
     addressOf: (key) => slots.primaryOf(key)?.address,
+    addresses: () => slots.primaries().map(({ address }) => address),
     command: (...args) => sendToPrimary(String(args[1]), (primary) => primary.command(...args)),
     script(source, keys, values) {
       const [firstKey = ''] = keys

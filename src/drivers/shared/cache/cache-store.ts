@@ -12,7 +12,7 @@ import {
 } from '../../../ports/arguments.ts'
 import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/cache-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher, splitOnRefusal } from '../batcher.ts'
+import { createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
 import { type ChangeLog, followChangeLog } from './change-log.ts'
@@ -29,8 +29,8 @@ export interface CacheEngine
   readonly hasLaggingLog?: boolean
   /** Drops a key, and returns what it held. */
   take?(key: CacheKey): Promise<CacheAnswer>
-  /** Returns the results in the order of the keys. */
-  readMany(keys: readonly CacheKey[]): Promise<readonly CacheAnswer[]>
+  /** Returns the results in the order of the keys. Keys on different servers have a promise each, and fail separately. */
+  readonly readMany: SendBatch<CacheKey, CacheAnswer>
   /** For an engine on which reading a single key is cheaper. It must reject, never throw. */
   readOne?(key: CacheKey): Promise<CacheAnswer>
   claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
@@ -45,7 +45,7 @@ export function cacheStore(
   timers: Timers,
   outages: Outages = unreported,
 ): CacheStore {
-  const { capabilities, take, clear, trim, sweep, changes } = engine
+  const { capabilities, take, clear, trim, sweep, changes, servers, serverOf } = engine
   const batchedRead = createBatcher({
     defer: timers.defer,
     sizeMax: 32,
@@ -57,12 +57,15 @@ export function cacheStore(
     capabilities: { ...capabilities, reportsDrops: take !== undefined },
     ...(clear && { clear }),
     ...(trim && { trim }),
+    ...(servers && { servers }),
+    ...(serverOf && { serverOf }),
     ...(sweep && { sweep }),
     ...(!engine.hasLaggingLog && { changes }),
     async readAll(space, keys) {
       requireList('keys', keys, 1_000)
       for (const key of keys) requireKey(space, key)
-      return engine.readMany(keys.map((key) => ({ space, key })))
+      const answers = await engine.readMany(keys.map((key) => ({ space, key })))
+      return answers[0] instanceof Promise ? Promise.all(answers) : (answers as CacheAnswer[])
     },
     async read(space, key, claim) {
       requireKey(space, key)
@@ -87,12 +90,12 @@ export function cacheStore(
       if (!onDropped || !take) return engine.drop(space, keys)
       for (const key of keys) onDropped(key, await take({ space, key }))
     },
-    watch(space, onChange) {
+    watch(space, onChange, polls) {
       requireName('space', space, 100)
       const outage = outages(`the watch for invalidations of the cache "${space}"`)
       return followChangeLog(
         engine,
-        { timers, space, outage, everyMs: capabilities.watchEveryMs },
+        { timers, space, outage, polls, everyMs: capabilities.watchEveryMs },
         onChange,
       )
     },

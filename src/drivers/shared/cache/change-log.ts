@@ -4,7 +4,7 @@
  */
 
 import { isHoldfastError } from '../../../errors.ts'
-import type { CacheChanges } from '../../../ports/data/cache-store.ts'
+import type { CacheChanges, CachePolls } from '../../../ports/data/cache-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../../runtime/notifier.ts'
@@ -34,10 +34,11 @@ export function followChangeLog(
     readonly space: string
     readonly everyMs: number
     readonly outage: Outage
+    readonly polls?: CachePolls | undefined
   },
   onChange: (keys: Changes['keys']) => void,
 ): () => void {
-  const { timers, space, everyMs, outage } = options
+  const { timers, space, everyMs, outage, polls } = options
   const wakes = notifier(timers)
   const unlisten = log.listen?.(space, wakes.notify)
   let isStopped = false
@@ -48,7 +49,7 @@ export function followChangeLog(
     unlisten?.()
     wakes.notify()
   }
-  async function poll(): Promise<Changes['keys']> {
+  async function poll(): Promise<Changes['keys'] | undefined> {
     try {
       const changes = await awaitResponse(
         timers,
@@ -62,18 +63,22 @@ export function followChangeLog(
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') stop()
       if (!isStopped) outage.failed(error)
-      return 'all'
+      return polls ? undefined : 'all'
     }
   }
   async function follow(): Promise<void> {
     while (!isStopped) {
       wakes.clear()
+      polls?.began()
       const keys = await poll()
       if (isStopped) return
-      if (keys === 'all' || keys.length > 0) {
-        onChange(keys)
-        await sleep(timers, pollGapMs, { background: true })
+      const isIdle = keys !== 'all' && keys?.length === 0
+      if (keys === undefined) polls?.failed()
+      else {
+        if (!isIdle) onChange(keys)
+        polls?.succeeded()
       }
+      if (!isIdle) await sleep(timers, pollGapMs, { background: true })
       await wakes.wait({ timeoutMs: everyMs, background: true })
     }
   }

@@ -88,7 +88,7 @@ const bind = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ sql, p
 export function sqliteCacheEngine(
   file: SqlFile,
   { runtime, namespace, durability }: SqliteCacheOptions,
-): Required<Omit<CacheEngine, 'readOne' | 'hasLaggingLog'>> {
+): Required<Omit<CacheEngine, 'readOne' | 'hasLaggingLog' | 'servers' | 'serverOf'>> {
   const readClock = createDueClock(runtime.clock)
   const scope = (space: string): string => scopeOf(namespace, space)
 
