@@ -54,7 +54,7 @@ export interface Cache<Value, Miss, Input = Value> {
   /**
    * Returns the cached value. On a miss it calls `load`, or returns `undefined` if the cache has none. An entry that
    * cannot be decoded is a miss, and so is a read while the engine is unavailable.
-   * @throws the error of `load`, if no stale value is left.
+   * @throws the error of `load`, if no stale value is left. With MESI and no `load`, the error of an outage.
    */
   get(key: CacheKey, options?: Waiting): Promise<Value | Miss>
   /**

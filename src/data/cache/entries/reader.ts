@@ -38,15 +38,18 @@ const ageSampling = 64
 
 export function createReader<Value>(
   { node, name, stopped, calls, counters, tick }: CacheContext,
-  { concurrency, loadAll, version = 1 }: Settings<Value>,
+  { concurrency, loadAll, coherence, version = 1 }: Settings<Value>,
   { shared, entries, tags, near, loads }: ReaderParts<Value>,
 ): Reader<Value> {
   const { runtime, observer } = node
   const select = (answer: CacheAnswer): VersionAnswer => selectVersion(answer, version)
 
-  /** The shared tier reports it. */
-  const isOutage = (error: unknown): boolean =>
-    !stopped.aborted && !(error instanceof ClosedError) && outcomeOf(error) !== 'invalid'
+  /** An outage, which the shared tier reports. Reads with MESI are linearizable, so they cannot miss a value that exists. */
+  const isMiss = (error: unknown): boolean =>
+    coherence !== 'mesi' &&
+    !stopped.aborted &&
+    !(error instanceof ClosedError) &&
+    outcomeOf(error) !== 'invalid'
 
   function countHit({ staleMs, retainMs }: Entry<Value>, leftMs: number): void {
     const counts = counters.forUpdate()
@@ -96,7 +99,7 @@ export function createReader<Value>(
       // The loader meets the same failure, and decides whether it can bypass the store.
       if (!loads && isDecoding)
         observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
-      else if (!loads && (signal?.aborted || !isOutage(error))) throw error
+      else if (!loads && (signal?.aborted || !isMiss(error))) throw error
     } finally {
       end?.()
     }
