@@ -10,6 +10,7 @@ import { eventSchema } from '../data/event-sourcing/event-tables.ts'
 import { shardSchema } from '../data/sharding/ownership.ts'
 import { mysqlCacheSchemas } from '../drivers/mysql-family/cache/schema.ts'
 import { mysqlJobSchemas } from '../drivers/mysql-family/jobs/schema.ts'
+import { mysqlRegistrySchemas } from '../drivers/mysql-family/registry/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../drivers/mysql-family/schema.ts'
 import { postgresJobSchema } from '../drivers/postgres/jobs/schema.ts'
 import {
@@ -33,8 +34,18 @@ import type { JoinedTables } from './joined-names.ts'
 /** The tables and routines behind a driver's ports. */
 export const storeSchemas: Readonly<Record<Dialect | 'mariadb', readonly SqlSchema[]>> = {
   postgres: [postgresStoreSchema, advisoryLockSchema, searchSchema, cacheSchema, postgresJobSchema],
-  mariadb: [mariadbStoreSchema, mysqlJobSchemas.mariadb, mysqlCacheSchemas.mariadb],
-  mysql: [mysqlStoreSchema, mysqlJobSchemas.mysql, mysqlCacheSchemas.mysql],
+  mariadb: [
+    mariadbStoreSchema,
+    mysqlJobSchemas.mariadb,
+    mysqlCacheSchemas.mariadb,
+    mysqlRegistrySchemas.mariadb,
+  ],
+  mysql: [
+    mysqlStoreSchema,
+    mysqlJobSchemas.mysql,
+    mysqlCacheSchemas.mysql,
+    mysqlRegistrySchemas.mysql,
+  ],
   sqlite: [sqliteStoreSchema, sqliteJobSchema],
 }
 

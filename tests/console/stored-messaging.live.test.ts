@@ -42,18 +42,15 @@ function pagesOn(engine: string, start, driver): void {
   let [store, url, browser, open, page] = []
 
   function nodeOn(process: string) {
-    const registry = engine === 'mariadb' ? { registry: sqlite(file.url) } : {}
     const node = holdfast({
       namespace: 'shop',
       process,
       otherwise: driver(store.url),
-      ...registry,
       observe: [],
     })
     stops.push(() => node.stop())
     return node
   }
-  let file: { url: string; stop(): void }
 
   const click = (name) =>
     page
@@ -80,8 +77,8 @@ function pagesOn(engine: string, start, driver): void {
   }
 
   beforeAll(async () => {
-    ;[store, file] = await Promise.all([start(), sqliteFile()])
-    stops.push(store.stop, file.stop)
+    store = await start()
+    stops.push(store.stop)
     await leaveMessaging(nodeOn('app'), hasDatabase)
     const node = nodeOn('console')
     if (hasDatabase) await leaveOutboxRows(node)

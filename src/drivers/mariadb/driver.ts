@@ -13,7 +13,7 @@ import {
 export interface MariadbOptions extends MigrateOption {}
 
 /**
- * Creates a driver for MariaDB 10.6 or newer, with leases, records, queues, logs, rates, jobs and `database`. It also works on
+ * Creates a driver for MariaDB 10.6 or newer, with every port except `search`. It also works on
  * MySQL. Tables and procedures begin with `holdfast_` and are created at first use. Processes find each other's changes
  * by polling.
  * @param server A `mysql://` or `mariadb://` URL, which needs the package `mysql2`: the driver opens a pool and closes

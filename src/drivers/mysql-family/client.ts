@@ -85,6 +85,8 @@ export interface MysqlConnection extends MysqlStatements {
    * disappear.
    */
   prepareLater(prepare: (server: ServerKind) => Promise<unknown>): OpenOnce<void>
+  /** `false` if a pending migration makes calls fall back to the procedure's predecessor. */
+  hasProcedure(procedure: string): Promise<boolean>
   /** Reports that something which this process had seen is no longer stored. */
   reportReset(lost: string): void
   readonly sized: SizedBatch
@@ -204,6 +206,11 @@ export function createMysqlConnection(
     ),
     outages,
     prepare: async () => void (await ensureReady()),
+    async hasProcedure(procedure) {
+      await ensureReady()
+      const [called] = (await options.fallback?.()?.(procedure, [])) ?? [procedure]
+      return called === procedure
+    },
     prepareLater: (step) =>
       openOnce(async () => {
         await step(await ensureReady())

@@ -20,11 +20,12 @@ import { mysqlCache } from './cache/cache.ts'
 import { type CallFallback, createMysqlConnection, type Mysql2Pool } from './client.ts'
 import { type Mysql2Transaction, mysqlDatabase, mysqlTransactions } from './database.ts'
 import { mysqlJobs } from './jobs/jobs.ts'
-import { mysqlLeases } from './leases.ts'
+import { mysqlLeases } from './leases/leases.ts'
 import { mysqlLogs } from './logs/logs.ts'
 import { mysqlQueues } from './queues.ts'
 import { mysqlRates } from './rates/rates.ts'
 import { mysqlRecords } from './records.ts'
+import { mysqlRegistry } from './registry/registry.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from './schema.ts'
 import { diagnoseServer } from './server/diagnose.ts'
 import { type Product, toMysqlError } from './server/errors.ts'
@@ -40,7 +41,7 @@ export interface Mysql2CallbackPool {
 }
 
 export type Mysql2Driver = Driver<
-  'leases' | 'records' | 'queues' | 'logs' | 'rates' | 'jobs' | 'cache' | 'database'
+  'leases' | 'registry' | 'records' | 'queues' | 'logs' | 'rates' | 'jobs' | 'cache' | 'database'
 > &
   BranchDatabase<Mysql2Transaction> &
   Database<Mysql2Transaction>
@@ -65,6 +66,7 @@ export function createMysql2Driver(
     location: locationOf(server),
     offers: {
       leases: true,
+      registry: true,
       records: true,
       queues: true,
       logs: true,
@@ -116,6 +118,7 @@ export function createMysql2Driver(
       const moveMark = await pendingSettings
         ?.then(() => moveGuard.open(database))
         .catch(() => undefined)
+      const leases = mysqlLeases(connection, { runtime, namespace })
       const records = mysqlRecords(connection, { timers, namespace })
       const queues = mysqlQueues(connection, { runtime, namespace })
       const logs = mysqlLogs(connection, { runtime, namespace })
@@ -131,7 +134,8 @@ export function createMysql2Driver(
           connectionsMax: core.config.connectionLimit,
         }))
       return {
-        leases: mysqlLeases(connection, { runtime, namespace }),
+        leases,
+        registry: mysqlRegistry(connection, database, context),
         records,
         queues,
         logs,
@@ -145,6 +149,7 @@ export function createMysql2Driver(
           unpublishPool?.()
           await Promise.all([queues.close(), logs.close()])
           records.close()
+          leases.close()
           await connection.close()
           await release()
         },

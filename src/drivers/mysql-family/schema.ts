@@ -29,6 +29,8 @@ import { statements as mariadbSavedRates } from './migrations/007-saved-rates.ma
 import { statements as mysqlSavedRates } from './migrations/007-saved-rates.mysql.sql'
 import { statements as mariadbRateSteps } from './migrations/008-rate-steps.mariadb.sql'
 import { statements as mysqlRateSteps } from './migrations/008-rate-steps.mysql.sql'
+import { statements as mariadbLeaseWaiters } from './migrations/009-lease-waiters.mariadb.sql'
+import { statements as mysqlLeaseWaiters } from './migrations/009-lease-waiters.mysql.sql'
 
 export const mariadbStoreSchema: SqlSchema = {
   name: 'stores',
@@ -43,6 +45,7 @@ export const mariadbStoreSchema: SqlSchema = {
     { name: 'byte-limits', mysql: mariadbByteLimits },
     { name: 'saved-rates', mysql: mariadbSavedRates },
     { name: 'rate-steps', mysql: mariadbRateSteps },
+    { name: 'lease-waiters', mysql: mariadbLeaseWaiters },
   ],
 }
 
@@ -59,5 +62,6 @@ export const mysqlStoreSchema: SqlSchema = {
     { name: 'byte-limits', mysql: mysqlByteLimits },
     { name: 'saved-rates', mysql: mysqlSavedRates },
     { name: 'rate-steps', mysql: mysqlRateSteps },
+    { name: 'lease-waiters', mysql: mysqlLeaseWaiters },
   ],
 }

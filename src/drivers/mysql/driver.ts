@@ -13,7 +13,7 @@ import {
 export interface MysqlOptions extends MigrateOption {}
 
 /**
- * Creates a driver for MySQL 8.4 or 9, with leases, records, queues, logs, rates, jobs and `database`. It also works on
+ * Creates a driver for MySQL 8.4 or 9, with every port except `search`. It also works on
  * MariaDB. Tables and procedures begin with `holdfast_` and are created at first use. Processes find each other's
  * changes by polling.
  * @param server A `mysql://` URL, which needs the package `mysql2`: the driver opens a pool and closes it when the node

@@ -9,9 +9,15 @@ import {
   readWriteLock,
   semaphore,
 } from 'holdfast/coordination'
+import { mariadb } from 'holdfast/drivers/mariadb'
 import { postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
-import { engineSuiteWith, postgresServer, redisServer } from 'holdfast/testing/engines'
+import {
+  engineSuiteWith,
+  mariadbServer,
+  postgresServer,
+  redisServer,
+} from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
 import { Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -32,6 +38,10 @@ const engines = {
     }
     return { driver: redis(client), close }
   },
+  async mariadb() {
+    const server = await mariadbServer()
+    return { driver: mariadb(server.url), close: () => server.stop() }
+  },
   async postgres() {
     const server = await postgresServer()
     const pool = new Pool({ connectionString: server.url })
@@ -43,7 +53,7 @@ const engines = {
   },
 }
 
-for (const engine of ['redis', 'postgres'] as const) {
+for (const engine of ['redis', 'postgres', 'mariadb'] as const) {
   engineSuite(engine, `rights in ${engine}`, () => {
     let nodes: Node[]
     let close: () => Promise<void>
@@ -132,7 +142,7 @@ for (const engine of ['redis', 'postgres'] as const) {
       const elections = nodes.map((node) => election(node, 'billing', { ttlMs }))
       const running = elections.map((one) => one.lead(lead))
       await Promise.all(nodes.map((node) => node.start()))
-      await expect.poll(() => terms.length).toBe(1)
+      await expect.poll(() => terms.length, { timeout: 10_000 }).toBe(1)
       const known = () => elections.map((one) => one.current()?.token)
       await expect.poll(known, { timeout: 5_000 }).toEqual([terms[0], terms[0]])
       await Promise.all(running.map((one) => one.stop()))

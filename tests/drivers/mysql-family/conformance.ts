@@ -12,6 +12,7 @@ import { logStoreCases } from '../../../src/testing/conformance/logs/logs.confor
 import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
 import { rateStoreCases } from '../../../src/testing/conformance/rates/rates.conformance.ts'
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
+import { registryCases } from '../../../src/testing/conformance/registry/registry.conformance.ts'
 import type { EngineServer } from '../../../src/testing/engines/index.ts'
 import { conformsLive } from '../live-conformance.ts'
 
@@ -22,6 +23,7 @@ export const driverOn = (engine: MysqlEngine) => (engine === 'mariadb' ? mariadb
 
 const casesOf = {
   leases: leaseStoreCases,
+  registry: registryCases,
   records: recordStoreCases,
   queues: queueStoreCases,
   logs: logStoreCases,
@@ -58,6 +60,7 @@ export function conformsOn(engine: MysqlEngine, setUp: MysqlSetUp = {}): void {
         observer: tellAll([]),
       })
       await opened.records.get('start', 'up') // creates the tables before a case measures time
+      if (port === 'registry') await opened.registry.list('start')
       return { store: opened[port], close: opened.close }
     }
     conformsLive(

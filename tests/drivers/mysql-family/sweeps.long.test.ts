@@ -2,9 +2,10 @@
 import mysql from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
-import { mysqlLeases } from '../../../src/drivers/mysql-family/leases.ts'
+import { mysqlLeases } from '../../../src/drivers/mysql-family/leases/leases.ts'
 import { statements as leaseTables } from '../../../src/drivers/mysql-family/migrations/001-baseline-leases.mariadb.sql'
 import { statements as recordTables } from '../../../src/drivers/mysql-family/migrations/001-baseline-records.mariadb.sql'
+import { statements as waiterTables } from '../../../src/drivers/mysql-family/migrations/009-lease-waiters.mariadb.sql'
 import { mysqlRecords } from '../../../src/drivers/mysql-family/records.ts'
 import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import {
@@ -28,7 +29,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
   })
   function open(options: mysql.PoolOptions = {}) {
     const pool = mysql.createPool({ uri: server.url, ...options })
-    const tables = [...leaseTables, ...recordTables]
+    const tables = [...leaseTables, ...waiterTables, ...recordTables]
     const connection = createMysqlConnection(pool, { runtime, tables })
     const column = async (statement: string): Promise<unknown[]> => {
       const [rows] = await pool.query<mysql.RowDataPacket[]>(statement)
@@ -46,7 +47,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
       if (lease && name !== 'held') await leases.release(lease)
     }
     await pool.query("update holdfast_lease set token = 1 where name not like '%fresh'")
-    await connection.call('holdfast_lease_sweep', [''])
+    await connection.call('holdfast_lease_sweep_v2', ['', 1_000])
     expect(await column('select name from holdfast_lease order by name')).toEqual([
       '5:sweep:fresh',
       '5:sweep:held',

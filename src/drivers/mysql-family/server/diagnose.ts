@@ -8,6 +8,7 @@ import { unreported } from '../../shared/connection/outages.ts'
 import { mysqlCacheSchemas } from '../cache/schema.ts'
 import { mysqlDatabase } from '../database.ts'
 import { mysqlJobSchemas } from '../jobs/schema.ts'
+import { mysqlRegistrySchemas } from '../registry/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import { createCheckedConnections } from './checked-connections.ts'
 import type { Product } from './errors.ts'
@@ -29,6 +30,7 @@ export async function diagnoseServer(
       server === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
       mysqlJobSchemas[server],
       mysqlCacheSchemas[server],
+      mysqlRegistrySchemas[server],
     ]) {
       const names = await sqlTarget({ runtime }, database, schema).pending()
       pending.push(...names.map((name) => `${schema.name}/${name}`))

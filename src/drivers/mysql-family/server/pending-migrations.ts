@@ -1,5 +1,5 @@
 /**
- * Lets an account without DDL privileges run on the procedures of release 0.4, until the owner migrates.
+ * Lets an account without DDL privileges run on the procedures of release 0.4 or later, until the owner migrates.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { isHoldfastError } from '../../../errors.ts'
@@ -19,6 +19,10 @@ const risks = new Map([
   ['byte-limits', 'maintenance can exceed the limit on the size of a transaction'],
   ['saved-rates', 'a rate limit whose options change can allow too many calls'],
   ['rate-steps', 'limiters cannot refund, reset or block, and rate limit stores fail'],
+  [
+    'lease-waiters',
+    'locks have no wait queue, so waiters are served late and in no order, even with fair',
+  ],
 ])
 
 /** Each predecessor takes the same arguments without the last. */
@@ -30,8 +34,12 @@ const predecessors = new Map([
   ['holdfast_log_sweep_v2_verified', 'holdfast_log_sweep_verified'],
   ['holdfast_record_sweep_v2', 'holdfast_record_sweep'],
   ['holdfast_rate_take_v4', 'holdfast_rate_take_v2'],
+  ['holdfast_lease_exchange_v2', 'holdfast_lease_exchange'],
+  ['holdfast_lease_sweep_v2', 'holdfast_lease_sweep'],
 ])
 
+/** These calls look for the migration, or this process would ignore the blocks and the waiters that others then store. */
+const checkingProcedures = ['holdfast_rate_take_v4', 'holdfast_lease_exchange_v2']
 const checkEveryMs = 1_000
 
 /** @returns a fallback, if migrations stay pending that the stores can do without. */
@@ -66,21 +74,23 @@ export async function ensureStoreSchema(
     )
     // The catalog shows a procedure only after it is granted, too.
     const check = `select 1 from dual where ${allExistSql('mysql', created)}`
-    return createFallback(context, error, async () => (await query(check)).length > 0)
+    const missing = new Set(created.map(({ name }) => name))
+    return createFallback(context, error, missing, async () => (await query(check)).length > 0)
   }
 }
 
-/** Rate limits look for the migration, or this process would ignore the blocks that others then set. */
 function createFallback(
   { runtime: { clock } }: DriverContext,
   refusal: Error,
+  missing: ReadonlySet<string>,
   checkMigrated: () => Promise<boolean>,
 ): CallFallback {
   let isMigrated = false
   let checkAtMs = 0
   return async (procedure, values) => {
+    if (!missing.has(procedure)) return [procedure, values]
     const needsMigration = procedure === 'holdfast_rate_apply'
-    const isDue = procedure === 'holdfast_rate_take_v4' && clock.monotonicMs() >= checkAtMs
+    const isDue = checkingProcedures.includes(procedure) && clock.monotonicMs() >= checkAtMs
     if (!isMigrated && (needsMigration || isDue)) {
       checkAtMs = clock.monotonicMs() + checkEveryMs
       if (await checkMigrated()) isMigrated = true

@@ -71,6 +71,14 @@ const searches: readonly ActivitySearch[] = [
     by: 'scope',
   },
   {
+    what: 'a registered process',
+    table: 'holdfast_registry_session',
+    id: 'cast(incarnation as char)',
+    endsAtMs: 'ends div 1000',
+    from: 'holdfast_registry_session where registry >= ? and registry < ?',
+    by: 'scope',
+  },
+  {
     what: 'a consumer of a queue',
     table: 'holdfast_queue_consumer',
     id: 'c.id',
@@ -149,7 +157,9 @@ export async function mysqlTransfer(
           prefixRange(scopeOf(namespace, '')),
         )
       const versions = await highest('holdfast_record', 'version', 'space')
-      return highestOf([...versions, ...(await highest('holdfast_lease', 'token', 'name'))])
+      const tokens = await highest('holdfast_lease', 'token', 'name')
+      const incarnations = await highest('holdfast_registry', 'incarnation', 'registry')
+      return highestOf([...versions, ...tokens, ...incarnations])
     },
     additions: mysqlAdditions(store),
     leftovers: () => sqlLeftovers(store),
