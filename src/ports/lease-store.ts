@@ -12,6 +12,9 @@
  * process needs one entry for each name, however many of its tasks wait: `release(lease, next)` hands the name over
  * within the process in one round trip.
  *
+ * No waiter starves: once the head of the wait queue is fair or has waited for over 100 ms, no later request overtakes it, not
+ * even `release(lease, next)`. A free name is reserved for it, and it has `capabilities.turnMs` to ask again.
+ *
  * Durations are whole milliseconds. Besides the errors that it names, a method throws only `UnavailableError` or
  * `StoreBusyError` (nothing happened), `OutcomeUnknownError` (it may have happened), `InvalidArgumentError` (out of
  * range, or a name used in two ways) or `ClosedError`.
@@ -85,7 +88,7 @@ export interface LeaseRequest {
 export interface PlaceInLine {
   /**
    * With `true`, the name is granted in FIFO order. With `false`, waiters are woken in order, but any caller may take
-   * a free name, which is faster.
+   * a free name, which is faster, until the head of the queue has waited for over 100 ms.
    */
   readonly fair: boolean
   /**
@@ -177,6 +180,11 @@ export interface LeaseCapabilities {
   /** How long a crashed process at the head of the wait queue can block a free name. */
   readonly turnMs: number
   /**
+   * Whether the store itself stops requests from overtaking a long waiter, also one of an earlier release. If not, a process
+   * that keeps a name busy pauses briefly every 100 ms, so that others can take it. Default: `false`.
+   */
+  readonly preventsStarvation?: boolean
+  /**
    * Whether leases expire individually or with their session. With `session`, a lease that is no longer renewed lasts as long
    * as its process, so always release it.
    */
@@ -192,6 +200,9 @@ export interface LeaseCapabilities {
   /** Describes these capabilities and the settings that they depend on, for the documentation. */
   readonly notes: string
 }
+
+/** How long the head of a wait queue may be overtaken if it is not fair. Must agree with the lease routines in SQL. */
+export const overtakingMsMax: number = 100
 
 /** The fraction of a TTL that is subtracted from the local deadline to allow for clock drift. */
 export const leaseDriftMargin: number = 0.01

@@ -43,8 +43,8 @@ const redis = [
     'redis-hand-over-forgets-line',
     'redisLeases',
     'src/drivers/redis/lease-scripts.ts',
-    'KEYS[1], mode .. string.format(',
-    "KEYS[1], 'h' .. string.format(",
+    'key, mode .. string.format(',
+    "key, 'h' .. string.format(",
     'after a hand-over within a process, no release wakes the processes that wait',
   ),
   mutant(

@@ -32,6 +32,7 @@ const capabilities: LeaseCapabilities = {
   fencing: 'strict',
   line: 'session',
   turnMs: 1_500,
+  preventsStarvation: true,
   ttlScope: 'session',
   ttlMinMs: 1_000,
   ttlStepMs: 1_000,

@@ -77,6 +77,8 @@ export interface PostgresConnection extends PostgresStatements {
   migrate(script: string): Promise<void>
   /** Uses one connection for all channels, and reports its outages. Behind a pooler only `missed` is called. */
   listen(channel: string, listener: PostgresListener): Promise<() => void>
+  /** Whether notifications arrive now. They do not behind a pooler, or while their connection is replaced. */
+  isListening(): boolean
   /**
    * Inspects a session of the pool, and from then on sends statements in a form that works there.
    * @param columns extra columns to select in the same statement.
@@ -216,6 +218,7 @@ export function createPostgresConnection(
       requireOpen()
       return notifications.listen(channel, listener)
     },
+    isListening: notifications.isListening,
     async adapt<Row>(columns: readonly string[] = []) {
       const text = inSchema([defaultsQuery, ...columns].join(', '), schema)
       const defaults = await connections.run(

@@ -1,7 +1,8 @@
 /**
  * The heartbeats of lease waiters in Postgres, following the rules of `waiterHeartbeats`. Each process has one row for each
- * name that it waits for, with its wait queue entry in `told` and its deadline in `told_until`. All other code sees that row
- * as a free lease. The sweep therefore removes it, and a role that cannot migrate needs no new table.
+ * name that it waits for, with its wait queue entry in `told`, its deadline in `told_until` and its description in `holder`. All
+ * other code sees that row as a free lease. The sweep therefore removes it, and a role that cannot migrate needs
+ * no new table.
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
@@ -14,16 +15,20 @@ import { turnMs } from './lease-statements.ts'
 const { fairMs, perWaiterMs, unfairMs, graceMs, newcomerGraceMs } = waiterHeartbeats
 /** A shorter wait writes no heartbeat. */
 const deferMs = 25
+/** A waiter that polls faster writes no more heartbeats than one in this time. */
+const spacingMs = graceMs / 4
 
 const waiterRowName = (entry: string): string =>
   `$2::text || encode(sha256(convert_to($1::text || left(${entry}, 2) || split_part(${entry}, ' ', 2), 'UTF8')), 'hex')`
+const isRowOf = (entry: string): string =>
+  `name = ${waiterRowName(entry)} and split_part(told, ' ', 1) = split_part(${entry}, ' ', 1)`
 const deadlineOf = (entry: string): string =>
-  `(select told_until from holdfast_lease where name = ${waiterRowName(entry)} and told = ${entry})`
+  `(select told_until from holdfast_lease where ${isRowOf(entry)})`
 const isOverdue = (entry: string): string =>
   `${deadlineOf(entry)} < case when left(${entry}, 1) = 'u' then now_ms else fair_ms end`
 
 /**
- * Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free.
+ * Arguments: name, prefix of the rows, own entry or '', time to its deadline, whether the name is about to be free, holder.
  * Two heartbeats of a waiter can arrive in either order, so a deadline never moves back.
  */
 const heartbeatStatement = `
@@ -32,16 +37,23 @@ with cutoff as (
     when own_ms is null then now_ms - ${newcomerGraceMs} else now_ms end as fair_ms
   from (select holdfast_lease_ms() as now_ms, ${deadlineOf('$3::text')} as own_ms) as times),
 beat as (
-  insert into holdfast_lease (name, token, until, told, told_until)
-  select ${waiterRowName('$3::text')}, 0, clock_timestamp(), $3, now_ms + $4::float8 from cutoff where $3 <> ''
-  on conflict (name) do update set until = excluded.until, told = excluded.told,
+  insert into holdfast_lease (name, token, holder, until, told, told_until)
+  select ${waiterRowName('$3::text')}, 0, $6::text, clock_timestamp(), $3, now_ms + $4::float8 from cutoff where $3 <> ''
+  on conflict (name) do update set holder = excluded.holder, until = excluded.until, told = excluded.told,
     told_until = greatest(excluded.told_until, holdfast_lease.told_until)),
 pruned as (
   update holdfast_lease l set line = array(
     select entry from unnest(l.line) with ordinality as places (entry, i)
-    where entry = $3 or (${isOverdue('entry')}) is not true order by i)
+    where split_part(entry, ' ', 1) = split_part($3, ' ', 1) or (${isOverdue('entry')}) is not true order by i)
   from cutoff where l.name = $1 and ${isOverdue('l.line[1]')})
 select cardinality(line) as waiters from holdfast_lease where name = $1`
+
+/** Arguments: name, prefix of the rows. Returns the waiters that are not overdue, with null for what was not recorded. */
+export const waitersStatement: string = `
+select nullif(holder, '') as holder, holdfast_lease_ms() - nullif(split_part(entry, ' ', 3), '')::float8 as waited_ms
+from unnest((select line from holdfast_lease where name = $1)) with ordinality as places (entry, i)
+  left join holdfast_lease on ${isRowOf('entry')}
+where (told_until < holdfast_lease_ms()) is not true order by i`
 
 /**
  * Returns a function to call after each refusal. It sends the heartbeat in the background, and returns the delay before the
@@ -54,7 +66,9 @@ export function createWaiterHeartbeats(
   keyOf: (name: string) => string,
 ): (request: LeaseRequest, retryAfterMs: number) => number {
   const queueLengths = new WeakMap<PlaceInLine, number>()
-  return ({ name, attemptId, line, shared }, retryAfterMs) => {
+  /** The polling waiters with a recent heartbeat, and the pause that it has announced. */
+  const recent = new Map<string, number>()
+  return ({ name, attemptId, line, shared, holder = '' }, retryAfterMs) => {
     const isSoonFree = retryAfterMs <= turnMs + deferMs
     const isFair = line?.fair || shared !== undefined
     const entry = line
@@ -68,7 +82,7 @@ export function createWaiterHeartbeats(
 
     async function send(): Promise<void> {
       if (line && !wakes.isWaiting(attemptId)) return
-      const values = [keyOf(name), keyOf('waiter:'), entry, pauseMs + graceMs, isSoonFree]
+      const values = [keyOf(name), keyOf('waiter:'), entry, pauseMs + graceMs, isSoonFree, holder]
       const rows = await reportSweep(
         connection.outages('the heartbeats of lease waiters in Postgres'),
         connection.query<{ waiters: number }>(heartbeatStatement, values),
@@ -76,6 +90,14 @@ export function createWaiterHeartbeats(
       if (line && rows?.[0]) queueLengths.set(line, rows[0].waiters)
     }
 
+    if (line && !connection.isListening()) {
+      const announcedMs = recent.get(attemptId)
+      if (announcedMs !== undefined) return Math.min(pauseMs, announcedMs)
+      if (pauseMs > spacingMs) {
+        recent.set(attemptId, pauseMs)
+        timers.schedule(spacingMs, () => recent.delete(attemptId), { background: true })
+      }
+    }
     if (line || isSoonFree) timers.schedule(deferMs, () => void send(), { background: true })
     return line ? pauseMs : retryAfterMs
   }

@@ -34,30 +34,58 @@ with mine as (
 update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name
 returning l.name`
 
+/** The same for version 3 of the functions. It also releases the locks that have waiters, which saves their handover a round trip. */
+export const releaseAndWakeStatement: string = `
+with mine as (
+  select l.name, a, t, l.line = '{}' as is_alone from holdfast_lease l
+    join unnest($1::text[], $2::text[], $3::bigint[]) as asked (n, a, t)
+    on l.name = n and l.attempt = a and l.token = t
+  where l.until > clock_timestamp() and not l.turn
+  order by l.name for update of l skip locked),
+freed as (
+  update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name and is_alone)
+select name from mine where case when is_alone then true else (holdfast_lease_release_v3(name, a, t)).held end`
+
 /** Variants of both statements for use while an open transaction keeps the old versions of each row. */
 export const acquireNewestLocksStatement: string = `select * from holdfast_lease_take_locks(
   ${withLockTimeout('$1::text[]', '$5')}, $2::text[], $3::text[], $4::float8[])`
 export const releaseNewestLocksStatement =
   'select * from holdfast_lease_free_locks($1::text[], $2::text[], $3::bigint[])'
 
-type LeaseCalls = Readonly<Record<'acquire' | 'share' | 'release' | 'renew' | 'withdraw', string>>
+type LeaseCalls = Readonly<
+  Record<'acquire' | 'share' | 'release' | 'renew' | 'withdraw' | 'evict', string>
+>
 
-export const leaseCalls = (version: '' | '_v2'): LeaseCalls => ({
+/** For a schema whose migration `lease-priority` is pending. */
+export const earlierLeaseCalls = (version: '' | '_v2'): LeaseCalls => ({
   acquire: `select token::text, ms from holdfast_lease_acquire${version}(${leaseName}, $2, $3::float8, $4, $5, $6)`,
   share: `select token::text, ms from holdfast_lease_share${version}(${leaseName}, $2, $3::float8, $4, $5, $6, $7, $8::int)`,
   release: `select held, token::text, ms
   from holdfast_lease_release${version}(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`,
   renew: `select holdfast_lease_renew${version}(${leaseName}, $2, $3::bigint, $4::float8) as ms`,
   withdraw: `select holdfast_lease_withdraw${version}(${leaseName}, $2)`,
+  evict: `select holdfast_lease_evict(${leaseName}) as held`,
 })
-export const evictStatement: string = `select holdfast_lease_evict(${leaseName}) as held`
+
+/** `acquire` and `share` take the time waited as their seventh argument. */
+export const leaseCalls: LeaseCalls = {
+  acquire: `select token::text, ms, poll_ms
+  from holdfast_lease_acquire_v3(${leaseName}, $2, $3::float8, $4, $5, $6, $7::float8)`,
+  share: `select token::text, ms, poll_ms
+  from holdfast_lease_share_v3(${leaseName}, $2, $3::float8, $4, $5, $6, $7::float8, $8, $9::int)`,
+  release: `select held, token::text, ms, poll_ms
+  from holdfast_lease_release_v3(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`,
+  renew: earlierLeaseCalls('_v2').renew,
+  withdraw: `select holdfast_lease_withdraw_v3(${leaseName}, $2)`,
+  evict: `select holdfast_lease_evict_v3(${leaseName}) as held`,
+}
 
 export const readStatement: string = `
 with one as (select * from holdfast_lease where name = $1 and until > clock_timestamp())
-select token::text, holder, extract(epoch from until - clock_timestamp())::float8 * 1000 as ms
+select token::text, holder, extract(epoch from until - clock_timestamp())::float8 * 1000 as ms, holdfast_lease_ms() as now_ms
   from one where attempt is not null and not turn
 union all
-select value->>0, value->>3, (value->>1)::float8 - holdfast_lease_ms()
+select value->>0, value->>3, (value->>1)::float8 - holdfast_lease_ms(), holdfast_lease_ms()
   from one, jsonb_each(holders) where (value->>1)::float8 > holdfast_lease_ms()
 order by 1 desc`
 

@@ -7,6 +7,7 @@ import type {
   Lease,
   LeaseAnswer,
   LeaseCapabilities,
+  LeaseInspection,
   LeaseRequest,
   LeaseStore,
 } from '../../ports/lease-store.ts'
@@ -21,21 +22,22 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
-import { toLeaseResult, toRenewedLease } from '../shared/lease-replies.ts'
+import { heldMsOf, toLeaseResult, toRenewedLease } from '../shared/lease-replies.ts'
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import { leaseSweeps } from '../shared/polling/sweeps.ts'
 import type { PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
-import { createWaiterHeartbeats } from './lease-heartbeats.ts'
+import { createWaiterHeartbeats, waitersStatement } from './lease-heartbeats.ts'
 import {
   acquireLocksStatement,
   acquireNewestLocksStatement,
-  evictStatement,
+  earlierLeaseCalls,
   leaseCalls,
   listMax,
   listStatement,
   readStatement,
+  releaseAndWakeStatement,
   releaseLocksStatement,
   releaseNewestLocksStatement,
   sweepStatement,
@@ -61,13 +63,15 @@ const capabilities: LeaseCapabilities = {
 export interface PostgresLeasesOptions {
   readonly namespace: string
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
-  /** `false`: only the functions of the first schema exist. Default: `true`. */
-  readonly isMigrated?: boolean
+  /** The migrations that have not been applied. Default: none. */
+  readonly pending?: readonly string[]
 }
 
 interface AcquireRow {
   readonly token: string
   readonly ms: number
+  /** After a refusal: the pause for a waiter that gets no notifications. */
+  readonly poll_ms?: number | null
 }
 interface ReleaseRow extends AcquireRow {
   readonly held: boolean
@@ -76,11 +80,14 @@ interface ReleaseRow extends AcquireRow {
 /** Requires the tables of `postgresStoreSchema`. */
 export function postgresLeases(
   connection: PostgresConnection,
-  { namespace, runtime, isMigrated = true }: PostgresLeasesOptions,
+  { namespace, runtime, pending = [] }: PostgresLeasesOptions,
 ): LeaseStore {
   const { clock, timers, random } = runtime
-  const calls = leaseCalls(isMigrated ? '_v2' : '')
-  const getHorizon = isMigrated ? watchHorizon(connection, clock) : undefined
+  const hasLookups = !pending.includes('lease-lookups')
+  const hasPriority = hasLookups && !pending.includes('lease-priority')
+  const calls = hasPriority ? leaseCalls : earlierLeaseCalls(hasLookups ? '_v2' : '')
+  const releaseStatement = hasPriority ? releaseAndWakeStatement : releaseLocksStatement
+  const getHorizon = hasLookups ? watchHorizon(connection, clock) : undefined
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const channel = `holdfast_${random.id('postgres-leases')}`
   const wakes = leaseWakes(timers, channel, (...args) => connection.listen(...args))
@@ -123,7 +130,7 @@ export function postgresLeases(
         leases.map(({ attemptId }) => attemptId),
         leases.map(({ token = 0n }) => token),
       ]
-      const statement = getHorizon?.() ? releaseNewestLocksStatement : releaseLocksStatement
+      const statement = getHorizon?.() ? releaseNewestLocksStatement : releaseStatement
       const rows = await connection.query<{ name: string }>(statement, values)
       const released = new Set(rows.map(({ name }) => name))
       return leases.map(({ name }) => released.has(keyOf(name)))
@@ -133,11 +140,15 @@ export function postgresLeases(
   function toResult(
     request: LeaseRequest,
     sentMs: number,
-    { token, ms }: AcquireRow,
+    { token, ms, poll_ms: pollMs }: AcquireRow,
     isContended: boolean,
   ): LeaseAnswer {
     const result = toLeaseResult(request, sentMs, { token: BigInt(token), ms })
-    if (!result.lease) return { askAgainInMs: heartbeat(request, result.askAgainInMs) }
+    if (!result.lease) {
+      const pauseMs = heartbeat(request, result.askAgainInMs)
+      const polls = pollMs && request.line && !connection.isListening()
+      return { askAgainInMs: polls ? Math.min(pauseMs, Math.ceil(pollMs)) : pauseMs }
+    }
     wakes.forget(request.attemptId)
     if (isContended) contended.add(result.lease)
     sweep(keyOf(request.name))
@@ -150,7 +161,8 @@ export function postgresLeases(
   )
 
   return {
-    capabilities,
+    capabilities: { ...capabilities, preventsStarvation: hasPriority },
+    inspection: leaseInspection(connection, keyOf, calls.evict),
 
     async acquire(request) {
       requireRequest(request, capabilities)
@@ -163,6 +175,7 @@ export function postgresLeases(
       }
       const place = await wakes.registerWaiter(request)
       const values = [keyOf(name), attemptId, ttlMs, holder, place, channel]
+      if (hasPriority) values.push(wakes.waitedMs(attemptId, clock.monotonicMs()))
       const [row] = isSharedLease
         ? await connection.query<AcquireRow>(calls.share, [...values, ...sharedArguments(request)])
         : await connection.query<AcquireRow>(calls.acquire, values)
@@ -190,6 +203,7 @@ export function postgresLeases(
       const nextValues = next
         ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.registerWaiter(next), channel]
         : [null, 0, '', '', '']
+      if (next) wakes.waitedMs(next.attemptId, clock.monotonicMs()) // Its wait starts now.
       const kind = next && isShared(next) ? sharedArguments(next) : [null, null]
       const values = [keyOf(name), attemptId, token, ...nextValues, ...kind]
       const [row] = await connection.query<ReleaseRow>(calls.release, values)
@@ -206,28 +220,45 @@ export function postgresLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const rows = await connection.query<AcquireRow & { holder: string }>(readStatement, [
-        keyOf(name),
-      ])
-      return rows.map(({ token, holder, ms }) => ({
+      const rows = await connection.query<AcquireRow & { holder: string; now_ms: number }>(
+        readStatement,
+        [keyOf(name)],
+      )
+      return rows.map(({ token, holder, ms, now_ms: nowMs }) => ({
         token: BigInt(token),
         holder,
         remainingMs: Math.max(0, ms),
+        heldMs: heldMsOf(BigInt(token), nowMs),
       }))
     },
+  }
+}
 
-    inspection: {
-      async list(prefix, { after = '' } = {}) {
-        const rows = await connection.query<{ name: string }>(listStatement, [keyOf(prefix), after])
-        const names = rows.map(({ name }) => name.slice(keyOf('').length))
-        const last = rows.at(-1)?.name
-        return last === undefined || rows.length < listMax ? { names } : { names, next: last }
-      },
-      async evict(name) {
-        requireLeaseName(name)
-        const [row] = await connection.query<{ held: boolean }>(evictStatement, [keyOf(name)])
-        return row?.held === true
-      },
+function leaseInspection(
+  connection: PostgresConnection,
+  keyOf: (name: string) => string,
+  evictStatement: string,
+): LeaseInspection {
+  return {
+    async list(prefix, { after = '' } = {}) {
+      const rows = await connection.query<{ name: string }>(listStatement, [keyOf(prefix), after])
+      const names = rows.map(({ name }) => name.slice(keyOf('').length))
+      const last = rows.at(-1)?.name
+      return last === undefined || rows.length < listMax ? { names } : { names, next: last }
+    },
+    async evict(name) {
+      requireLeaseName(name)
+      const [row] = await connection.query<{ held: boolean }>(evictStatement, [keyOf(name)])
+      return row?.held === true
+    },
+    async waiters(name) {
+      requireLeaseName(name)
+      type Row = { holder: string | null; waited_ms: number | null }
+      const rows = await connection.query<Row>(waitersStatement, [keyOf(name), keyOf('waiter:')])
+      return rows.map(({ holder, waited_ms: waitedMs }) => ({
+        ...(holder !== null && { holder }),
+        ...(waitedMs !== null && { waitedMs: Math.max(0, Math.round(waitedMs)) }),
+      }))
     },
   }
 }

@@ -1,9 +1,9 @@
-/** `LeaseInspection` on Redis: lists the held names by scanning keys, and evicts their holders. */
+/** `LeaseInspection` on Redis: lists the held names by scanning keys, evicts their holders, and reads wait queues. */
 
 import type { LeaseInspection } from '../../ports/lease-store.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import type { RedisConnection } from './client.ts'
-import { evictLockScript } from './lease-scripts.ts'
+import { evictLockScript, waitersScript } from './lease-scripts.ts'
 import { escapeGlob } from './namespace/prefix-move.ts'
 import { evictSharedScript, heldScript, ifShared } from './shared-lease-scripts.ts'
 
@@ -40,6 +40,13 @@ export function redisLeaseInspection(
         .script(evictLockScript, keys, [])
         .catch(ifShared(() => connection.script(evictSharedScript, keys, [])))
       return evicted === 1
+    },
+    async waiters(name) {
+      requireLeaseName(name)
+      const waiters = await connection.script(waitersScript, leaseKeys(name), [])
+      return (waiters as ([number, string] | [])[]).map((waiter) =>
+        waiter.length === 0 ? {} : { holder: waiter[1], waitedMs: waiter[0] },
+      )
     },
   }
 }

@@ -9,6 +9,7 @@ import type {
   LeaseCapabilities,
   LeaseRequest,
   LeaseStore,
+  Released,
 } from '../../ports/lease-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { createBatcher } from '../shared/batcher.ts'
@@ -20,7 +21,7 @@ import {
   requireRequest,
   requireTtl,
 } from '../shared/lease-arguments.ts'
-import { toLeaseResult, toRenewedLease } from '../shared/lease-replies.ts'
+import { heldMsOf, toLeaseResult, toRenewedLease } from '../shared/lease-replies.ts'
 import { leaseWakes } from '../shared/lease-wakes.ts'
 import { scopeOf } from '../shared/names.ts'
 import type { RedisConnection } from './client.ts'
@@ -48,6 +49,7 @@ const capabilities: LeaseCapabilities = {
   fencing: 'until-failover',
   line: 'leased',
   turnMs,
+  preventsStarvation: true,
   ttlScope: 'lease',
   ttlMinMs: 10,
   ttlStepMs: 1,
@@ -79,16 +81,14 @@ export function redisLeases(
   const { clock, timers, random } = runtime
   const prefix = `holdfast:lease:{${scopeOf(namespace, '')}`
   const keyOf = (name: string): string => `${prefix}${name}}`
-  const leaseKeys = (
-    name: string,
-  ): [key: string, line: string, notes: string, deadlines: string] => {
+  const leaseKeys = (name: string): readonly string[] => {
     const key = keyOf(name)
-    return [key, `${key}:line`, `${key}:notes`, `${key}:deadlines`]
+    return [key, `${key}:line`, `${key}:notes`, `${key}:deadlines`, `${key}:arrivals`]
   }
   const channel = `holdfast:wake:${random.id('redis-leases')}`
   const wakes = leaseWakes(timers, channel, (...args) => connection.subscribe(...args))
-  /** This map only saves a round trip. Leases that are not in it work too. */
-  const kinds = new WeakMap<Lease, 'shared' | 'contended'>()
+  /** This set only saves a round trip. Leases that are not in it work too. */
+  const sharedLeases = new WeakSet<Lease>()
 
   /** Resolves to -1 if the full script must decide. */
   const tryFastPath = createBatcher<FastLockRequest, number>({
@@ -109,36 +109,46 @@ export function redisLeases(
       connection.script(fastLockScript, [key], [owner, ttlMs]) as Promise<number>,
   })
 
-  function toResult(
-    request: LeaseRequest,
-    sentMs: number,
-    token: number,
-    ms: number,
-    kind?: 'shared' | 'contended',
-  ): LeaseAnswer {
+  function toResult(request: LeaseRequest, sentMs: number, token: number, ms: number): LeaseAnswer {
     const result = toLeaseResult(request, sentMs, { token: BigInt(token), ms })
     if (result.lease) {
       wakes.forget(request.attemptId)
-      if (kind) kinds.set(result.lease, kind)
+      if (isShared(request)) sharedLeases.add(result.lease)
+    } else if (request.line && !wakes.isSubscribed()) {
+      // A reserved name is idle until its waiter asks, so one without pub/sub polls well within its turn.
+      const pollMs = Math.max(10, Math.ceil(wakes.waitedMs(request.attemptId, sentMs) / 16))
+      return { askAgainInMs: Math.min(result.askAgainInMs, pollMs, turnMs / 2) }
     }
     return result
   }
 
-  async function acquireShared(request: LeaseRequest, sentMs: number): Promise<LeaseAnswer> {
-    const { name, ttlMs, attemptId, holder = '', shared, capacity = 1 } = request
+  /** Prepares for a wake-up, and returns the arguments that describe the request to a script. */
+  async function register(request: LeaseRequest): Promise<(string | number)[]> {
+    const { attemptId, ttlMs, holder = '' } = request
     const place = await wakes.registerWaiter(request)
-    const kind = shared ? 's' : 'x'
-    const semaphoreCapacity = shared === undefined ? capacity : 0
-    const values = [attemptId, ttlMs, holder, place, channel, kind, semaphoreCapacity]
-    const reply = await connection.script(acquireSharedScript, leaseKeys(name), values)
-    return toResult(request, sentMs, ...(reply as [number, number]), 'shared')
+    const waitedMs = wakes.waitedMs(attemptId, clock.monotonicMs())
+    return [attemptId, ttlMs, holder, place, channel, waitedMs]
+  }
+
+  /** The full acquire, with wait queues, semaphores and readers. */
+  async function acquireContended(request: LeaseRequest): Promise<LeaseAnswer> {
+    const { name, shared, capacity = 1 } = request
+    const sentMs = clock.monotonicMs()
+    const values = await register(request)
+    if (isShared(request)) values.push(shared ? 's' : 'x', shared === undefined ? capacity : 0)
+    const script = isShared(request) ? acquireSharedScript : acquireLockScript
+    const reply = await connection.script(script, leaseKeys(name), values)
+    return toResult(request, sentMs, ...(reply as [number, number]))
   }
 
   const releaseShared: LeaseStore['release'] = async ({ name, attemptId }, next) => {
     const held = (await connection.script(releaseSharedScript, leaseKeys(name), [attemptId])) === 1
-    if (!next) return { held }
+    return next ? acquireAfterRelease(held, next) : { held }
+  }
+
+  async function acquireAfterRelease(held: boolean, next: LeaseRequest): Promise<Released> {
     try {
-      return { held, next: await store.acquire(next) }
+      return { held, next: await acquireContended(next) }
     } catch (cause) {
       // The lease was released whatever happened to the next attempt, so the outcome "not applied" would be wrong.
       throw new OutcomeUnknownError(`"${next.name}" was released, but not handed over`, { cause })
@@ -147,37 +157,35 @@ export function redisLeases(
 
   const releaseContended: LeaseStore['release'] = async (lease, next) => {
     const sentMs = clock.monotonicMs()
-    const nextValues = next
-      ? [next.attemptId, next.ttlMs, next.holder ?? '', await wakes.registerWaiter(next), channel]
-      : ['', 0, '', '', '']
+    const nextValues = next ? await register(next) : ['']
     const values = [lease.attemptId, padToken(lease), ...nextValues]
     try {
       const reply = await connection.script(releaseLockScript, leaseKeys(lease.name), values)
       const [held, token, ms] = reply as [number, number, number]
       if (!next) return { held: held === 1 }
-      return { held: held === 1, next: toResult(next, sentMs, token, ms, 'contended') }
+      return { held: held === 1, next: toResult(next, sentMs, token, ms) }
     } catch (error) {
       return ifShared(() => releaseShared(lease, next))(error)
     }
   }
 
-  const store: LeaseStore = {
+  return {
     capabilities,
     inspection: redisLeaseInspection(connection, prefix, leaseKeys),
 
     async acquire(request) {
       requireRequest(request, capabilities)
       const { name, ttlMs, attemptId, holder = '' } = request
-      const sentMs = clock.monotonicMs()
-      if (isShared(request)) return acquireShared(request, sentMs)
-      const key = keyOf(name)
-      if (!wakes.isWaiting(attemptId)) {
-        const token = await tryFastPath({ key, owner: `${attemptId} ${holder}`, ttlMs })
+      if (!isShared(request) && !wakes.isWaiting(attemptId)) {
+        const sentMs = clock.monotonicMs()
+        const token = await tryFastPath({
+          key: keyOf(name),
+          owner: `${attemptId} ${holder}`,
+          ttlMs,
+        })
         if (token > 0) return toResult(request, sentMs, token, ttlMs)
       }
-      const values = [attemptId, ttlMs, holder, await wakes.registerWaiter(request), channel]
-      const reply = await connection.script(acquireLockScript, leaseKeys(name), values)
-      return toResult(request, sentMs, ...(reply as [number, number]), 'contended')
+      return acquireContended(request)
     },
 
     async renew(lease, ttlMs) {
@@ -185,36 +193,32 @@ export function redisLeases(
       requireTtl(ttlMs, capabilities)
       const keys = leaseKeys(lease.name)
       const sentMs = clock.monotonicMs()
-      const kind = kinds.get(lease)
+      const isSharedLease = sharedLeases.has(lease)
       const renewShared = () => connection.script(renewSharedScript, keys, [lease.attemptId, ttlMs])
-      const ms = await (kind === 'shared'
+      const ms = await (isSharedLease
         ? renewShared()
         : connection
             .script(renewLockScript, keys, [lease.attemptId, padToken(lease), ttlMs])
             .catch(ifShared(renewShared)))
       const renewed = toRenewedLease(lease, sentMs, Number(ms))
-      if (kind) kinds.set(renewed, kind)
+      if (isSharedLease) sharedLeases.add(renewed)
       return renewed
     },
 
     async release(lease, next) {
       requireLeaseName(lease.name)
       if (next) requireNext(lease, next, capabilities)
-      const kind = kinds.get(lease)
-      if (kind === 'shared') return releaseShared(lease, next)
+      if (sharedLeases.has(lease)) return releaseShared(lease, next)
       const key = keyOf(lease.name)
       const owner = `${padToken(lease)}${lease.attemptId} `
       if (!next) {
-        if (kind === undefined && (await tryFastPath({ key, owner, ttlMs: 0 })) === 1)
-          return { held: true }
+        if ((await tryFastPath({ key, owner, ttlMs: 0 })) === 1) return { held: true }
       } else if (next.line && !next.line.fair && !isShared(next)) {
         const sentMs = clock.monotonicMs()
         const values = [owner, `${next.attemptId} ${next.holder ?? ''}`, next.ttlMs]
         const token = (await connection.script(handOverLockScript, [key], values)) as number
-        if (token !== 0) {
-          const nextKind = token < 0 ? 'contended' : undefined
-          return { held: true, next: toResult(next, sentMs, Math.abs(token), next.ttlMs, nextKind) }
-        }
+        if (token > 0) return { held: true, next: toResult(next, sentMs, token, next.ttlMs) }
+        if (token < 0) return acquireAfterRelease(true, next)
       }
       return releaseContended(lease, next)
     },
@@ -232,14 +236,14 @@ export function redisLeases(
     async read(name) {
       requireLeaseName(name)
       const holders = await connection.script(readScript, leaseKeys(name), [])
-      return (holders as [string, string, number][]).map(([token, holder, ms]) => ({
+      return (holders as [string, string, number, number][]).map(([token, holder, ms, nowMs]) => ({
         token: BigInt(token),
         holder,
         remainingMs: Math.max(0, Number(ms)),
+        heldMs: heldMsOf(BigInt(token), nowMs),
       }))
     },
   }
-  return store
 }
 
 const padToken = ({ token = 0n }: Lease): string => String(token).padStart(16, '0')

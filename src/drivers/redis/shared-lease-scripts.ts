@@ -8,8 +8,8 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { turnMs, waitQueueFunctions } from './lease-scripts.ts'
 import { allowOom } from './server/out-of-memory.ts'
 
-/** `KEYS`: the lease, its wait queue, its metadata hash, and its waiters' deadlines. */
-const prelude = `${waitQueueFunctions}
+/** `KEYS`: the lease, its wait queue, its metadata hash, and its waiters' deadlines and arrivals. */
+const prelude = `local key = KEYS[1] ${waitQueueFunctions}
 local notes = KEYS[3]
 for _, dead in ipairs(call('ZRANGEBYSCORE', key, '-inf', nowMs)) do
   call('ZREM', key, dead)
@@ -19,12 +19,15 @@ local function keep(ttl) -- both live at least as long as this lease, and tokens
   if call('PTTL', key) < ttl then call('PEXPIRE', key, ttl) end
   if call('PTTL', notes) < ttl + 60000 then call('PEXPIRE', notes, ttl + 60000) end
 end
--- There may be room: the first in line has a turn if it is fair; otherwise it only hears of it, and gives up its place.
+-- There may be room: the first in line has a turn if it has priority; otherwise it only hears of it, and gives up its place.
 local function tell()
   local two = call('LRANGE', line, 0, 1)
   if not two[1] then return end
-  if sub(two[1], 1, 1) == 'f' then
-    call('HSET', notes, 'head', two[1], 'until', nowMs + ${turnMs})
+  if hasPriority(two[1]) then
+    -- Unfair waiters send few heartbeats, so the turn of one that stays silent is not extended.
+    if isFair(two[1]) or call('HGET', notes, 'head') ~= two[1] then
+      call('HSET', notes, 'head', two[1], 'until', nowMs + ${turnMs})
+    end
     if call('PTTL', notes) < ${turnMs} then call('PEXPIRE', notes, 60000) end
   else
     pop()
@@ -39,12 +42,12 @@ local function drop(attempt)
 end`
 
 /**
- * `ARGV`: attempt, time to live, holder, place, channel, kind, capacity (0 for a read-write lock). Returns the token and its
+ * `ARGV`: attempt, time to live, holder, place, channel, time waited, kind, capacity (0 for a read-write lock). Returns the token and its
  * time to live, or 0 and the delay before the next try. The token is -1 if the wait queue is full.
  */
 export const acquireSharedScript: string = allowOom(`${prelude}
-local attempt, ttl, holder, place, channel, kind, capacity = unpack(ARGV)
-ttl, capacity = tonumber(ttl), tonumber(capacity)
+local attempt, ttl, holder, place, channel, waited, kind, capacity = unpack(ARGV)
+ttl, waited, capacity = tonumber(ttl), tonumber(waited), tonumber(capacity)
 local me = kind .. attempt
 local ends = call('ZSCORE', key, me)
 if ends then return { tonumber(string.match(call('HGET', notes, me), '^%d+')), ends - nowMs } end
@@ -66,10 +69,11 @@ if room and count >= least then
   room = count < least
 end
 local head = call('LINDEX', line, 0)
-while room and head and sub(head, 1, 1) == 'f' and not isOf(head, attempt) do
+while room and mustYield(head, attempt, place, channel, waited) do
   local told = call('HMGET', notes, 'head', 'until')
-  if told[1] == head and tonumber(told[2]) <= nowMs then -- it had its turn
-    pop()
+  local hadTurn = told[1] == head and tonumber(told[2]) <= nowMs
+  if hadTurn or (not isFair(head) and isOverdue(head)) then
+    if isFair(head) then pop() else dismissUnfair() end
     head = call('LINDEX', line, 0)
   else
     if told[1] ~= head then
@@ -82,7 +86,8 @@ while room and head and sub(head, 1, 1) == 'f' and not isOf(head, attempt) do
   end
 end
 if not room then
-  if not stand(place, kind, attempt, channel) then return { -1, 0 } end
+  if isOf(call('HGET', notes, 'head') or '', attempt) then call('HDEL', notes, 'head') end
+  if not stand(place, kind, attempt, channel, holder, waited) then return { -1, 0 } end
   return { 0, heartbeat(place, kind, attempt, channel, math.max(1, waitMs)) }
 end
 leave(attempt, channel)
@@ -128,23 +133,23 @@ call('HDEL', notes, unpack(holders))
 tell()
 return 1`
 
-/** Returns the token, holder and time to live of each holder of an exclusive or shared lease. */
+/** Returns the token, holder and time to live of each holder of an exclusive or shared lease, each with the server's time. */
 export const readScript: string = `
+local t = redis.call('TIME')
+local nowMs = t[1] * 1000 + math.floor(t[2] / 1000)
 local value = redis.pcall('GET', KEYS[1])
 if type(value) == 'string' then
   if not string.find(value, '^[hH]') then return {} end
   local blank = string.find(value, ' ', 18, true)
   local token = string.match(string.sub(value, 2, 17), '^0*(%d+)$')
-  return { { token, string.sub(value, blank + 1), redis.call('PTTL', KEYS[1]) } }
+  return { { token, string.sub(value, blank + 1), redis.call('PTTL', KEYS[1]), nowMs } }
 end
 if not value then return {} end
-local t = redis.call('TIME')
-local nowMs = t[1] * 1000 + math.floor(t[2] / 1000)
 local holders = redis.call('ZRANGEBYSCORE', KEYS[1], '(' .. nowMs, '+inf', 'WITHSCORES')
 local answers = {}
 for i = 1, #holders, 2 do
   local token, holder = string.match(redis.call('HGET', KEYS[3], holders[i]), '^(%d+)%S* (.*)$')
-  answers[#answers + 1] = { token, holder, holders[i + 1] - nowMs }
+  answers[#answers + 1] = { token, holder, holders[i + 1] - nowMs, nowMs }
 end
 table.sort(answers, function(a, b) return tonumber(a[1]) > tonumber(b[1]) end)
 return answers`

@@ -45,4 +45,9 @@ export function toRenewedLease(lease: Lease, sentMs: number, ms: number): Lease 
   return { ...lease, validUntilMs: Math.max(validUntilMs, deadline(sentMs, ms)) }
 }
 
+/** The age of a lease whose token is the store's wall time at the grant, in milliseconds × 1,024. */
+export function heldMsOf(token: bigint, storeWallMs: number): number {
+  return Math.max(0, Math.floor(storeWallMs) - Number(token / 1_024n))
+}
+
 const deadline = (sentMs: number, ms: number): number => sentMs + ms * (1 - leaseDriftMargin)

@@ -15,6 +15,10 @@ export interface LeaseWakes {
    */
   registerWaiter(request: LeaseRequest): Promise<'f' | 'u' | ''>
   isWaiting(attemptId: string): boolean
+  /** `false` if the subscription has failed, so that no wake-up arrives. */
+  isSubscribed(): boolean
+  /** Returns the whole milliseconds since the first call for this waiter: 0 at that call, and at least 1 afterwards. */
+  waitedMs(attemptId: string, nowMs: number): number
   /** Stops wake-ups for an attempt that has acquired its lease or given up. */
   forget(attemptId: string): void
 }
@@ -30,7 +34,12 @@ export function leaseWakes(
   subscribe: (channel: string, listener: ChannelListener) => Promise<unknown>,
 ): LeaseWakes {
   const waiters = new Map<string, () => void>()
-  const ensureSubscribed = openOnce(() => subscribe(channel, listener))
+  const startTimes = new Map<string, number>()
+  let isSubscribed = false
+  const ensureSubscribed = openOnce(async () => {
+    await subscribe(channel, listener)
+    isSubscribed = true
+  })
   const wake = (attemptId: string): void => waiters.get(attemptId)?.()
   const listener: ChannelListener = {
     message(text) {
@@ -53,6 +62,15 @@ export function leaseWakes(
       return line.fair || shared !== undefined ? 'f' : 'u'
     },
     isWaiting: (attemptId) => waiters.has(attemptId),
-    forget: (attemptId) => void waiters.delete(attemptId),
+    isSubscribed: () => isSubscribed,
+    waitedMs(attemptId, nowMs) {
+      const startMs = startTimes.get(attemptId)
+      if (startMs !== undefined) return Math.max(1, Math.round(nowMs - startMs))
+      if (waiters.has(attemptId)) startTimes.set(attemptId, nowMs)
+      return 0
+    },
+    forget(attemptId) {
+      if (waiters.delete(attemptId)) startTimes.delete(attemptId)
+    },
   }
 }

@@ -31,6 +31,7 @@ const capabilities: LeaseCapabilities = {
   fencing: 'strict',
   line: 'session',
   turnMs: 1_500,
+  preventsStarvation: true,
   ttlScope: 'session',
   ttlMinMs: 1_000,
   ttlStepMs: 1,

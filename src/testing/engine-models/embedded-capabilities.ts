@@ -23,6 +23,7 @@ export function embeddedCapabilities(durability: 'full' | 'relaxed'): EmbeddedCa
       fencing: isFull ? 'strict' : 'until-failover',
       line: 'leased',
       turnMs: 1_000,
+      preventsStarvation: true,
       ttlScope: 'lease',
       ttlMinMs: 10,
       ttlStepMs: 1,

@@ -269,6 +269,7 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
       'the migration stores/saved-rates',
       'the migration stores/queue-byte-limit',
       'the migration stores/rate-steps',
+      'the migration stores/lease-priority',
     ])
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))

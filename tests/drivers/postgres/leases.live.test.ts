@@ -91,7 +91,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
 
     it('LK-6: a heartbeat that arrives late does not shorten the deadline of a waiter', async () => {
       const connection = connect(server.url)
-      const wakes = leaseWakes(timers, 'channel', async () => {})
+      const wakes = leaseWakes(timers, 'channel', connection.listen)
       const heartbeat = createWaiterHeartbeats(connection, timers, wakes, (name) => `late/${name}`)
       const line = { fair: true, wake() {} }
       const request = { name: 'lock', attemptId: 'attempt', ttlMs: 1_000, line }

@@ -11,6 +11,7 @@ import type {
   LeaseRequest,
   LeaseStore,
 } from '../../../ports/lease-store.ts'
+import { overtakingMsMax } from '../../../ports/lease-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import {
   requireAttempt,
@@ -87,8 +88,20 @@ export function remoteLeases(
     })
   })
 
-  async function toWireRequest(request: LeaseRequest): Promise<WireLeaseRequest> {
-    const place = places[await wakes.registerWaiter(request)]
+  /**
+   * Members of all releases must apply a command alike, so the replicated table cannot give priority to a long waiter. The
+   * waiter repeats its request as a fair one instead, which keeps its position.
+   * @returns how long after `sentMs` that is due, or `undefined` if the request needs no promotion.
+   */
+  function promotionInMs(request: LeaseRequest, sentMs: number): number | undefined {
+    const { line, shared, attemptId } = request
+    if (capabilities.preventsStarvation || !line || line.fair || shared !== undefined) return
+    return Math.max(0, overtakingMsMax - wakes.waitedMs(attemptId, sentMs))
+  }
+
+  async function toWireRequest(request: LeaseRequest, sentMs: number): Promise<WireLeaseRequest> {
+    const asked = places[await wakes.registerWaiter(request)]
+    const place = promotionInMs(request, sentMs) === 0 ? 'fair' : asked
     const { line, ...rest } = request
     return { ...rest, place, channel: wakes.channel }
   }
@@ -96,7 +109,10 @@ export function remoteLeases(
   function handleReply(request: LeaseRequest, sentMs: number, reply: LeaseReply): LeaseAnswer {
     const isOver = reply.token !== 0n
     if (isOver) wakes.forget(request.attemptId)
-    return toLeaseResult(request, sentMs, reply)
+    const answer = toLeaseResult(request, sentMs, reply)
+    if (answer.lease) return answer
+    const dueInMs = promotionInMs(request, sentMs)
+    return dueInMs ? { askAgainInMs: Math.min(answer.askAgainInMs, dueInMs + 1) } : answer
   }
 
   const toIdentity = ({ name, attemptId, token = 0n }: Lease): LeaseIdentity => ({
@@ -110,7 +126,10 @@ export function remoteLeases(
     async acquire(request) {
       requireRequest(request, capabilities)
       const sentMs = clock.monotonicMs()
-      const reply = await link.call<LeaseReply>('leases.acquire', await toWireRequest(request))
+      const reply = await link.call<LeaseReply>(
+        'leases.acquire',
+        await toWireRequest(request, sentMs),
+      )
       return handleReply(request, sentMs, reply)
     },
     async renew(lease, ttlMs) {
@@ -127,7 +146,7 @@ export function remoteLeases(
       const released = await link.call<Awaited<ReturnType<ServedLeases['release']>>>(
         'leases.release',
         toIdentity(lease),
-        next ? await toWireRequest(next) : null,
+        next ? await toWireRequest(next, sentMs) : null,
       )
       const { held, next: reply } = released
       return next && reply ? { held, next: handleReply(next, sentMs, reply) } : { held }

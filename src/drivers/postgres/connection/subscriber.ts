@@ -34,6 +34,7 @@ export interface SubscriberOptions {
 
 export interface Subscriber {
   listen(channel: string, listener: PostgresListener): Promise<() => void>
+  isListening(): boolean
   /** With a slow poll, health checks and reconnects wait for this call, because they would keep the database awake. */
   onStatement(): void
   end(): void
@@ -185,6 +186,7 @@ export function createSubscriber(options: SubscriberOptions): Subscriber {
         if (remove()) active?.run(`unlisten "${channel}"`).catch(() => {})
       }
     },
+    isListening: () => active !== undefined,
     onStatement() {
       wasUsed = true
       onNextStatement?.()

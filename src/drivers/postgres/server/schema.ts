@@ -30,6 +30,7 @@ import { statements as topicSearchPath } from '../migrations/010-topic-search-pa
 import { statements as savedRates } from '../migrations/011-saved-rates.sql'
 import { statements as queueByteLimit } from '../migrations/012-queue-byte-limit.sql'
 import { statements as rateSteps } from '../migrations/013-rate-steps.sql'
+import { statements as leasePriority } from '../migrations/014-lease-priority.sql'
 import { script as searchTables } from '../search/migrations/001-baseline.sql'
 
 /** Must agree with `001-baseline-format-row.sql`. */
@@ -86,6 +87,11 @@ export const byteLimitMigration: SqlMigration = {
 
 export const rateStepsMigration: SqlMigration = { name: 'rate-steps', postgres: rateSteps }
 
+export const leasePriorityMigration: SqlMigration = {
+  name: 'lease-priority',
+  postgres: leasePriority,
+}
+
 export const postgresStoreSchema: SqlSchema = {
   name: 'stores',
   check: requireFormat,
@@ -103,6 +109,7 @@ export const postgresStoreSchema: SqlSchema = {
     savedRatesMigration,
     byteLimitMigration,
     rateStepsMigration,
+    leasePriorityMigration,
   ],
 }
 

@@ -9,7 +9,7 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext, DriverStores, Port } from '../../../ports/driver.ts'
 import { isSlowPoll } from '../../../ports/options/slow-poll.ts'
 import type { SearchStore } from '../../../ports/search/search-store.ts'
-import type { SqlMigration, SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { ensureSchema, sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'
@@ -48,6 +48,7 @@ import {
   cacheSchema,
   exchangeMigration,
   leaseLookupMigration,
+  leasePriorityMigration,
   positionMigration,
   postgresStoreSchema,
   rateChangeMigration,
@@ -131,13 +132,10 @@ export async function openStores(
     throw error
   }
   const onEmptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
-  const optionsFor = ({ name }: SqlMigration) => ({
+  const queues = postgresQueues(connection, {
     runtime,
     namespace,
-    isMigrated: !pending.includes(name),
-  })
-  const queues = postgresQueues(connection, {
-    ...optionsFor(exchangeMigration),
+    isMigrated: !pending.includes(exchangeMigration.name),
     limitsBytes: !pending.includes(byteLimitMigration.name),
     onEmptied,
   })
@@ -159,7 +157,7 @@ export async function openStores(
     }
   })
   return {
-    leases: advisory ?? postgresLeases(connection, optionsFor(leaseLookupMigration)),
+    leases: advisory ?? postgresLeases(connection, { runtime, namespace, pending }),
     registry: postgresRegistry(connection, { runtime, namespace }),
     records,
     queues,
@@ -212,6 +210,7 @@ const pendingMigrationRisks = new Map([
   [arrivalsMigration.name, 'queues slow down while another transaction stays open'],
   [exchangeMigration.name, 'queues slow down while another transaction stays open'],
   [leaseLookupMigration.name, 'busy locks slow down while another transaction stays open'],
+  [leasePriorityMigration.name, 'a process that keeps a lock busy can starve a more distant one'],
   [rateChangeMigration.name, 'a rate limit whose options change can refuse calls for too long'],
   [savedRatesMigration.name, 'a rate limit whose options change can allow too many calls'],
   [rateStepsMigration.name, 'limiters cannot refund, reset or block, and rate limit stores fail'],

@@ -5,13 +5,23 @@
  * The clock is read before the batch is sent. A stale reading is safe: it refuses a name that has just expired, and ends a new
  * lease earlier.
  */
-import type { LeaseRequest } from '../../../ports/lease-store.ts'
+import { type LeaseRequest, overtakingMsMax } from '../../../ports/lease-store.ts'
 import type { SqlStatement } from '../../../runtime/sql.ts'
 import { keyRange } from '../key-range.ts'
 import { readersMax, turnMs, waitersMax, waiterTtlMs } from './limits.ts'
 
 /** The number of names in one page of a listing, and in one sweep. */
 export const pageMax = 1_000
+
+/**
+ * A waiter's position is its arrival time in microseconds × `positionStep`. Releases up to 0.5 add 1 to the last position
+ * instead, so their waiters seem to have arrived earlier than they did.
+ */
+const positionStep = 1_024
+const arrivalMs = `place / ${positionStep} / 1000.0`
+/** Whether later requests must wait behind this waiter. */
+const hasPriority = (nowMs: string): string =>
+  `(fair = 1 OR ${arrivalMs} < ${nowMs} - ${overtakingMsMax})`
 
 /**
  * Each request is key, attempt, holder and time to live, and gets its own token. The statement changes one row per grant.
@@ -28,7 +38,7 @@ export function acquireLocks(
             value ->> 1, value ->> 2, ?2 + (value ->> 3), 1
           FROM json_each(?1) AS one
           WHERE NOT EXISTS (SELECT 1 FROM holdfast_lease_place AS line
-              WHERE line.key = value ->> 0 AND fair = 1)
+              WHERE line.key = value ->> 0 AND ${hasPriority('?2')})
             AND NOT EXISTS (SELECT 1 FROM holdfast_lease_holder AS other
               WHERE other.key = value ->> 0 AND slot > 0 AND until_ms > ?2)
           ON CONFLICT (key, slot) DO UPDATE SET token = excluded.token, attempt = excluded.attempt,
@@ -119,18 +129,21 @@ export function acquireStatements(request: KeyedRequest, nowMs: number): readonl
   const statements: SqlStatement[] = [
     probeWaiters(key, nowMs),
     {
+      // Live waiters retry when a lease expires, so a lease that expired a turn ago shows that they are gone.
+      sql: `DELETE FROM holdfast_lease_place
+            WHERE key = ?1 AND attempt <> ?2 AND (until_ms <= ?3 OR turn_ms <= ?3
+              OR fair = 0 AND EXISTS (SELECT 1 FROM holdfast_lease_holder AS held
+                WHERE held.key = ?1 AND held.until_ms <= ?3 - ${turnMs}))`,
+      parameters: [key, attemptId, nowMs],
+    },
+    {
       sql: 'DELETE FROM holdfast_lease_holder WHERE key = ?1 AND until_ms <= ?2',
       parameters: [key, nowMs],
     },
-    {
-      sql: `DELETE FROM holdfast_lease_place
-            WHERE key = ?1 AND attempt <> ?2 AND (until_ms <= ?3 OR turn_ms <= ?3)`,
-      parameters: [key, attemptId, nowMs],
-    },
-    { sql: grantSql, parameters: [key, attemptId, holder, nowMs + ttlMs, capacity] },
+    { sql: grantSql, parameters: [key, attemptId, holder, nowMs + ttlMs, capacity, nowMs] },
   ]
   if (line) {
-    const waiterValues = [key, attemptId, isFair ? 1 : 0, capacity, nowMs + waiterTtlMs, waitersMax]
+    const waiterValues = [key, attemptId, isFair ? 1 : 0, capacity, nowMs, waitersMax]
     statements.push({ sql: enqueueSql, parameters: waiterValues })
   }
   statements.push(
@@ -154,13 +167,15 @@ const grantSql = `
   WHERE NOT ${isHeld}
     AND (${hasCapacityFor('?5')} FROM holdfast_lease_holder AS held WHERE held.key = ?1)
     AND NOT EXISTS (SELECT 1 FROM holdfast_lease_place AS ahead
-      WHERE ahead.key = ?1 AND fair = 1 AND ahead.attempt <> ?2
+      WHERE ahead.key = ?1 AND ${hasPriority('?6')} AND ahead.attempt <> ?2
         AND ahead.place < coalesce((${ownPosition}), 9223372036854775807))`
 
 // Adds a waiter, or renews it, since a retry shows that it is alive. If it was refused during its turn, it gets another later.
 const enqueueSql = `
-  INSERT INTO holdfast_lease_place (key, attempt, fair, capacity, until_ms)
-  SELECT ?1, ?2, ?3, ?4, ?5
+  INSERT INTO holdfast_lease_place (place, key, attempt, fair, capacity, until_ms)
+  SELECT ${positionStep} * max(CAST(?5 * 1000 AS INTEGER),
+      coalesce((SELECT max(place) FROM holdfast_lease_place), 0) / ${positionStep} + 1),
+    ?1, ?2, ?3, ?4, ?5 + ${waiterTtlMs}
   WHERE NOT ${isHeld}
     AND (EXISTS (${ownPosition})
       OR (SELECT count(*) FROM holdfast_lease_place WHERE key = ?1) < ?6)
@@ -215,6 +230,14 @@ export function readHolders(key: string, nowMs: number): SqlStatement {
   return {
     sql: `SELECT token, holder, until_ms FROM holdfast_lease_holder
           WHERE key = ?1 AND until_ms > ?2 ORDER BY token DESC`,
+    parameters: [key, nowMs],
+  }
+}
+
+export function readWaiters(key: string, nowMs: number): SqlStatement {
+  return {
+    sql: `SELECT CASE place % ${positionStep} WHEN 0 THEN max(0, round(?2 - ${arrivalMs})) END AS waited_ms
+          FROM holdfast_lease_place WHERE key = ?1 AND until_ms > ?2 ORDER BY place`,
     parameters: [key, nowMs],
   }
 }

@@ -22,7 +22,7 @@ import {
   requireRequest,
   requireTtl,
 } from '../../shared/lease-arguments.ts'
-import { toLeaseResult, toRenewedLease } from '../../shared/lease-replies.ts'
+import { heldMsOf, toLeaseResult, toRenewedLease } from '../../shared/lease-replies.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import { leaseSweeps } from '../../shared/polling/sweeps.ts'
 import {
@@ -32,6 +32,7 @@ import {
   listKeys,
   pageMax,
   readHolders,
+  readWaiters,
   releaseLeases,
   renewLease,
   sweepStatements,
@@ -46,6 +47,7 @@ const capabilities: LeaseCapabilities = {
   fencing: 'strict',
   line: 'leased',
   turnMs,
+  preventsStarvation: true,
   ttlScope: 'lease',
   ttlMinMs: 10,
   ttlStepMs: 1,
@@ -171,6 +173,7 @@ export async function sqliteLeases(
         token: BigInt(Number(token)),
         holder: String(holder),
         remainingMs: Number(untilMs) - nowMs,
+        heldMs: heldMsOf(BigInt(Number(token)), clock.wallMs()),
       }))
     },
 
@@ -191,6 +194,14 @@ export async function sqliteLeases(
         const { results } = await file.run({ statements, durability: 'relaxed' })
         waiters.wake(results[1])
         return (results[0]?.changes ?? 0) > 0
+      },
+      async waiters(name) {
+        requireLeaseName(name)
+        const statements = [readWaiters(keyOf(name), clock.monotonicMs())]
+        const { results } = await file.run({ statements, mode: 'read' })
+        return (results[0]?.rows ?? []).map(({ waited_ms: waitedMs }) =>
+          waitedMs === null ? {} : { waitedMs: Number(waitedMs) },
+        )
       },
     },
   }
