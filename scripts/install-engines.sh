@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes redisson curator etcdctl, or all)" >&2
   exit 2
 }
 
@@ -36,6 +36,9 @@ packages_of() {
     nats) echo nats-server ;;
     kafka) echo default-jre-headless maven ;;
     opensearch | opensearchSecurity) echo default-jdk-headless maven ;;
+    redisson) echo redis-server default-jdk-headless maven ;;
+    curator) echo zookeeper default-jdk-headless maven ;;
+    etcdctl) echo etcd-server etcd-client ;;
     kubernetes) echo etcd-server kubernetes-server ;;
     spark) echo default-jre-headless python3-venv ;;
     *) usage ;;
@@ -108,14 +111,14 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes redisson curator etcdctl
 
 missing=''
 needs_valkey=''
 as_jars=''
 for name in "$@"; do
   case "$name" in
-    kafka | opensearch | opensearchSecurity | zipkin | spark) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
+    kafka | opensearch | opensearchSecurity | zipkin | spark | redisson | curator) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
   esac
   packages=$(packages_of "$name") || usage
   for package in $packages; do
@@ -206,6 +209,15 @@ fetch_opensearchSecurity() {
     cd "$1" && mvn -q -B dependency:unpack -DoutputDirectory="$1/security" \
       -Dartifact=org.opensearch.plugin:opensearch-security:2.19.4.0:zip
   )
+}
+
+# The Java libraries whose locks Holdfast shares.
+fetch_redisson() {
+  fetch_jars "$1" org.redisson:redisson:4.8.0
+}
+
+fetch_curator() {
+  fetch_jars "$1" org.apache.curator:curator-recipes:5.9.0
 }
 
 fetch_zipkin() {

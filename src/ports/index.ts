@@ -110,6 +110,7 @@ export type {
   LeaseInspection,
   LeaseRequest,
   LeaseStore,
+  LeaseUse,
   PlaceInLine,
   Released,
 } from './lease-store.ts'

@@ -56,6 +56,22 @@ export interface LeaseStore {
 
   /** For operators. Absent if the engine cannot scan its names, in which case features reject `list` and `evict`. */
   readonly inspection?: LeaseInspection
+
+  /**
+   * Called when a lock, semaphore or read-write lock opens. Absent if `capabilities` holds for every name.
+   * @throws {CapabilityMissingError} the store keeps this name in a format that cannot serve the definition.
+   */
+  checkDefinition?(use: LeaseUse): void
+}
+
+/** How a feature is going to use its leases. */
+export interface LeaseUse {
+  /** The feature, such as `lock`, `semaphore` or `read-write`. */
+  readonly kind: string
+  /** The name that the user gave it. */
+  readonly name: string
+  /** Its options, as in `LockOptions`. */
+  readonly options: { readonly fence?: boolean; readonly fair?: boolean }
 }
 
 export interface LeaseRequest {

@@ -87,6 +87,7 @@ export function createKeyedLeases<Right extends Permit>(
 
   async function open(): Promise<LeaseHolder> {
     const store = await node.port('leases')
+    store.checkDefinition?.(definition)
     requireCapabilities(definition, store.capabilities)
     if (stopped !== undefined) throw stopped
     return leaseHolder(node.runtime, store, {

@@ -3,19 +3,41 @@
  */
 
 import type { Driver } from '../../ports/driver.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { parseServers } from '../shared/connection/servers.ts'
+import { withExistingLocks } from '../shared/coordination/existing-locks.ts'
+import {
+  checkExistingNames,
+  type ExistingLock,
+  parseExistingLocks,
+} from '../shared/coordination/existing-options.ts'
 import { withCleanup } from '../shared/coordination/lease-cleanup.ts'
 import {
   type Credentials,
   checkCredentialNames,
+  credentialAliases,
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
 import { createReportingClient, requireUrls } from './client.ts'
+import { etcdFormat, mutexLayout } from './lease-layouts.ts'
 import { etcdLeases } from './leases.ts'
 import { etcdRecords } from './records.ts'
 import { etcdRegistry } from './registry.ts'
+
+export interface EtcdDriverOptions extends Credentials {
+  /**
+   * Maps the name in `lock(node, name)` to a lock that other programs take with `concurrency.Mutex` or `etcdctl lock`.
+   * @defaultValue no lock is shared
+   */
+  readonly existing?: Readonly<Record<string, ExistingLock<'etcd'>>>
+}
+
+const knownOptions = optionNames<EtcdDriverOptions>(
+  { tls: true, user: true, password: true, existing: true },
+  credentialAliases,
+)
 
 /**
  * Creates a driver for leases, registry and records in etcd. It needs no client package. Features that need records
@@ -27,7 +49,7 @@ import { etcdRegistry } from './registry.ts'
  */
 export function etcd(
   servers: string | readonly string[],
-  credentials: Credentials = {},
+  credentials: EtcdDriverOptions = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
     const parsed = parseServers(servers, credentials, {
@@ -44,22 +66,28 @@ export function etcd(
   requireServers('etcd', servers)
   requireCredentials('etcd', credentials)
   requireUrls(servers, credentials)
+  const existing = parseExistingLocks(etcdFormat, credentials.existing)
   return {
     name: 'etcd',
     offers: { leases: true, registry: true, records: true },
     async open(context) {
-      checkCredentialNames(context, 'etcd()', credentials)
+      checkCredentialNames(context, 'etcd()', credentials, knownOptions)
+      checkExistingNames(context, etcdFormat, credentials.existing)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
       const client = createReportingClient(runtime, servers, credentials, outages)
       const leases = etcdLeases(client, { runtime, namespace })
+      const mutexes = etcdLeases(client, { runtime, namespace }, mutexLayout)
       return {
-        leases: withCleanup(runtime, leases),
+        leases: withCleanup(
+          runtime,
+          withExistingLocks(leases, existing, () => mutexes),
+        ),
         registry: etcdRegistry(client, { runtime, namespace }),
         records: etcdRecords(client, { runtime, namespace }),
         async close() {
           endReports()
-          await leases.close()
+          await Promise.all([leases.close(), mutexes.close()])
           client.close()
         },
       }

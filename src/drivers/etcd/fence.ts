@@ -10,7 +10,7 @@ import { type Condition, keysBelow } from './protocol/transaction.ts'
 /**
  * Returns a condition for your own etcd transactions that is true while the lease is held. It costs one request, in
  * which etcd scans the leases of the namespace.
- * @param token The fencing token of a lease in this etcd.
+ * @param token The fencing token of a lease in this etcd. A lock in `existing` is outside the namespace, and is not found.
  * @throws {LeaseLostError} The lease is no longer held.
  */
 export async function fenceCondition(

@@ -1,6 +1,7 @@
+export type { ExistingLock } from '../shared/coordination/existing-options.ts'
 export type { Credentials, Tls } from '../shared/credentials.ts'
 export { type EtcdClient, etcdClient } from './client.ts'
-export { etcd } from './driver.ts'
+export { type EtcdDriverOptions, etcd } from './driver.ts'
 export { fenceCondition } from './fence.ts'
 export {
   type Condition,

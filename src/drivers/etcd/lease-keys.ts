@@ -1,16 +1,8 @@
 /** The keys of leases in etcd. Each attempt has one key under the name of the lease. */
 import type { Lease, LeaseRequest } from '../../ports/lease-store.ts'
-import { type Share, shareOf } from '../shared/coordination/lease-order.ts'
-import {
-  type Condition,
-  type KeyRange,
-  type KeyValue,
-  keysBelow,
-  type Operation,
-} from './protocol/transaction.ts'
-
-export const parseShare = ({ value }: KeyValue): Share => Number(value.slice(0, value.indexOf(' ')))
-export const parseHolder = ({ value }: KeyValue): string => value.slice(value.indexOf(' ') + 1)
+import { shareOf } from '../shared/coordination/lease-order.ts'
+import type { LeaseLayout } from './lease-layouts.ts'
+import type { Condition, KeyRange, Operation } from './protocol/transaction.ts'
 
 export interface LeaseKeys {
   queueRange(name: string): KeyRange
@@ -26,9 +18,7 @@ export interface LeaseKeys {
   enqueue(request: LeaseRequest, session: { readonly lease: bigint }, alone: Condition): Operation
 }
 
-export function leaseKeys(prefix: string): LeaseKeys {
-  const queueRange = (name: string): KeyRange => keysBelow(`${prefix}${name}\0`)
-  const keyOf = (name: string, attemptId: string): string => `${prefix}${name}\0${attemptId}`
+export function leaseKeys({ queueRange, keyOf }: LeaseLayout): LeaseKeys {
   return {
     queueRange,
     keyOf,

@@ -21,10 +21,11 @@ import {
   requireTtl,
 } from '../shared/lease-arguments.ts'
 import type { EtcdClient } from './client.ts'
-import { leaseInspection } from './lease-inspection.ts'
-import { leaseKeys, parseHolder, parseShare } from './lease-keys.ts'
+import { leaseInspection, readEntries } from './lease-inspection.ts'
+import { leaseKeys } from './lease-keys.ts'
+import { type LeaseLayout, ownLayout } from './lease-layouts.ts'
 import { leaseWaits } from './lease-waits.ts'
-import { keyPrefix, numberBase } from './names.ts'
+import { numberBase } from './names.ts'
 import type { Condition, Operation, TransactionAnswer } from './protocol/transaction.ts'
 import { type EtcdSession, etcdSessions } from './sessions.ts'
 
@@ -61,14 +62,14 @@ export interface EtcdStoreOptions {
 export function etcdLeases(
   client: EtcdClient,
   { namespace, runtime }: EtcdStoreOptions,
+  layout: LeaseLayout = ownLayout(namespace),
 ): EtcdLeases {
-  const prefix = keyPrefix(namespace, 'leases/')
   const base = numberBase(client, namespace, runtime.clock)
   const sessions = etcdSessions(runtime, client)
   const waits = leaseWaits(runtime, client)
   /** The session of each local holder or waiter, by attempt id. */
   const attempts = new Map<string, EtcdSession>()
-  const { queueRange, keyOf, readQueue, enqueue, isHeld } = leaseKeys(prefix)
+  const { queueRange, keyOf, readQueue, enqueue, isHeld } = leaseKeys(layout)
 
   function forget(attemptId: string): void {
     waits.end(attemptId)
@@ -105,7 +106,7 @@ export function etcdLeases(
       await client.transact({ compare: [], success: [{ delete: { key } }] })
       return acquire(request)
     }
-    const shares = entries.map(parseShare)
+    const shares = entries.map(layout.shareOf)
     if (index < countHolders(shares)) {
       waits.end(attemptId)
       const token = (await base()) + ownEntry.created
@@ -173,7 +174,7 @@ export function etcdLeases(
 
   const store: EtcdLeases = {
     capabilities,
-    inspection: leaseInspection(client, prefix, queueRange),
+    inspection: leaseInspection(client, layout),
 
     async acquire(request) {
       requireRequest(request, capabilities)
@@ -241,12 +242,10 @@ export function etcdLeases(
 
     async read(name) {
       requireLeaseName(name)
-      const { answers } = await client.transact({ compare: [], success: [readQueue(name)] })
-      const entries = answers[0]?.found ?? []
+      const { holders } = await readEntries(client, layout, name)
       const offset = await base()
-      return entries
-        .slice(0, countHolders(entries.map(parseShare)))
-        .map((entry) => ({ token: offset + entry.created, holder: parseHolder(entry) }))
+      return holders
+        .map((entry) => ({ token: offset + entry.created, holder: layout.holderOf(entry) }))
         .toReversed()
     },
 

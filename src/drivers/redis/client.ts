@@ -59,6 +59,8 @@ export interface RedisConnection {
    * @returns a function that unsubscribes.
    */
   subscribe(channel: string, listener: RedisListener): Promise<() => void>
+  /** In a cluster: subscribes to a shard channel, on the primary that serves it now. */
+  subscribeToShard?: RedisConnection['subscribe']
   /** Creates another connection to the same servers. It connects on first use, and the caller must close it. */
   duplicate(options?: Pick<RedisConnectionOptions, 'blocksMsMax'>): RedisConnection
   /** Returns connections to the current primaries, in slot order. They add no key prefix. */

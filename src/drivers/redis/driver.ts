@@ -10,6 +10,12 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { locationOf } from '../shared/connection/location.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
+import { withExistingLocks } from '../shared/coordination/existing-locks.ts'
+import {
+  checkExistingNames,
+  type ExistingLock,
+  parseExistingLocks,
+} from '../shared/coordination/existing-options.ts'
 import { redisCache } from './cache/cache.ts'
 import type { RedisClient } from './client.ts'
 import { isClusterClient, type RedisClusterClient } from './cluster/clients.ts'
@@ -21,6 +27,8 @@ import { diagnoseNamespace, listNamespaces, openNamespace } from './namespace/op
 import { redisQueues } from './queues.ts'
 import { redisRates } from './rates/rates.ts'
 import { redisRecords } from './records.ts'
+import { redissonFormat } from './redisson/format.ts'
+import { redissonLeases } from './redisson/leases.ts'
 import { redisRegistry } from './registry.ts'
 import { createClientSource } from './server/client-source.ts'
 import { withReplicaAcks } from './server/confirmed-leases.ts'
@@ -33,10 +41,16 @@ export interface RedisOptions extends MigrateOption {
    * @defaultValue 0
    */
   readonly confirmedBy?: number
+  /**
+   * Maps the name in `lock(node, name)` to a lock that other programs take with Redisson's `getLock`. Such a lock needs
+   * `fence: false`. Your client's `keyPrefix` is not added to its keys.
+   * @defaultValue no lock is shared
+   */
+  readonly existing?: Readonly<Record<string, ExistingLock<'redisson'>>>
 }
 
 const knownOptions = optionNames<RedisOptions>(
-  { confirmedBy: true, migrate: true },
+  { confirmedBy: true, existing: true, migrate: true },
   { replicas: 'confirmedBy' },
 )
 
@@ -54,11 +68,14 @@ type ServerDriver = Driver<
  */
 export function redis(client: string | RedisClient, options?: RedisOptions): ServerDriver
 /** Creates a driver for a Redis Cluster. It serves the same ports, and spreads their data over the primaries. */
-export function redis(client: RedisClusterClient, options?: MigrateOption): ServerDriver
+export function redis(
+  client: RedisClusterClient,
+  options?: Omit<RedisOptions, 'confirmedBy'>,
+): ServerDriver
 /** Takes a URL or any client. The compiler reports mistakes against this last signature. */
 export function redis<Client>(
   client: Client extends string | RedisClient ? Client : RedisClusterClient,
-  options?: Client extends string | RedisClient ? RedisOptions : MigrateOption,
+  options?: Client extends string | RedisClient ? RedisOptions : Omit<RedisOptions, 'confirmedBy'>,
 ): ServerDriver
 export function redis(
   client: string | RedisClient | RedisClusterClient,
@@ -76,6 +93,7 @@ export function redis(
   const { confirmedBy = 0 } = options
   requireInteger('confirmedBy', confirmedBy, 0, 100)
   const migrate = migrateOption(options)
+  const existing = parseExistingLocks(redissonFormat, options.existing)
   const isCluster = typeof client !== 'string' && isClusterClient(client)
   if (isCluster && confirmedBy > 0) throw confirmedByError(confirmedBy)
   const source = createClientSource('redis()', client)
@@ -99,6 +117,7 @@ export function redis(
       (await import('./transfer/open.ts')).redisTransfer(await loadTarget(), context, migrate),
     async open(context) {
       checkOptionNames(context, 'redis()', options, knownOptions)
+      checkExistingNames(context, redissonFormat, options.existing)
       const { runtime, namespace } = context
       const { timers } = runtime
       const { outages, close: closeOutages } = driverOutages(context)
@@ -111,7 +130,9 @@ export function redis(
       const storeOptions = { runtime, timers, namespace, settings, spreads }
       const queues = redisQueues(connection, storeOptions)
       const logs = redisLogs(connection, storeOptions)
-      const leases = redisLeases(connection, storeOptions)
+      const leases = withExistingLocks(redisLeases(connection, storeOptions), existing, () =>
+        redissonLeases(opened.unprefixed, runtime),
+      )
       const waitConnection = connection.duplicate()
       const stopErrorReports = source.reportErrors(outages('your Redis client'))
       return {

@@ -1,3 +1,4 @@
+export type { ExistingLock } from '../shared/coordination/existing-options.ts'
 export type { IoredisClient, NodeRedisClient, NodeRedisSentinel, RedisClient } from './client.ts'
 export type { IoredisCluster, NodeRedisCluster, RedisClusterClient } from './cluster/clients.ts'
 export { type RedisOptions, redis } from './driver.ts'

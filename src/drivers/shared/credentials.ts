@@ -28,9 +28,10 @@ export interface Credentials {
 }
 
 const tlsNames = optionNames<Tls>({ ca: true, cert: true, key: true })
+export const credentialAliases = { ssl: 'tls', username: 'user', auth: 'user' } as const
 const credentialNames = optionNames<Credentials>(
   { tls: true, user: true, password: true },
-  { ssl: 'tls', username: 'user', auth: 'user' },
+  credentialAliases,
 )
 
 /**

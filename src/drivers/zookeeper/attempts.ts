@@ -3,10 +3,9 @@
  * by its name.
  */
 import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
-import { shareOf } from '../shared/coordination/lease-order.ts'
 import { createBelow } from './names.ts'
 import type { SharedSession, ZookeeperSessions } from './sessions.ts'
-import { parseQueue, type QueueEntry } from './wait-queue.ts'
+import type { LeaseLayout, QueueEntry } from './wait-queue.ts'
 
 export interface Attempt {
   readonly session: SharedSession
@@ -32,7 +31,7 @@ const foldersMax = 10_000
 
 export function leaseAttempts(
   sessions: ZookeeperSessions,
-  folderOf: (name: string) => string,
+  { folderOf, nodePrefix, parseQueue, inheritsAcl }: LeaseLayout,
 ): LeaseAttempts {
   const attempts = new Map<string, Attempt>()
 
@@ -73,12 +72,17 @@ export function leaseAttempts(
       const entries = await children()
       if (entries.some((entry) => entry.name === attempt.node?.name)) return entries
     }
-    const prefix = `${folder}/${shareOf(request)}.${attemptId}.`
+    const prefix = `${folder}/${nodePrefix(request)}`
     attempt.isDoubtful = true
-    const creation = { create: prefix, value: holder, kind: 'ephemeral-sequential' } as const
+    const creation = {
+      create: prefix,
+      value: holder,
+      kind: 'ephemeral-sequential',
+      inheritsAcl,
+    } as const
     if (!folders.has(folder)) {
       // This create is pipelined. If it fails, the parent exists or `createBelow` creates it.
-      client.change({ create: folder, value: '', kind: 'container' }).catch(() => {})
+      client.change({ create: folder, value: '', kind: 'container', inheritsAcl }).catch(() => {})
       rememberFolder(folder)
     }
     const creating = createBelow(client, creation, 'container')

@@ -4,20 +4,43 @@
 
 import { unescape as unescaped } from 'node:querystring'
 import type { Driver } from '../../ports/driver.ts'
+import { optionNames } from '../../ports/options/option-names.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { parseServers } from '../shared/connection/servers.ts'
+import { withExistingLocks } from '../shared/coordination/existing-locks.ts'
+import {
+  checkExistingNames,
+  type ExistingLock,
+  parseExistingLocks,
+} from '../shared/coordination/existing-options.ts'
 import { withCleanup } from '../shared/coordination/lease-cleanup.ts'
 import {
   type Credentials,
   checkCredentialNames,
+  credentialAliases,
   requireCredentials,
   requireServers,
 } from '../shared/credentials.ts'
+import { curatorFormat, curatorLayout } from './curator.ts'
 import { zookeeperLeases } from './leases.ts'
 import { requireEnsemble } from './protocol/addresses.ts'
 import { zookeeperRecords } from './records.ts'
 import { zookeeperRegistry } from './registry.ts'
 import { zookeeperSessions } from './sessions.ts'
+
+export interface ZookeeperDriverOptions extends Credentials {
+  /**
+   * Maps the name in `lock(node, name)` to a lock that other programs take with Curator's `InterProcessMutex`.
+   * Its path is relative to the chroot.
+   * @defaultValue no lock is shared
+   */
+  readonly existing?: Readonly<Record<string, ExistingLock<'curator'>>>
+}
+
+const knownOptions = optionNames<ZookeeperDriverOptions>(
+  { tls: true, user: true, password: true, existing: true },
+  credentialAliases,
+)
 
 /**
  * Creates a driver for leases, registry and records in ZooKeeper. It needs no client package. Features that need
@@ -29,7 +52,7 @@ import { zookeeperSessions } from './sessions.ts'
  */
 export function zookeeper(
   servers: string | readonly string[],
-  credentials: Credentials = {},
+  credentials: ZookeeperDriverOptions = {},
 ): Driver<'leases' | 'registry' | 'records'> {
   if (typeof servers === 'string') {
     const parsed = parseServers(withScheme(servers), credentials, {
@@ -48,16 +71,21 @@ export function zookeeper(
   requireServers('zookeeper', servers)
   requireEnsemble(servers)
   requireCredentials('zookeeper', credentials)
+  const existing = parseExistingLocks(curatorFormat, credentials.existing)
   return {
     name: 'zookeeper',
     offers: { leases: true, registry: true, records: true },
     async open(context) {
-      checkCredentialNames(context, 'zookeeper()', credentials)
+      checkCredentialNames(context, 'zookeeper()', credentials, knownOptions)
+      checkExistingNames(context, curatorFormat, credentials.existing)
       const { runtime, namespace } = context
       const { outages, close: endReports } = driverOutages(context)
       const sessions = zookeeperSessions({ runtime, namespace, servers, credentials, outages })
+      const leases = withExistingLocks(zookeeperLeases(sessions, namespace), existing, () =>
+        zookeeperLeases(sessions, namespace, curatorLayout),
+      )
       return {
-        leases: withCleanup(runtime, zookeeperLeases(sessions, namespace)),
+        leases: withCleanup(runtime, leases),
         registry: zookeeperRegistry(sessions, { runtime, namespace }),
         records: zookeeperRecords(sessions, { runtime, namespace }),
         close() {

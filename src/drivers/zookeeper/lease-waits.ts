@@ -1,13 +1,14 @@
 /** Waits for a lease by watching the znode that must be deleted first. */
 import type { PlaceInLine } from '../../ports/lease-store.ts'
 import type { Attempt } from './attempts.ts'
-import { parseQueue, type QueueEntry } from './wait-queue.ts'
+import type { LeaseLayout, QueueEntry } from './wait-queue.ts'
 
 /**
  * @param predecessor The znode to watch. Without it, any change of the queue wakes the waiter.
  * @returns `false` if the queue has already changed.
  */
 export async function startWaiting(
+  { parseQueue }: LeaseLayout,
   attempt: Attempt,
   line: PlaceInLine,
   folder: string,

@@ -20,12 +20,11 @@ import {
   requireTtl,
 } from '../shared/lease-arguments.ts'
 import { leaseAttempts } from './attempts.ts'
-import { leaseInspection } from './lease-inspection.ts'
+import { leaseInspection, readEntries } from './lease-inspection.ts'
 import { startWaiting } from './lease-waits.ts'
-import { encodeName, rootOf } from './names.ts'
 import { fallbackOnExpiry, SessionOverError } from './protocol/errors.ts'
 import type { ZookeeperSessions } from './sessions.ts'
-import { parseQueue, remove } from './wait-queue.ts'
+import { type LeaseLayout, ownLayout, remove } from './wait-queue.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'strict',
@@ -47,10 +46,13 @@ const capabilities: LeaseCapabilities = {
 /** How long a lost wake-up can go unnoticed. */
 const retryAfterMs = 30_000
 
-export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string): LeaseStore {
-  const root = `${rootOf(namespace)}/leases`
-  const folderOf = (name: string): string => `${root}/${encodeName(name)}`
-  const attempts = leaseAttempts(sessions, folderOf)
+export function zookeeperLeases(
+  sessions: ZookeeperSessions,
+  namespace: string,
+  layout: LeaseLayout = ownLayout(namespace),
+): LeaseStore {
+  const { folderOf, parseQueue } = layout
+  const attempts = leaseAttempts(sessions, layout)
   const { forget } = attempts
 
   async function acquire(request: LeaseRequest): Promise<LeaseAnswer> {
@@ -92,7 +94,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
       }
       const target = getWaitCondition(shares, index)
       const before = 'entry' in target ? queue[target.entry]?.name : undefined
-      if (await startWaiting(attempt, waiter, folderOf(name), queue, before))
+      if (await startWaiting(layout, attempt, waiter, folderOf(name), queue, before))
         return { askAgainInMs: retryAfterMs }
     }
   }
@@ -129,7 +131,7 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
 
   return {
     capabilities,
-    inspection: leaseInspection(sessions, root, folderOf),
+    inspection: leaseInspection(sessions, layout),
 
     async acquire(request) {
       requireRequest(request, capabilities)
@@ -179,14 +181,9 @@ export function zookeeperLeases(sessions: ZookeeperSessions, namespace: string):
     async read(name) {
       requireLeaseName(name)
       const base = await sessions.base()
-      const client = sessions.main()
-      const folder = folderOf(name)
-      const [, names = []] = await Promise.all([client.sync(folder), client.children(folder)])
-      const queue = parseQueue(names)
-      const holders = queue.slice(0, countHolders(queue.map(({ share }) => share)))
-      const nodes = await Promise.all(holders.map((entry) => client.get(`${folder}/${entry.name}`)))
-      return nodes
-        .flatMap((node) => (node ? [{ token: base + node.stat.created, holder: node.value }] : []))
+      const holders = await readEntries(sessions.main(), layout, name, 'holders')
+      return holders
+        .map(({ holder, stat }) => ({ token: base + stat.created, holder }))
         .toReversed()
     },
   }

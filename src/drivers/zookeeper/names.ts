@@ -39,7 +39,12 @@ export async function createBelow(
     if (created !== undefined) return created
     // The server may delete an empty container before its child is created.
     if (tries > 3) throw new OutcomeUnknownError(`ZooKeeper does not keep ${creation.create}`)
-    await ensure(client, creation.create.slice(0, creation.create.lastIndexOf('/')), parent)
+    await ensure(
+      client,
+      creation.create.slice(0, creation.create.lastIndexOf('/')),
+      parent,
+      creation.inheritsAcl,
+    )
   }
 }
 
@@ -47,8 +52,11 @@ export async function ensure(
   client: ZookeeperClient,
   path: string,
   kind: NodeKind = 'persistent',
+  inheritsAcl = false,
 ): Promise<void> {
-  await createBelow(client, { create: path, value: '', kind, shared: path === top }).catch(
+  const creation = { create: path, value: '', kind, shared: path === top, inheritsAcl }
+  // Outside the namespace, any ancestor can be named after a key, and must not stay for ever.
+  await createBelow(client, creation, inheritsAcl ? kind : 'persistent').catch(
     fallbackOn('node-exists', undefined),
   )
 }

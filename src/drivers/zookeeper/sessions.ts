@@ -25,6 +25,7 @@ export interface ZookeeperSessions {
    */
   base(client?: ZookeeperClient): Promise<bigint>
   readonly outages: Outages
+  readonly clock: Runtime['clock']
   /** Aborts at `close`. */
   readonly closed: AbortSignal
   close(): Promise<void>
@@ -94,6 +95,7 @@ export function zookeeperSessions(options: SessionsOptions): ZookeeperSessions {
   const sessions: ZookeeperSessions = {
     open,
     outages,
+    clock: runtime.clock,
     closed: closed.signal,
     main() {
       if (main === undefined || main.lost.aborted) main = openClient(mainSessionMs, true)

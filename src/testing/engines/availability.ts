@@ -44,6 +44,9 @@ export type EngineName =
   | 'opensearchSecurity'
   | 'spark'
   | 'kubernetes'
+  | 'redisson'
+  | 'curator'
+  | 'etcdctl'
 
 const programs: Readonly<Record<EngineName, Program>> = {
   redis: { file: 'redis-server', packages: ['redis-server', 'redis-sentinel'] },
@@ -153,6 +156,19 @@ const programs: Readonly<Record<EngineName, Program>> = {
     folders: () => ['/usr/local/lib/kubernetes/bin'],
     install: 'sudo scripts/install-engines.sh kubernetes',
   },
+  redisson: {
+    file: 'redisson.jar',
+    packages: ['redis-server', 'default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/redisson'],
+    install: 'sudo scripts/install-engines.sh redisson',
+  },
+  curator: {
+    file: 'curator-recipes.jar',
+    packages: ['zookeeper', 'default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/curator'],
+    install: 'sudo scripts/install-engines.sh curator',
+  },
+  etcdctl: { file: 'etcdctl', packages: ['etcd-server', 'etcd-client'] },
   nats: { file: 'nats-server', packages: ['nats-server'], folders: () => ['/usr/sbin'] },
 }
 

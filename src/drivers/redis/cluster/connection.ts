@@ -13,6 +13,7 @@ import type { RedisConnection, RedisConnectionOptions } from '../client.ts'
 import { isMigrating, isMoved } from '../server/errors.ts'
 import { createSubscriber, type Subscriber } from '../server/subscriber.ts'
 import type { ClusterEntry } from './clients.ts'
+import { shardChannels } from './shard-channels.ts'
 import {
   type ClusterServer,
   createServerConnections,
@@ -49,6 +50,7 @@ function createRoutedConnection(
 ): RedisConnection {
   const { timers, outages = unreported } = options
   const guardedSources = new Map<string, string>()
+  const shards = shardChannels(slots, options)
   let subscriber: Subscriber | undefined
   let isClosed = false
 
@@ -105,6 +107,7 @@ function createRoutedConnection(
       subscriber ??= openClusterSubscriber(slots, options, channel)
       return subscriber.subscribe(channel, listener)
     },
+    subscribeToShard: shards.subscribe,
     duplicate(overrides) {
       const connections = createServerConnections({ ...options, ...overrides })
       const stopListening = slots.onRefresh(() => connections.keepOnly(slots.has))
@@ -120,6 +123,7 @@ function createRoutedConnection(
     close() {
       isClosed = true
       subscriber?.end()
+      shards.close()
       release()
     },
   }

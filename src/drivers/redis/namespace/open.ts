@@ -52,6 +52,8 @@ export interface RedisTarget {
 export interface OpenNamespace {
   /** A connection that adds the effective key prefix. */
   readonly connection: RedisConnection
+  /** The same connection, for keys that other programs name. */
+  readonly unprefixed: RedisConnection
   readonly settings: StoredSettings
   /** Whether new topics and record spaces are sharded across slots. */
   readonly spreads: boolean
@@ -172,6 +174,7 @@ export function openNamespace(
     } else if (placement.state !== 'moving') await writeMarkers()
     return {
       connection,
+      unprefixed,
       settings,
       moveMark,
       // Release 0.2 can use a cluster with one primary through a single-server client, but reads only unsharded data.

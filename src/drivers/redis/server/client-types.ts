@@ -38,6 +38,8 @@ export interface NodeRedisSentinel extends Omit<NodeRedisClient, 'duplicate' | '
 export type RedisClient = IoredisClient | NodeRedisClient | NodeRedisSentinel
 
 export interface RedisConnectionOptions {
+  /** Subscribes with `SSUBSCRIBE`. */
+  readonly usesShardChannels?: boolean
   readonly timers: Timers
   /** A command waits this long for a connection before it is refused. Default: 2_000. */
   readonly connectWithinMs?: number

@@ -44,6 +44,10 @@ export function withReplicaAcks(
     try {
       if ((await waitForReplicas(lease)) < confirmedBy) return false
       // The marker may have gone to a new primary, which never had the lease.
+      if (lease.token === undefined) {
+        await store.renew(lease, store.capabilities.ttlMinMs)
+        return true
+      }
       return (await store.read(lease.name)).some(({ token }) => token === lease.token)
     } catch {
       return false

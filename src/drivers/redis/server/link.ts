@@ -183,6 +183,7 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
   })
   return {
     ...bindCommands(owned, listener),
+    ...(options.usesShardChannels && bindShardChannels(owned, listener)),
     isReady: () => isReady,
     isClosed: () => isClosed,
     ready: () =>
@@ -228,6 +229,31 @@ function bindCommands(
     send: ([name = '', ...values]) => owned.io.call(name, ...values),
     subscribe: (channel) => owned.io.subscribe(channel),
     unsubscribe: (channel) => owned.io.unsubscribe(channel),
+  }
+}
+
+/** The methods of node-redis for shard channels. Only the clients of a cluster's servers need them. */
+interface ShardSubscriber {
+  sSubscribe(channel: string, listener: (text: string) => void): Promise<unknown>
+  sUnsubscribe(channel: string): Promise<unknown>
+}
+
+function bindShardChannels(
+  owned: OwnedClient,
+  listener: LinkListener | undefined,
+): Pick<Link, 'subscribe' | 'unsubscribe'> {
+  if ('node' in owned) {
+    const node = owned.node as typeof owned.node & ShardSubscriber
+    return {
+      subscribe: (channel) =>
+        node.sSubscribe(channel, (text) => listener?.onMessage(channel, text)),
+      unsubscribe: (channel) => node.sUnsubscribe(channel),
+    }
+  }
+  owned.io.on('smessage', (channel, text) => listener?.onMessage(String(channel), String(text)))
+  return {
+    subscribe: (channel) => owned.io.call('ssubscribe', channel),
+    unsubscribe: (channel) => owned.io.call('sunsubscribe', channel),
   }
 }
 

@@ -48,8 +48,8 @@ export function sessionChanges(
     stat,
   })
 
-  /** The creator gets all permissions. Those who may create in the parent may create in the new node, and nothing else is opened. */
-  async function sharedAccess(path: string): Promise<Acl> {
+  /** The creator gets all permissions. Those who may create in the parent keep their permissions within `mask`. */
+  async function sharedAccess(path: string, mask: number): Promise<Acl> {
     const parent = parentOf(path) || '/'
     const request = { type: requestTypes.getAccess, path: parent, repeatable: true }
     const inherited = await session
@@ -58,14 +58,13 @@ export function sessionChanges(
         if (error instanceof ConfigurationError) return [] // the parent is not readable
         throw error
       })
-    const { create, read } = permissions
     // Servers show a digest as `user:x` to all but administrators.
     const creators = inherited.filter(
-      (entry) => entry.permissions & create && !entry.id.endsWith(':x'),
+      (entry) => entry.permissions & permissions.create && !entry.id.endsWith(':x'),
     )
     const kept = creators.map((entry) => ({
       ...entry,
-      permissions: entry.permissions & (create | read),
+      permissions: entry.permissions & mask,
     }))
     return [...creatorAcl, ...kept]
   }
@@ -80,8 +79,10 @@ export function sessionChanges(
   }
 
   function write(change: Change): Promise<Changed> {
-    if (!(isLoggedIn && 'create' in change && change.shared)) return send(change, access)
-    return sharedAccess(change.create).then((granted) => send(change, granted))
+    if (!(isLoggedIn && 'create' in change && (change.shared || change.inheritsAcl)))
+      return send(change, access)
+    const mask = change.inheritsAcl ? permissions.all : permissions.create | permissions.read
+    return sharedAccess(change.create, mask).then((granted) => send(change, granted))
   }
 
   /** For a node whose parent is the chroot or above it: creates that parent if it is missing. */

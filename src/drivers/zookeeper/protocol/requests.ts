@@ -9,6 +9,8 @@ import type { JuteReader, JuteWriter } from './jute.ts'
 export interface Stat {
   /** The transaction that created it. */
   readonly created: bigint
+  /** When it was created, in ms since 1970 by the leader's clock. */
+  readonly createdMs?: number
   /** The transaction that wrote its value last. */
   readonly modified: bigint
   /** How often its value was written since it was created. */
@@ -41,6 +43,8 @@ export type Change =
       readonly kind?: NodeKind
       /** With a login, and only in `change`: other users who may create nodes in its parent may create nodes in it too. */
       readonly shared?: boolean
+      /** With a login, and only in `change`: users who may create nodes in its parent have the same permissions on it. */
+      readonly inheritsAcl?: boolean
     }
   /** Version -1: whichever it has. */
   | { readonly set: string; readonly value: string; readonly version: number }
@@ -106,7 +110,7 @@ export function writeChange(writer: JuteWriter, change: Change, access: Acl): Ju
 
 export function readStat(reader: JuteReader): Stat {
   const [created, modified] = [reader.long(), reader.long()]
-  reader.long() // when it was created
+  const createdMs = Number(reader.long())
   reader.long() // when it was written
   const version = reader.int()
   reader.int() // changes of its children
@@ -115,7 +119,7 @@ export function readStat(reader: JuteReader): Stat {
   reader.int() // length of its value
   const childrenCount = reader.int()
   reader.long() // the last transaction that changed its children
-  return { created, modified, version, owner, childrenCount }
+  return { created, createdMs, modified, version, owner, childrenCount }
 }
 
 /** The result of a change: the path of the node and its `stat`. A deletion has no `stat`. */
