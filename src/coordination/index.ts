@@ -62,9 +62,10 @@ export { acceptFence, type Fenced, fence, fenceTable, fenceTables } from './lock
 export type { Held } from './lock/held.ts'
 export type { HeldTogether } from './lock/held-together.ts'
 export type { LockState, RightHolder } from './lock/inspection.ts'
+export type { LockKey } from './lock/key-path.ts'
 export type { Lock } from './lock/lock.ts'
 export type { LockOptions } from './lock/options.ts'
-export type { Permit, Rights, WaitMs } from './lock/types.ts'
+export type { Permit, PermitOptions, Rights, WaitMs } from './lock/types.ts'
 export type { LeasedOptions } from './membership/leased.ts'
 export { leased } from './membership/leased.ts'
 export type {

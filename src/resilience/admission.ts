@@ -134,6 +134,7 @@ const ignoredCodes: ReadonlySet<string> = new Set([
   'cancelled',
   'closed',
   'lease-lost',
+  'deadlock',
   'circuit-open',
   'limit-exceeded',
 ])

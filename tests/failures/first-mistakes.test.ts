@@ -83,7 +83,7 @@ test('an upstream takes URLs, and its TLS follows their scheme', async ({ node }
 
 test('errors name the wrong type and the missing options', async ({ node }) => {
   await expect(cache(node, 'a', { freshMs: 1 }).get(7.5)).rejects.toThrow('is 7.5; expected a')
-  await expect(lock(node, 'a').run(7, run)).rejects.toThrow('is 7; expected a string')
+  await expect(lock(node, 'a').run(7.5, run)).rejects.toThrow('is 7.5; expected a string')
   expect(() => cache(node, 'b')).toThrow('expected an object with { freshMs }')
   expect(() => semaphore(node, 'b')).toThrow('permits of the semaphore "b" is undefined')
 })

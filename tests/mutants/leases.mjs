@@ -79,7 +79,7 @@ export const leases = [
   mutant(
     'locks-in-order-named',
     'lock',
-    'src/coordination/lock/held-together.ts',
+    'src/coordination/lock/keyed-leases.ts',
     'Array.from(new Set(keys)).sort()',
     'Array.from(new Set(keys))',
     'several locks are taken in the order in which they were named',

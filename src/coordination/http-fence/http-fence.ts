@@ -15,7 +15,7 @@ import { withDefault } from '../../ports/options/defaults.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { requireDurableRecords, scopedKey } from '../ids/tool-part.ts'
-import { requireKey } from '../lock/key-path.ts'
+import { toKeyText, toStoredKey } from '../lock/key-path.ts'
 import { createKeyedLeases } from '../lock/keyed-leases.ts'
 import { createLeasePart } from '../lock/lock.ts'
 import { requireLeaseOptions, ttlMsDefault } from '../lock/options.ts'
@@ -88,7 +88,7 @@ export function httpFence(
     const part = createLeasePart(title, [locks])
 
     const handle: HttpFence['handle'] = async (key, request, next) => {
-      requireKey(name, key)
+      const storedKey = toStoredKey(node.runtime, toKeyText(name, key))
       requireObject('headers of the request', request?.headers)
       requireFunction('next', next)
       const token = parseToken(request)
@@ -98,7 +98,7 @@ export function httpFence(
       try {
         const records = await requireDurableRecords(node, title)
         permit = await locks.rights.tryAcquire(key, { waitMs: ttlMs })
-        if (permit && !(await acceptToken(records, scopedKey(name, key), token))) {
+        if (permit && !(await acceptToken(records, scopedKey(name, storedKey), token))) {
           return problemResponse(
             412,
             `fencing token ${token} is stale: a newer holder has used this key`,

@@ -1,10 +1,9 @@
 /**
- * Acquires several locks in sorted order, so that two callers cannot deadlock. If one acquisition fails, the earlier locks are
- * released.
+ * Presents several held leases as one.
  */
 
-import { LeaseLostError } from '../../errors.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
+import type { HeldLease } from '../../primitives/lease/types.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { fenceHeld } from './fence.ts'
 import { fenceOf, type Held } from './held.ts'
@@ -12,40 +11,25 @@ import type { Permit } from './types.ts'
 
 /** The locks that `acquireAll` acquired. `signal` aborts when any of them ends. */
 export interface HeldTogether extends Permit {
-  /** The locks by key, in the order of acquisition. */
+  /** The locks by key, in sorted order. An integer key appears as its decimal string. */
   readonly held: ReadonlyMap<string, Held>
   /** Checks all fencing tokens. Call it first in your transaction, and roll back if it throws `lease-lost`. */
   fence<Tx extends Transaction>(tx: Tx): Joined<Tx, void>
 }
 
-/**
- * @throws the error of `acquire` or `onAcquired`, after releasing the earlier locks.
- */
-export async function acquireTogether(
-  keys: readonly string[],
-  acquire: (key: string) => Promise<Held>,
-  onAcquired: () => void,
-): Promise<HeldTogether> {
-  const held = new Map<string, Held>()
-  let isComplete = false
-  try {
-    for (const key of Array.from(new Set(keys)).sort()) held.set(key, await acquire(key))
-    // While we waited for the last, the first may have run out.
-    for (const lock of held.values()) {
-      if (!lock.isHeld())
-        throw new LeaseLostError(`the lock on "${lock.key}" expired before all keys were acquired`)
-    }
-    onAcquired()
-    isComplete = true
-    return combineLocks(held)
-  } finally {
-    if (!isComplete)
-      await Promise.all(inReleaseOrder(held).map((lock) => lock[Symbol.asyncDispose]()))
-  }
+type Lifetime = Omit<HeldLease, 'name' | 'token' | 'assertHeld'>
+
+/** @param locks in sorted order, so that all callers fence them in the same order. */
+export function combineLocks(locks: readonly Held[]): HeldTogether {
+  return Object.assign(combineLifetimes(locks.toReversed()), {
+    key: locks.map(({ key }) => key).join(', '),
+    held: new Map(locks.map((lock) => [lock.key, lock])),
+    fence: <Tx extends Transaction>(tx: Tx): Joined<Tx, void> => fenceHeld(tx, locks.map(fenceOf)),
+  })
 }
 
-function combineLocks(held: ReadonlyMap<string, Held>): HeldTogether {
-  const all = inReleaseOrder(held)
+/** The result ends with the first of them, and releases them all. */
+export function combineLifetimes(all: readonly Omit<Permit, 'key'>[]): Lifetime {
   let released: Promise<boolean> | undefined
   let combined: AbortSignal | undefined
 
@@ -60,25 +44,15 @@ function combineLocks(held: ReadonlyMap<string, Held>): HeldTogether {
   }
 
   return {
-    key: [...held.keys()].join(', '),
-    held,
     get signal() {
       combined ??= anySignal(all.map(({ signal }) => signal))
       return combined
     },
     isHeld: () => all.every((lock) => lock.isHeld()),
     remainingMs: () => Math.min(...all.map((lock) => lock.remainingMs())),
-    fence<Tx extends Transaction>(tx: Tx): Joined<Tx, void> {
-      // All callers fence them in the same order.
-      return fenceHeld(tx, [...held.values()].map(fenceOf))
-    },
     release,
     async [Symbol.asyncDispose]() {
       await release().catch(() => false)
     },
   }
-}
-
-function inReleaseOrder(held: ReadonlyMap<string, Held>): Held[] {
-  return Array.from(held.values()).reverse()
 }

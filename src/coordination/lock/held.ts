@@ -4,10 +4,10 @@
 import { ClosedError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
-import type { HeldLease } from '../../primitives/lease/lease-holder.ts'
 import type { RenewableLease } from '../../primitives/lease/types.ts'
 import { databaseOf } from '../../primitives/leased-row/leased-row.ts'
 import { fenceHeld, type HeldFence } from './fence.ts'
+import { type Grant, leasesOf } from './lease-source.ts'
 import type { Permit } from './types.ts'
 
 /** A held lock with a fencing token, which the protected resource can check. */
@@ -28,7 +28,7 @@ export interface Held extends Permit {
 
 interface SharedLease {
   readonly key: string
-  readonly lease: RenewableLease
+  readonly lease: Grant
   readonly node: HoldfastNode
   /** Entered and not released. The lease is released when this falls to 0. */
   entries: number
@@ -37,8 +37,8 @@ interface SharedLease {
 /** @param held from `toHeldLock`. */
 export const fenceOf = (held: Held): HeldFence => (held as LockEntry).toFence()
 
-export function toHeldLock(node: HoldfastNode, key: string, lease: HeldLease): Held {
-  return new LockEntry({ key, lease: lease as RenewableLease, node, entries: 0 }, true)
+export function toHeldLock(node: HoldfastNode, key: string, lease: Grant): Held {
+  return new LockEntry({ key, lease, node, entries: 0 }, true)
 }
 
 /**
@@ -91,7 +91,8 @@ class LockEntry implements Held {
     fenceHeld(tx, [this.toFence()])
 
   toFence(): HeldFence {
-    const { node, lease } = this.shared
+    const { node } = this.shared
+    const lease = leasesOf(this.shared.lease)[0] as RenewableLease
     const { namespace: space, databaseSchema: schema } = node
     return {
       fenced: { space, schema, name: lease.name, token: this.token },

@@ -4,43 +4,31 @@
  */
 
 import { escapedError } from '../../errors/inner-outcome.ts'
-import { type ClosedError, StoreBusyError } from '../../errors.ts'
-import { requireFunction, requireInteger, requireOptions } from '../../ports/arguments.ts'
+import { type ClosedError, LeaseLostError, StoreBusyError } from '../../errors.ts'
+import {
+  requireFunction,
+  requireInteger,
+  requireList,
+  requireOptions,
+} from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkCallOptions, checkSignalOption } from '../../ports/options/signal-option.ts'
-import {
-  type HeldLease,
-  type LeaseHolder,
-  leaseHolder,
-  type TryAcquireOptions,
-} from '../../primitives/lease/lease-holder.ts'
-import type { RenewableLease } from '../../primitives/lease/types.ts'
 import { responseGraceMs } from '../../primitives/lease/wait-queue.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
+import { createAcquisition } from './acquisition.ts'
 import { inspectLease, listHolders, requireInspection } from './inspection.ts'
-import { escapedKeyPrefix, requireKey } from './key-path.ts'
-import { type LeaseDefinition, requireCapabilities, tryNames } from './options.ts'
-import type { Permit, Rights, WaitMs } from './types.ts'
-import { openWithin } from './wait-limit.ts'
+import { escapedKeyPrefix, type LockKey, toKeyText, toStoredKey } from './key-path.ts'
+import { type Grant, leasesOf, type Wait } from './lease-source.ts'
+import { countNames, type LeaseDefinition, tryNames } from './options.ts'
+import { acquireInOrder } from './several-leases.ts'
+import type { Permit, PermitOptions, Rights, WaitMs } from './types.ts'
 
 export interface KeyedLeases<Right extends Permit> {
-  readonly rights: Rights<Right>
-  /** Validates the options of a call that takes `waitMs`. */
-  checkWait(method: 'run' | 'acquireAll', options: WaitMs | undefined): void
-  /**
-   * Acquires a lease that a stop does not wait for yet.
-   * @throws {StoreBusyError} the key stayed taken for `waitMs`.
-   */
-  take(key: string, options: TryAcquireOptions | undefined): Promise<HeldLease>
-  /**
-   * Makes a stop wait until the lease has ended.
-   * @throws {ClosedError} the node takes no new calls, and the lease is being released.
-   */
-  keep(lease: HeldLease): HeldLease
+  readonly rights: Rights<Right, PermitOptions>
+  /** @returns the distinct keys, in sorted order. */
+  acquireAll(keys: readonly LockKey[], options: WaitMs | undefined): Promise<Right[]>
   /** Runs user code, for which a stop waits, and releases the permit. */
   runUnder<Result>(
     permit: Right,
@@ -58,15 +46,13 @@ export interface KeyedLeases<Right extends Permit> {
 export function createKeyedLeases<Right extends Permit>(
   node: HoldfastNode,
   definition: LeaseDefinition,
-  wrapLease: (key: string, lease: HeldLease) => Right,
+  wrapLease: (key: string, grant: Grant) => Right,
 ): KeyedLeases<Right> {
-  const { kind, name, options, capacity, shared } = definition
-  const { ttlMs, holdMaxMs, fair } = options
+  const { kind, name, options, capacity } = definition
+  const { throwIfLost = options.reentrant } = options
   const prefix = `${kind}/${escapedKeyPrefix(name)}`
-  const leaseName = (key: string): string => {
-    requireKey(name, key)
-    return prefix + key
-  }
+  const leaseName = (key: LockKey): string =>
+    prefix + toStoredKey(node.runtime, toKeyText(name, key))
   const subject = `the ${kind} "${name}"`
   const subjects = {
     acquire: `acquire() of ${subject}`,
@@ -74,67 +60,30 @@ export function createKeyedLeases<Right extends Permit>(
     run: `run() of ${subject}`,
     acquireAll: `acquireAll() of ${subject}`,
   }
-  const opened = openOnce(open)
-  const task = `opening ${subject}`
-  const opening = {
-    subject: task,
-    open: opened,
-    outage: trackOutage(node, { task, signal: node.signal }),
-  }
+  const acquisition = createAcquisition(node, definition, prefix)
+  const { acquire, within } = acquisition
   const calls = definition.isBackground ? undefined : trackCalls(node, subject)
   const { callGate } = node.runtime
   let stopped: ClosedError | undefined
+  let isClosed = false
 
-  async function open(): Promise<LeaseHolder> {
-    const store = await node.port('leases')
-    store.checkDefinition?.(definition)
-    requireCapabilities(definition, store.capabilities)
-    if (stopped !== undefined) throw stopped
-    return leaseHolder(node.runtime, store, {
-      ttlMs,
-      holdMaxMs,
-      fair,
-      capacity,
-      shared,
-      subject,
-      observer: node.observer,
-      lost: (path, { message }) =>
-        node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
-      waitsLong: (path, waiting) =>
-        node.observer.event('lockWaitLong', {
-          kind,
-          name,
-          key: path.slice(prefix.length),
-          waiting,
-        }),
-    })
+  function toWait(method: keyof typeof subjects, given: PermitOptions | undefined): Wait {
+    const isTry = method === 'tryAcquire'
+    if (given === undefined) return { isTry }
+    requireOptions('options', given)
+    const { signal, waitMs, count = 1 } = given
+    if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
+    const checkNames = isTry ? checkCallOptions : checkSignalOption
+    checkNames(node, subjects[method], given, capacity === undefined ? tryNames : countNames)
+    if (capacity === undefined) return { isTry, signal, waitMs }
+    requireInteger(`count of permits of ${subject}`, count, 1, capacity)
+    return { isTry, signal, waitMs, count }
   }
 
-  function checkWait(method: 'run' | 'acquireAll', wait: WaitMs | undefined): void {
-    if (wait === undefined) return
-    requireOptions('options', wait)
-    if (wait.waitMs !== undefined) requireInteger('waitMs', wait.waitMs, 0, 86_400_000)
-    checkSignalOption(node, subjects[method], wait, tryNames)
-  }
+  const shownKey = (key: LockKey): string => toStoredKey(node.runtime, String(key))
 
-  function request(
-    method: 'acquire' | 'tryAcquire',
-    path: string,
-    wait: TryAcquireOptions | undefined,
-  ): Promise<HeldLease | undefined> {
-    return (
-      opened.current?.[method](path, wait) ??
-      openWithin(node, opening, wait).then((remaining) => request(method, path, remaining))
-    )
-  }
-
-  function take(key: string, wait: TryAcquireOptions | undefined): Promise<HeldLease> {
-    const path = leaseName(key)
-    if (wait?.waitMs === undefined) return request('acquire', path, wait) as Promise<HeldLease>
-    return request('tryAcquire', path, wait).then((lease) => {
-      if (lease !== undefined) return lease
-      throw new StoreBusyError(`the key "${key}" of ${subject} was not free within waitMs`)
-    })
+  function throwBusy(key: LockKey): never {
+    throw new StoreBusyError(`the key "${shownKey(key)}" of ${subject} was not free within waitMs`)
   }
 
   /** Counts a holder, but not its release, which `stop` awaits. The next local waiter is then refused. */
@@ -148,10 +97,10 @@ export function createKeyedLeases<Right extends Permit>(
     }
   }
 
-  function keep(lease: HeldLease): HeldLease {
-    const managed = lease as RenewableLease
-    managed.onEnd = admit(lease)
-    return lease
+  /** Makes a stop wait until the leases have ended. */
+  function keep(grant: Grant): Grant {
+    for (const lease of leasesOf(grant)) if (lease.isHeld()) lease.onEnd ??= admit(grant)
+    return grant
   }
 
   /** A healthy engine still gets time to free the key, so that the caller can take it again at once. */
@@ -164,38 +113,75 @@ export function createKeyedLeases<Right extends Permit>(
 
   const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work, signal) => {
     const end = admit(permit)
+    let result: Awaited<ReturnType<typeof work>>
+    let isLost = false
     try {
-      return await (callGate === undefined ? work(permit) : callGate.within(() => work(permit)))
+      result = await (callGate === undefined ? work(permit) : callGate.within(() => work(permit)))
     } catch (error) {
       throw escapedError(error)
     } finally {
       end?.()
-      const released = Promise.resolve(permit[Symbol.asyncDispose]())
+      const wasHeld = permit.isHeld()
+      const released = permit.release().then(
+        (inTime) => {
+          isLost ||= !inTime
+        },
+        // It has been reported as `leaseReleaseFailed`.
+        () => {},
+      )
+      // The work may also have released the key itself.
+      isLost = !wasHeld && (isClosed || permit.signal.reason instanceof LeaseLostError)
       // The work has its result, so a caller whose signal aborts leaves with it.
       if (signal === undefined) await released
       else await settledOrAborted(released, signal)
     }
+    if (isLost && !definition.isBackground) reportLoss(permit)
+    return result
+  }
+
+  function reportLoss({ key, signal }: Permit): void {
+    const details = { kind, name, key: shownKey(key) }
+    if (!throwIfLost) return void node.observer.event('lockLostDuringRun', details)
+    const message = `the key "${details.key}" of ${subject} was lost before its release; the work has finished, but may have overlapped with another holder's`
+    throw escapedError(new LeaseLostError(message, { cause: signal.reason, details }))
+  }
+
+  const acquireAll: KeyedLeases<Right>['acquireAll'] = async (given, waitOptions) => {
+    const wait = toWait('acquireAll', waitOptions)
+    if (Array.isArray(given) && given.length === 0) return []
+    requireList(`keys of "${name}"`, given, 100)
+    const keys = Array.from(given, (key) => toKeyText(name, key))
+    const sorted = Array.from(new Set(keys)).sort()
+    const grants = await acquireInOrder(acquisition, sorted.map(leaseName), wait)
+    if (grants === undefined)
+      throw new StoreBusyError(`the keys of ${subjects.acquireAll} were not all free within waitMs`)
+    try {
+      // Until now the caller only waited, and did not delay a stop.
+      return grants.map((grant, index) => wrapLease(String(sorted[index]), keep(grant)))
+    } catch (error) {
+      for (const grant of grants) void grant[Symbol.asyncDispose]()
+      throw error
+    }
   }
 
   const workSubject = `work under ${subject}`
-  const rights: Rights<Right> = {
+  const rights: Rights<Right, PermitOptions> = {
     async acquire(key, wait) {
-      requireOptions('options', wait)
-      checkSignalOption(node, subjects.acquire, wait)
-      return wrapLease(key, keep(await take(key, wait && { signal: wait.signal })))
+      const grant = (await acquire(leaseName(key), toWait('acquire', wait))) ?? throwBusy(key)
+      return wrapLease(String(key), keep(grant))
     },
     async tryAcquire(key, wait) {
-      const path = leaseName(key)
-      requireOptions('options', wait)
-      if (wait?.waitMs !== undefined) requireInteger('waitMs', wait.waitMs, 0, 86_400_000)
-      checkCallOptions(node, subjects.tryAcquire, wait, tryNames)
-      const lease = await request('tryAcquire', path, wait)
-      return lease && wrapLease(key, keep(lease))
+      const grant = await acquire(leaseName(key), toWait('tryAcquire', wait))
+      return grant && wrapLease(String(key), keep(grant))
     },
     async run(key, work, wait) {
       requireFunction(workSubject, work)
-      checkWait('run', wait)
-      return await runUnder(wrapLease(key, await take(key, wait)), work, wait?.signal)
+      const grant = (await acquire(leaseName(key), toWait('run', wait))) ?? throwBusy(key)
+      const permit = wrapLease(String(key), grant)
+      if (within === undefined) return await runUnder(permit, work, wait?.signal)
+      // Nested calls can outlast this one.
+      keep(grant)
+      return await runUnder(permit, () => within(grant, () => work(permit)), wait?.signal)
     },
     list: () => listHolders(node, subject, prefix),
     async inspect(key) {
@@ -207,28 +193,26 @@ export function createKeyedLeases<Right extends Permit>(
       const wasHeld = await (await requireInspection(node, subject)).inspection.evict(path)
       if (wasHeld) node.observer.event('leaseEvicted', { name: path })
       // If this process is the holder, local waiters need not wait for its next renewal.
-      opened.current?.recheck(path)
+      acquisition.recheck(path)
       return wasHeld
     },
   }
 
   return {
     rights,
-    checkWait,
-    take,
-    keep,
+    acquireAll,
     runUnder,
     async drain(drainMs, reason) {
       stopped ??= reason
       await calls?.drain(drainMs)
     },
     async start() {
-      await opened()
+      await acquisition.start()
     },
     async stop(reason) {
       stopped ??= reason
-      // An opening that is still running fails by itself.
-      await opened.current?.close(reason)
+      isClosed = true
+      await acquisition.close(reason)
     },
   }
 }

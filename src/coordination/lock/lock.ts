@@ -4,18 +4,16 @@
  *
  * Guaranteed: a resource that checks tokens rejects a holder once it has seen a newer one. Not guaranteed: that a holder
  * notices its loss in time, because it can be paused after a check (M. Kleppmann, "How to do distributed locking", 2016).
- * Tasks of one process also exclude each other, unless they use `reenter()`.
+ * Tasks of one process also exclude each other, unless they use `reentrant` or `reenter()`.
  */
 
 import type { ClosedError } from '../../errors.ts'
-import { requireList } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
-import type { HeldLease } from '../../primitives/lease/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { type Held, toHeldLock } from './held.ts'
-import { acquireTogether, type HeldTogether } from './held-together.ts'
-import { requireKey } from './key-path.ts'
+import { combineLocks, type HeldTogether } from './held-together.ts'
+import type { LockKey } from './key-path.ts'
 import { createKeyedLeases, type KeyedLeases } from './keyed-leases.ts'
 import {
   type LeaseDefinition,
@@ -25,15 +23,15 @@ import {
 } from './options.ts'
 import { toPermit } from './permit.ts'
 import type { Permit, Rights, WaitMs } from './types.ts'
-import { startWait } from './wait-limit.ts'
 
 /** A distributed lock with fencing tokens. Each key is locked separately. */
 export interface Lock extends Rights<Held> {
   /**
-   * Acquires 1 to 100 keys, all or none. Keys are taken in sorted order, so two such calls cannot deadlock.
+   * Acquires up to 100 keys, all or none. Keys are tried together, and after a conflict taken in sorted order, so two such
+   * calls cannot deadlock.
    * @throws `busy` if they were not all free within `waitMs`.
    */
-  acquireAll(keys: readonly string[], options?: WaitMs): Promise<HeldTogether>
+  acquireAll(keys: readonly LockKey[], options?: WaitMs): Promise<HeldTogether>
 }
 
 /**
@@ -79,20 +77,7 @@ export function lock(
     const leases = createKeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
     return {
       ...leases.rights,
-      async acquireAll(keys, waitOptions) {
-        requireList(`keys of "${name}"`, keys, 100)
-        leases.checkWait('acquireAll', waitOptions)
-        for (const key of keys) requireKey(name, key)
-        const remaining = startWait(node, waitOptions)
-        const taken: HeldLease[] = []
-        async function acquire(key: string): Promise<Held> {
-          const lease = await leases.take(key, remaining())
-          taken.push(lease)
-          return toHeldLock(node, key, lease)
-        }
-        // Until it has all keys, the caller only waits, and must not delay a stop.
-        return acquireTogether(keys, acquire, () => taken.forEach(leases.keep))
-      },
+      acquireAll: async (keys, wait) => combineLocks(await leases.acquireAll(keys, wait)),
       ...createLeasePart(`lock "${name}"`, [leases]),
     }
   })

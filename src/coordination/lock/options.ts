@@ -18,7 +18,7 @@ import {
   optionNames,
 } from '../../ports/options/option-names.ts'
 
-import type { WaitMs } from './types.ts'
+import type { PermitOptions, WaitMs } from './types.ts'
 
 export const lockAliases = {
   duration: 'ttlMs',
@@ -27,12 +27,22 @@ export const lockAliases = {
   expire: 'ttlMs',
 } as const
 const lockNames: OptionNames = optionNames<LockOptions>(
-  { ttlMs: true, holdMaxMs: true, fair: true, fence: true },
+  { ttlMs: true, holdMaxMs: true, fair: true, fence: true, reentrant: true, throwIfLost: true },
   lockAliases,
 )
+const waitAliases = {
+  timeout: 'waitMs',
+  timeoutMs: 'waitMs',
+  acquireTimeout: 'waitMs',
+  abortSignal: 'signal',
+} as const
 export const tryNames: OptionNames = optionNames<WaitMs>(
   { waitMs: true, signal: true },
-  { timeout: 'waitMs', timeoutMs: 'waitMs', acquireTimeout: 'waitMs' },
+  waitAliases,
+)
+export const countNames: OptionNames = optionNames<PermitOptions>(
+  { waitMs: true, signal: true, count: true },
+  { ...waitAliases, permits: 'count', weight: 'count' },
 )
 
 export const ttlMsDefault = 30_000
@@ -60,6 +70,18 @@ export interface LockOptions {
    * @defaultValue true
    */
   readonly fence?: boolean
+  /**
+   * Lets a call inside `run` enter a key that its task holds, and detects deadlocks among the locks with this option.
+   * Before Node 24, it slows down all promises of the process while a `run` is active.
+   * @defaultValue false
+   */
+  readonly reentrant?: boolean
+  /**
+   * If the key was lost during the work, `run` throws `lease-lost` with the outcome `unknown`. With `false`, it returns
+   * the result and logs `lockLostDuringRun`.
+   * @defaultValue the value of `reentrant`
+   */
+  readonly throwIfLost?: boolean
 }
 
 export interface LeaseDefinition {
@@ -88,11 +110,12 @@ export function requireLeaseOptions(
   requireText(`name of the ${kind}`, name, 100)
   const suffix = `of the ${kind} "${name}"`
   requireObject(`options ${suffix}`, options)
-  const { ttlMs, holdMaxMs, fair, fence } = options
+  const { ttlMs, holdMaxMs } = options
   requireInteger(`ttlMs ${suffix}`, ttlMs, 1, 86_400_000)
   if (holdMaxMs !== undefined) requireInteger(`holdMaxMs ${suffix}`, holdMaxMs, 1, 31_536_000_000)
-  if (fair !== undefined) requireBoolean(`fair ${suffix}`, fair)
-  if (fence !== undefined) requireBoolean(`fence ${suffix}`, fence)
+  for (const flag of ['fair', 'fence', 'reentrant', 'throwIfLost'] as const) {
+    if (options[flag] !== undefined) requireBoolean(`${flag} ${suffix}`, options[flag])
+  }
   checkOptionNames(node, `the ${kind} "${name}"`, options, names)
 }
 

@@ -4,6 +4,7 @@
 
 import type { Waiting } from '../../ports/node.ts'
 import type { LockState, RightHolder } from './inspection.ts'
+import type { LockKey } from './key-path.ts'
 
 /** A held lock or semaphore permit. It is a lease, so it can expire before you release it. */
 export interface Permit extends AsyncDisposable {
@@ -25,29 +26,41 @@ export interface WaitMs extends Waiting {
   /**
    * How long to wait for the key, also during an outage of the engine. 0 tries once. If the engine has not answered a
    * second after this time, the call throws `deadline-exceeded`. 0 to 86_400_000.
-   * @defaultValue one try for `tryAcquire`, and no limit for `run` and `acquireAll`
+   * @defaultValue one try for `tryAcquire`, and no limit for the other calls
    */
   readonly waitMs?: number
 }
 
-/** The methods that locks, semaphores and read-write locks share. Keys have 1 to 200 characters. */
-export interface Rights<Right extends Permit> {
-  /** Waits for the key until `signal` aborts. It throws if the engine fails for 10 seconds. */
-  acquire(key: string, options?: Waiting): Promise<Right>
+/** The options of a call of a semaphore. */
+export interface PermitOptions extends WaitMs {
+  /**
+   * How many permits to take, all or none. From 1 to the semaphore's `permits`.
+   * @defaultValue 1
+   */
+  readonly count?: number
+}
+
+/** The methods that locks, semaphores and read-write locks share. */
+export interface Rights<Right extends Permit, Options extends WaitMs = WaitMs> {
+  /**
+   * Waits for the key. You must release it.
+   * @throws `busy` if the key stayed taken for `waitMs`.
+   */
+  acquire(key: LockKey, options?: Options): Promise<Right>
   /**
    * Waits for the key for at most `waitMs`.
    * @returns `undefined` if the key stayed taken.
    */
-  tryAcquire(key: string, options?: WaitMs): Promise<Right | undefined>
+  tryAcquire(key: LockKey, options?: Options): Promise<Right | undefined>
   /**
    * Acquires the key, runs `work`, and releases the key even if `work` throws. A Holdfast error that escapes from
    * `work` keeps its code and gets the outcome `unknown`. A refusal is passed on unchanged.
    * @throws `busy` if the key stayed taken for `waitMs`.
    */
   run<Result>(
-    key: string,
+    key: LockKey,
     work: (permit: Right) => Result | Promise<Result>,
-    options?: WaitMs,
+    options?: Options,
   ): Promise<Result>
   /**
    * Lists the holders, in no order. A key whose holder changes meanwhile can appear twice.
@@ -59,12 +72,12 @@ export interface Rights<Right extends Permit> {
    * @example
    * const { holders, waiters } = await lock(node, 'order').inspect('42')
    */
-  inspect(key: string): Promise<LockState>
+  inspect(key: LockKey): Promise<LockState>
   /**
    * Force-releases a key from all its holders. They notice within a third of `ttlMs`; until then only fencing stops
    * them.
    * @returns `false` if the key was free.
    * @throws `capability-missing` if the engine cannot list leases.
    */
-  evict(key: string): Promise<boolean>
+  evict(key: LockKey): Promise<boolean>
 }

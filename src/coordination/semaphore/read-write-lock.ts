@@ -3,7 +3,7 @@
  * so readers cannot starve a writer. Each reader has its own lease, so a crashed one blocks others for at most `ttlMs`.
  *
  * A read lock cannot be upgraded, because two upgraders would deadlock. Release it, and then acquire `write`. A task that
- * requests `write` inside its own `read` waits until its `signal` aborts.
+ * requests `write` inside its own `read` fails at once with `reentrant`, and otherwise waits for itself.
  */
 
 import type { HoldfastNode, Part } from '../../ports/node.ts'
@@ -14,7 +14,6 @@ import { createLeasePart } from '../lock/lock.ts'
 import { type LockOptions, requireLeaseOptions, ttlMsDefault } from '../lock/options.ts'
 import { toPermit } from '../lock/permit.ts'
 import type { Permit, Rights } from '../lock/types.ts'
-import { withReentrantReads } from './nested-reads.ts'
 
 /** The two sides of a read-write lock. `list` and `evict` of either side cover readers and the writer. */
 export interface ReadWriteLock {
@@ -46,7 +45,7 @@ export function readWriteLock(
       toHeldLock(node, key, lease),
     )
     return {
-      read: withReentrantReads(`the read-write "${name}"`, read),
+      read: read.rights,
       write: write.rights,
       ...createLeasePart(`read-write lock "${name}"`, [read, write]),
     }

@@ -18,15 +18,15 @@ import {
   requireLeaseOptions,
   ttlMsDefault,
 } from '../lock/options.ts'
-import type { Permit, Rights } from '../lock/types.ts'
+import type { Permit, PermitOptions, Rights } from '../lock/types.ts'
 
 const names = optionNames<SemaphoreOptions>(
-  { ttlMs: true, holdMaxMs: true, fair: true, permits: true },
+  { ttlMs: true, holdMaxMs: true, fair: true, permits: true, reentrant: true, throwIfLost: true },
   { ...lockAliases, limit: 'permits', concurrency: 'permits', count: 'permits' },
 )
 
 export interface SemaphoreOptions extends Omit<LockOptions, 'fence'> {
-  /** The number of holders of each key across all processes. 1 to 1_000; an engine may allow fewer. */
+  /** The number of permits of each key across all processes. 1 to 1_000; an engine may allow fewer. */
   readonly permits: number
 }
 
@@ -43,7 +43,7 @@ export function semaphore(
   node: HoldfastNode,
   name: string,
   given: Optional<SemaphoreOptions, 'ttlMs'>,
-): Rights<Permit> {
+): Rights<Permit, PermitOptions> {
   const options = withDefault(given, 'ttlMs', ttlMsDefault)
   requireLeaseOptions('semaphore', node, name, options, names)
   const { permits } = options

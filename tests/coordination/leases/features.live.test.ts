@@ -122,6 +122,26 @@ for (const engine of ['redis', 'postgres', 'mariadb'] as const) {
       expect(together).toBeGreaterThan(5)
     })
 
+    test('requests for two of three permits take turns', async () => {
+      const seen = await contended((node, work) =>
+        semaphore(node, 'pairs', { permits: 3 }).run('a', work, { count: 2 }),
+      )
+      expect(seen).toEqual([1, 100])
+    })
+
+    test('one of two crossed waits fails as a deadlock', async () => {
+      let holders = 0
+      const results = nodes.map((node, index) => {
+        const crossed = lock(node, 'crossed', { reentrant: true })
+        return crossed.run(index, async () => {
+          holders += 1
+          while (holders < 2) await sleep(10)
+          return crossed.run(1 - index, () => 'done').catch(({ code }) => code)
+        })
+      })
+      expect((await Promise.all(results)).sort()).toEqual(['deadlock', 'done'])
+    })
+
     test('LK-10: holders are listed, and an evicted one is followed', async () => {
       const [one, two] = nodes.map((node) => lock(node, 'invoice', { ttlMs }))
       const held = await one?.acquire('42')

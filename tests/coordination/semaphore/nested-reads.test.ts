@@ -35,7 +35,9 @@ describe('nested locks', () => {
         const reader = await read.acquire('eu')
         const writer = write.acquire('eu')
         await sleep(node.runtime.timers, 50_000)
-        expect(events.of('lockWaitLong')).toMatchObject([{ name: 'prices', key: 'eu' }])
+        expect(events.of('lockWaitLong')).toMatchObject([
+          { name: 'prices', key: 'eu', holder: expect.stringContaining('/') },
+        ])
         await reader.release()
         await (await writer).release()
       },

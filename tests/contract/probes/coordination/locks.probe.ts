@@ -75,6 +75,17 @@ export const probes = [
     },
     failing,
   }),
+  probe({
+    ...rights,
+    name: 'locks',
+    variant: 'reentrant',
+    covers: ['lock'],
+    engines: ['redis'],
+    keys: 'exclusive',
+    define: ({ node, version }) => lock(node, 'account', { ...ttl(version), reentrant: true }),
+    run: (locks, { key, id }, { callback }) =>
+      locks.run(key, () => locks.run(key, (held) => callback(id, held.signal))),
+  }),
   ...['read', 'write'].map((side) =>
     probe({
       ...rights,
@@ -94,6 +105,11 @@ export const probes = [
     keys: 'repeatable',
     define: ({ node, version }) =>
       semaphore(node, 'bank', { ...ttl(version), permits: 1 + version }),
+    waits: {
+      ...rights.waits,
+      'count: signal': (bank, key, limit) => release(bank.acquire(key, { ...limit, count: 2 })),
+      'count: waitMs': (bank, key, limit) => release(bank.acquire(key, { ...limit, count: 2 })),
+    },
     cases: {
       async 'isolation/crowded key'(scene) {
         const { node } = await scene.start()

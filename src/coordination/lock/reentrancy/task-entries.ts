@@ -1,0 +1,39 @@
+/**
+ * Tells which calls of `run` the current task is inside of. The async context is enabled only while one of them runs.
+ */
+
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { asyncContext } from '../../../runtime/lifecycle/async-context.ts'
+import type { Entry } from './entry.ts'
+
+export interface Frame {
+  /** Two nodes exclude each other like two processes. */
+  readonly node: HoldfastNode
+  readonly entry: Entry
+  /** `false` for a read lock without the option, which can be nested but takes no part in deadlock detection. */
+  readonly isReentrant: boolean
+}
+
+const context = asyncContext<readonly Frame[]>()
+let running = 0
+
+const openFrames = (): Frame[] => context.getStore()?.filter(({ entry }) => entry.isOpen) ?? []
+
+/** @returns the outermost first. */
+export const currentFrames = (node: HoldfastNode): Frame[] =>
+  openFrames().filter((frame) => frame.node === node)
+
+export async function runInFrame<Result>(
+  frame: Frame,
+  work: () => Result | Promise<Result>,
+): Promise<Result> {
+  const frames = [...openFrames(), frame]
+  running += 1
+  try {
+    // A lazy thenable, such as a query builder, starts when it is awaited. That must also happen inside.
+    return await context.run(frames, async () => await work(), frames)
+  } finally {
+    running -= 1
+    if (running === 0) context.disable()
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Acquires several leases, all or none: the keys of `acquireAll`, or the permits of a semaphore. They are first tried
+ * together, which the drivers send as a batch. After a conflict, a call waits only in ways that cannot deadlock with another
+ * such call.
+ */
+
+import { LeaseLostError } from '../../errors.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { isTransient } from '../../primitives/lease/lease-attempt.ts'
+import { responseGraceMs } from '../../primitives/lease/wait-queue.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
+import { combineLifetimes } from './held-together.ts'
+import {
+  type Acquire,
+  type Grant,
+  type LeaseSource,
+  leasesOf,
+  triesOnce,
+  type Wait,
+} from './lease-source.ts'
+import { startWait } from './wait-limit.ts'
+
+interface Source extends Pick<LeaseSource, 'acquire' | 'openFor'> {
+  readonly node: HoldfastNode
+}
+
+/** The steps of one call, which share its time limit. */
+interface Steps {
+  readonly held: ReadonlySet<Grant>
+  tryTogether(paths: readonly string[]): Promise<(Grant | undefined)[]>
+  waitFor(path: string, acquire?: Acquire): Promise<Grant | undefined>
+  release(grants: readonly (Grant | undefined)[]): Promise<void>
+}
+
+/** Releases whatever `plan` has acquired and does not return. */
+async function acquireInSteps(
+  source: Source,
+  wait: Wait,
+  plan: (steps: Steps) => Promise<Grant[] | undefined>,
+): Promise<Grant[] | undefined> {
+  const remaining = startWait(source.node, wait)
+  const next = (): Wait => ({ ...remaining(), isTry: wait.isTry })
+  const held = new Set<Grant>()
+  function add(grant: Grant | undefined): Grant | undefined {
+    if (grant !== undefined) held.add(grant)
+    return grant
+  }
+  const steps: Steps = {
+    held,
+    async tryTogether(paths) {
+      const once = { signal: wait.signal, isTry: true, waitMs: wait.waitMs && 0 }
+      const results = await Promise.allSettled(
+        paths.map((path) => source.acquire(path, once).then(add)),
+      )
+      return results.map((result) => {
+        if (result.status === 'fulfilled') return result.value
+        if (triesOnce(next()) || !isTransient(result.reason)) throw result.reason
+        // The wait that follows retries, and reports an outage.
+        return undefined
+      })
+    },
+    waitFor: (path, acquire = source.acquire) =>
+      acquire(path, { ...next(), holding: [...held] }).then(add),
+    async release(grants) {
+      const releases = grants.flatMap((grant) =>
+        grant && held.delete(grant) ? [grant[Symbol.asyncDispose]()] : [],
+      )
+      // In an outage, they continue without the caller.
+      if (releases.length > 0)
+        await settledWithin(source.node.runtime.timers, responseGraceMs, Promise.all(releases))
+    },
+  }
+  const opening = source.openFor(wait)
+  if (opening !== undefined) await opening
+  try {
+    const grants = await plan(steps)
+    for (const grant of grants ?? []) held.delete(grant)
+    return grants
+  } finally {
+    await steps.release([...held])
+  }
+}
+
+/** @param paths in an order on which all callers agree. A call waits only while it holds no later name. */
+export function acquireInOrder(
+  source: Source,
+  paths: readonly string[],
+  wait: Wait,
+): Promise<Grant[] | undefined> {
+  return acquireInSteps(source, wait, async (steps) => {
+    const tried = await steps.tryTogether(paths)
+    const conflict = tried.indexOf(undefined)
+    if (conflict >= 0) await steps.release(tried.slice(conflict))
+    const grants: Grant[] = []
+    for (const [index, path] of paths.entries()) {
+      const grant = conflict < 0 || index < conflict ? tried[index] : await steps.waitFor(path)
+      if (grant === undefined) return undefined
+      grants.push(grant)
+    }
+    const lost = grants.find((grant) => !grant.isHeld())
+    if (lost === undefined) return grants
+    throw new LeaseLostError(`the lock on "${lost.name}" expired before all keys were acquired`)
+  })
+}
+
+/**
+ * Each permit is an ordinary lease, so every engine and every release counts it.
+ * @param acquireGate grants an exclusive lease for the key. Only its holder keeps permits while it waits for more.
+ */
+export function withCount(source: Source, acquireGate: Acquire): Acquire {
+  async function gather(steps: Steps, path: string, count: number): Promise<Grant[] | undefined> {
+    const tried = await steps.tryTogether(Array(count).fill(path))
+    if (tried.every((grant) => grant?.isHeld())) return [...steps.held]
+    await steps.release(tried)
+    const gate = await steps.waitFor(path, acquireGate)
+    if (gate === undefined) return undefined
+    const permits = (): Grant[] => [...steps.held].filter((grant) => grant !== gate)
+    // Batches double while they succeed, so that many freed permits take few round trips.
+    for (let size = 1; permits().length < count; ) {
+      if (!gate.isHeld()) {
+        await steps.release([...steps.held])
+        return gather(steps, path, count)
+      }
+      if (size > 1) {
+        const batch = Array(Math.min(size, count - permits().length)).fill(path)
+        size = (await steps.tryTogether(batch)).includes(undefined) ? 1 : size * 2
+      } else if (await steps.waitFor(path)) size = 2
+      else return undefined
+      await steps.release(permits().filter((permit) => !permit.isHeld()))
+    }
+    return permits()
+  }
+
+  return (path, wait) => {
+    const { count = 1 } = wait
+    if (count === 1) return source.acquire(path, wait)
+    return acquireInSteps(source, wait, (steps) => gather(steps, path, count)).then(
+      (permits) => permits && combinePermits(path, permits),
+    )
+  }
+}
+
+function combinePermits(name: string, permits: readonly Grant[]): Grant {
+  return Object.assign(combineLifetimes(permits), {
+    name,
+    token: undefined,
+    leases: permits.flatMap(leasesOf),
+    assertHeld() {
+      for (const permit of permits) permit.assertHeld()
+    },
+  })
+}
