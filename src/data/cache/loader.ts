@@ -21,7 +21,7 @@ import { createRefresh, type Refresh } from './loads/refreshes.ts'
 import { createSourceCalls } from './loads/source-calls.ts'
 import { retainMaxMs, type Settings } from './options.ts'
 import { rethrowInvalid, type SharedTier } from './shared-tier.ts'
-import { createSingleFlight, type Flight } from './single-flight.ts'
+import { createSingleFlight, type Flight, type SingleFlight } from './single-flight.ts'
 import type { Source } from './source.ts'
 
 export interface Loader {
@@ -32,6 +32,8 @@ export interface Loader {
     since: number,
     signal: AbortSignal | undefined,
   ): Promise<LoadResult>
+  /** Like `find`, but it neither reads nor fills the shared tier. */
+  readonly bypass: Loader['find']
   readonly refresh: Refresh
   /** Called when the key changes, so that later readers do not wait for the load in flight. */
   detach(storedKey: string): void
@@ -62,7 +64,8 @@ export function createLoader<Value>(
   const { clock, timers, random } = node.runtime
   const slots = createLoadSlots(node, settings)
   stopped.addEventListener('abort', () => slots.close(), { once: true })
-  const flights = createSingleFlight<LoadResult>(stopped, source.loadAll ? 100_000 : 10_000)
+  const flightsMax = source.loadAll ? 100_000 : 10_000
+  const flights = createSingleFlight<LoadResult>(stopped, flightsMax)
   const notices = createFailureNotices(context, shared)
   const sourceCalls = createSourceCalls(context, settings, source, slots)
   const fills = createFills(context, settings, { ...parts, sourceCalls, notices })
@@ -140,24 +143,34 @@ export function createLoader<Value>(
     )
   }
 
-  return {
-    find: (key, storedKey, since, signal) =>
+  function loadUncached(key: string, _: string, flight: Flight): Promise<LoadResult> {
+    const claim = { answer: { leftMs: 0 }, requestedMs: clock.monotonicMs() }
+    return calls.run(() => fills.loadAndFill(key, claim, flight))
+  }
+
+  const coalesced =
+    (among: SingleFlight<LoadResult>, work: typeof readOrLoad): Loader['find'] =>
+    (key, storedKey, since, signal) =>
       slots.waitFor(key, async () => {
         let isOwn = false
         function begin(flight: Flight): Promise<LoadResult> {
           isOwn = true
-          return readOrLoad(key, storedKey, flight)
+          return work(key, storedKey, flight)
         }
         // A stopping node may refuse the caller that began the flight, and still admit this one.
         const join = (): Promise<LoadResult> =>
-          flights.join(storedKey, begin, signal).catch((error: unknown) => {
+          among.join(storedKey, begin, signal).catch((error: unknown) => {
             if (isOwn || stopped.aborted || !(error instanceof ClosedError)) throw error
             return join()
           })
         const result = await join()
         // The joined load may predate a change that this caller has seen. The next load cannot.
         return result.currentAt > since ? result : join()
-      }),
+      })
+
+  return {
+    find: coalesced(flights, readOrLoad),
+    bypass: coalesced(createSingleFlight(stopped, flightsMax), loadUncached),
     refresh: createRefresh(context, settings, fills, parts.stopping),
     detach: flights.detach,
     detachAll: flights.detachAll,
