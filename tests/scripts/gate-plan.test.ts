@@ -66,7 +66,7 @@ describe('rarer engines', () => {
     ['src/drivers/kafka/deleted.ts', ['kafka']],
     ['src/drivers/shared/log.ts', ['kafka']],
     ['src/ports/log-store.ts', ['kafka']],
-    ['src/drivers/redis/leases.ts', ['redis8', 'valkey']],
+    ['src/drivers/redis/leases.ts', ['redis8', 'valkey', 'redisson']],
     ['src/drivers/kafka/README.md', []],
     ['src/ports/rate-store.ts', []],
   ])('that a change to %s makes due: %j', (path, due) => {

@@ -64,7 +64,14 @@ it('refuses an impossible length at its fourth byte, and ignores the rest', () =
 
 const stat = (to: JuteWriter): JuteWriter =>
   to.long(7n).long(8n).long(0n).long(0n).int(2).int(0).int(0).long(9n).int(0).int(3).long(0n)
-const readStat = { created: 7n, modified: 8n, version: 2, owner: 9n, childrenCount: 3 }
+const readStat = {
+  created: 7n,
+  createdMs: 0,
+  modified: 8n,
+  version: 2,
+  owner: 9n,
+  childrenCount: 3,
+}
 const text = fc.string({ unit: 'grapheme' })
 
 const responses = fc.tuple(fc.nat(3), text, fc.array(text)).map(([kind, path, names]) => {
