@@ -7,7 +7,12 @@
  */
 
 import { DeadlineExceededError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import type { Lease, LeaseAnswer, LeaseRequest } from '../../ports/lease-store.ts'
+import {
+  type Lease,
+  type LeaseAnswer,
+  type LeaseRequest,
+  overtakingMsMax,
+} from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { scheduleTimeout } from '../../runtime/sleep.ts'
 import { ManagedLease } from './held-lease.ts'
@@ -15,9 +20,10 @@ import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
 import type { LeaseWaiter } from './lease-waiter.ts'
 import type { HolderContext } from './types.ts'
 
-/** Without `fair`, a name is handed between local waiters for at most this long before other processes get a chance. */
-const handoverMsMax = 100
-/** How long the process then yields: enough for another to wake up and send a request. */
+/**
+ * Where the store does not prevent starvation, a process that has handed a name between its own waiters for `overtakingMsMax`
+ * yields for this long: enough for another to wake up and send a request.
+ */
 const yieldMs = 5
 /** How long a timed-out waiter keeps trying to resolve an unknown outcome. */
 const resolveMsMax = 5_000
@@ -114,16 +120,15 @@ export class LeaseWaitQueue {
    * @returns `false` if the lease was already gone.
    */
   release(lease: Lease): Promise<boolean> {
-    const { runtime, store, fair } = this.context
+    const { runtime, store } = this.context
     this.held -= 1
     if (this.waiters.length === 0 || this.attempt !== undefined) {
       this.cleanUpIfEmpty()
       return releaseLease(this.context, lease)
     }
     const attempt = this.newAttempt()
-    const nowMs = runtime.clock.monotonicMs()
-    if (!fair && nowMs - this.handoverSinceMs > handoverMsMax) {
-      this.handoverSinceMs = nowMs
+    if (this.yields && runtime.clock.monotonicMs() - this.handoverSinceMs > overtakingMsMax) {
+      this.handoverSinceMs = runtime.clock.monotonicMs()
       const released = releaseLease(this.context, lease)
       void this.acquireLoop(
         attempt,
@@ -143,11 +148,15 @@ export class LeaseWaitQueue {
     )
   }
 
+  private get yields(): boolean {
+    return !this.context.fair && !this.context.store.capabilities.preventsStarvation
+  }
+
   private acquireIfNeeded(): void {
     const { sharing, runtime } = this.context
     if (this.attempt !== undefined || this.waiters.length === 0) return
     if (this.held > 0 && !sharing?.capacity && !sharing?.shared) return
-    this.handoverSinceMs = runtime.clock.monotonicMs()
+    if (this.yields) this.handoverSinceMs = runtime.clock.monotonicMs()
     void this.acquireLoop(this.newAttempt())
   }
 

@@ -1,7 +1,7 @@
 /** Every lease case on a real Postgres, with both clients, a network that fails when told to, and kills. */
 import { Pool } from 'pg'
 import postgres from 'postgres'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import {
   createPostgresConnection,
   type PostgresClient,
@@ -77,7 +77,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
       for (const { connection } of all) connection.close()
       await Promise.all(all.map(({ end }) => end()))
     }
-    function open(url: string): LeaseStore {
+    function open(url: string, pending: readonly string[] = []): LeaseStore {
       const connection = connect(url)
       const counted: PostgresConnection = {
         ...connection,
@@ -86,7 +86,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
           return connection.query(text, values)
         },
       }
-      return postgresLeases(counted, { namespace: 'test', runtime })
+      return postgresLeases(counted, { namespace: 'test', runtime, pending })
     }
 
     it('LK-6: a heartbeat that arrives late does not shorten the deadline of a waiter', async () => {
@@ -118,6 +118,52 @@ for (const [name, clientFor] of Object.entries(clients)) {
       await store.release(lease)
       await connect(server.url).query(sweepStatement, [''])
       expect((await store.acquire(request('newcomer'))).lease).toBeUndefined()
+    })
+
+    const unfair = (name: string, attemptId: string) => ({
+      name,
+      attemptId,
+      ttlMs: 600_000,
+      line: { fair: false, wake: vi.fn() },
+    })
+
+    it('LK-6: shares a wait queue with the functions of release 0.5', async () => {
+      const [current, earlier] = [open(server.url), open(server.url, ['lease-priority'])]
+      const [second, third] = [unfair('mixed', 'second'), unfair('mixed', 'third')]
+      const first = await current.acquire(unfair('mixed', 'first'))
+      expect((await earlier.acquire(second)).lease).toBeUndefined()
+      expect((await current.release(first.lease, third)).next.lease).toBeUndefined()
+      await expect.poll(() => second.line.wake).toHaveBeenCalled()
+      const { lease } = await earlier.acquire(second)
+      expect((await current.acquire(third)).lease).toBeUndefined()
+      await earlier.release(lease)
+      await expect.poll(() => third.line.wake).toHaveBeenCalled()
+      expect((await current.acquire(third)).lease.token).toBeGreaterThan(lease.token)
+    })
+
+    it('LK-6: a release that finds a waiter is one statement', async () => {
+      const connection = connect(server.url)
+      const query = vi.spyOn(connection, 'query')
+      const store = postgresLeases(connection, { namespace: 'test', runtime })
+      const { lease } = await store.acquire(unfair('counted', 'holder'))
+      const waiter = unfair('counted', 'waiter')
+      await open(server.url).acquire(waiter)
+      query.mockClear()
+      expect(await store.release(lease)).toEqual({ held: true })
+      expect(query.mock.calls.filter(([text]) => text.includes('holdfast_lease'))).toHaveLength(1)
+      await expect.poll(() => waiter.line.wake).toHaveBeenCalled()
+    })
+
+    it('LK-6: a waiter that died with the holder does not block a later try', async () => {
+      const store = open(server.url)
+      await store.acquire(unfair('abandoned', 'holder'))
+      await store.acquire(unfair('abandoned', 'waiter'))
+      await sleep(timers, 120)
+      await connect(server.url).query(
+        `update holdfast_lease set until = now() - interval '2 s' where name like '%:abandoned'`,
+      )
+      const { line, ...request } = unfair('abandoned', 'newcomer')
+      expect((await store.acquire(request)).lease).toBeDefined()
     })
 
     for (const one of leaseStoreCases) {

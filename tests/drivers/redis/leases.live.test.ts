@@ -85,10 +85,33 @@ for (const [name, clientFor] of Object.entries(clients)) {
       const { lease } = await store.acquire(unfair('passed', 'first'))
       const waiting = unfair('passed', 'other')
       expect((await open(server.url).acquire(waiting)).lease).toBeUndefined()
+      // The waiter must not get priority, however slow this machine is.
+      const arrivals = 'holdfast:lease:{4:test:passed}:arrivals'
+      const [entry] = await admin.command('HKEYS', arrivals)
+      await admin.command('HSET', arrivals, entry, `${runtime.clock.wallMs() + 600_000} `)
       const { next } = await store.release(lease, unfair('passed', 'second'))
       expect(next.lease.token).toBeGreaterThan(lease.token)
       expect(await store.release(next.lease)).toEqual({ held: true })
       await expect.poll(() => waiting.line.wake).toHaveBeenCalled()
+    })
+
+    it('LK-6: a release that finds a waiter is one script', async () => {
+      const store = open(server.url)
+      const { lease } = await store.acquire(unfair('counted', 'holder'))
+      const waiter = unfair('counted', 'waiter')
+      await open(server.url).acquire(waiter)
+      const before = await requests()
+      expect(await store.release(lease)).toEqual({ held: true })
+      expect((await requests()) - before).toBe(1)
+      await expect.poll(() => waiter.line.wake).toHaveBeenCalled()
+    })
+
+    it('LK-6: a waiter that may not subscribe polls within its turn', async () => {
+      await admin.command(...'ACL SETUSER deaf on >secret ~* +@all resetchannels'.split(' '))
+      const store = open(server.url.replace('//', '//deaf:secret@'))
+      await store.acquire(unfair('polled', 'holder'))
+      const { askAgainInMs } = await store.acquire(unfair('polled', 'waiter'))
+      expect(askAgainInMs).toBeLessThan(store.capabilities.turnMs)
     })
 
     for (const one of leaseStoreCases) {

@@ -10,7 +10,6 @@ import { probe } from '../../probe.ts'
 
 const release = async (acquiring) => (await acquiring)?.release()
 const ttl = (version) => ({ ttlMs: 90_000 * version })
-const failing = { 'isolation/starvation': 'A process near the server can starve a distant one.' }
 
 const rights = {
   callback: 'caller',
@@ -73,7 +72,6 @@ export const probes = [
         )
       },
     },
-    failing,
   }),
   probe({
     ...rights,
@@ -132,6 +130,5 @@ export const probes = [
       const refusal = await fence.handle(key, request, ({ signal }) => callback(id, signal))
       if (refusal) throw Object.assign(new Error(await refusal.text()), { outcome: 'not-applied' })
     },
-    failing,
   }),
 ]
