@@ -22,7 +22,8 @@ import { createResponseLimit } from './store/response-limit.ts'
 type Operation<Result> = (store: CacheStore) => Promise<Result>
 
 export interface SharedTier {
-  open(): Promise<CacheStore>
+  /** @param canBypass the caller can use the source, so it does not wait for the tables beyond its time limit. */
+  open(canBypass?: boolean): Promise<CacheStore>
   /** Calls the store even if a circuit is open. A success closes that of the key's server, and a failure opens none. */
   execute<Result>(operation: Operation<Result>, key?: string): Promise<Result>
   read(key: string, claim?: CacheClaim): Promise<CacheAnswer>
@@ -74,7 +75,6 @@ export function createSharedTier(
     return [...groups.values()]
   }
 
-  /** @param canBypass the caller can use the source, so it does not wait for the tables beyond its time limit. */
   async function open(canBypass = false): Promise<CacheStore> {
     const opened = await openStore()
     if (opened.prepare && !canBypass) await opened.prepare()
@@ -166,7 +166,7 @@ export function createSharedTier(
       : call('write', operation, key)
 
   return {
-    open,
+    open: async (canBypass) => (canBypass && store) || open(canBypass),
     execute: (operation, key) => call('write', operation, key),
     read(key, claim) {
       if (claim) return claimKey(key, claim)

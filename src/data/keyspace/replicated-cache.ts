@@ -2,7 +2,7 @@
  * A CacheStore in the memory of the nodes. Every change is a compare-and-set on a majority of the key's replicas. A read
  * contacts just enough replicas to intersect every majority: one of two, or two of three.
  */
-import { cacheStore, valueMaxBytes } from '../../drivers/shared/cache/cache-store.ts'
+import { cacheStore } from '../../drivers/shared/cache/cache-store.ts'
 import type { Changes } from '../../drivers/shared/cache/change-log.ts'
 import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -72,7 +72,7 @@ export async function openReplicatedCache(
   return cacheStore(
     {
       capabilities: {
-        valueMaxBytes,
+        valueMaxBytes: 524_288,
         stepMs: 1,
         watchEveryMs: 200,
         revives: 'on-failover-or-restart',

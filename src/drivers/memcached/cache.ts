@@ -14,13 +14,10 @@ import type {
   FillRight,
 } from '../../ports/data/cache-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import {
-  type CacheEngine,
-  type CacheKey,
-  cacheStore,
-  valueMaxBytes,
-} from '../shared/cache/cache-store.ts'
-import { type Changes, changesMax } from '../shared/cache/change-log.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { createBatcher } from '../shared/batcher.ts'
+import { type CacheEngine, type CacheKey, cacheStore } from '../shared/cache/cache-store.ts'
+import { burstChangesMax, type Changes } from '../shared/cache/change-log.ts'
 import type { Outages } from '../shared/connection/outages.ts'
 import { scopeOf } from '../shared/names.ts'
 import type { Reply } from './client.ts'
@@ -28,11 +25,15 @@ import { flagOf } from './replies.ts'
 import type { MemcachedServers } from './servers.ts'
 
 const capabilities: CacheCapabilities = {
-  valueMaxBytes,
+  // As Base64, this fits into the default item size of 1 MiB.
+  valueMaxBytes: 524_288,
   stepMs: 1_000,
   watchEveryMs: 250,
   revives: 'never',
+  lackedChanges: true,
 }
+
+const entryWaitMs = 25
 
 export function memcachedCache(
   { request, serverOf, addresses = [] }: Omit<MemcachedServers, 'close'>,
@@ -53,7 +54,30 @@ export function memcachedCache(
     const first = Math.floor(runtime.random.fraction('cache-log') * 2 ** 52)
     return `ma ${changeLogKey(space)} N0 J${first} D${by} v`
   }
-  async function change(
+  type Change = Parameters<typeof sendChange>
+  const writers = new Map<string, (change: Change) => Promise<Reply | undefined>>()
+  /** Paces the changes of each server. In a burst, log entries would trail their numbers so far that watchers saw a gap. */
+  function change(...given: Change): Promise<Reply | undefined> {
+    const [space, [key = '']] = given
+    // A change needs the servers of its key and of its log, and must not wait for any other.
+    const route = scopeOf(space, serverOf?.(itemKey({ space, key })) ?? '')
+    const writer =
+      writers.get(route) ??
+      createBatcher<Change, Reply | undefined>({
+        defer: runtime.timers.defer,
+        sizeMax: 32,
+        inFlightMax: 8,
+        failuresMax: 16,
+        async send(batch) {
+          const replies = batch.map((each) => sendChange(...each))
+          await Promise.allSettled(replies)
+          return replies
+        },
+      })
+    writers.set(route, writer)
+    return writer(given)
+  }
+  async function sendChange(
     space: string,
     keys: readonly string[],
     command: (item: string) => string,
@@ -78,7 +102,7 @@ export function memcachedCache(
     const end = Number(counter.value)
     const all = { position: `${end} ${end}`, keys: 'all' } as const
     const [read = Number.NaN, endBefore = 0] = after?.split(' ').map(Number) ?? []
-    if (!(read <= end && end - read <= changesMax)) return all
+    if (!(read <= end && end - read <= burstChangesMax)) return all
     if (read === end) return { ...all, keys: [] }
     const entries = Array.from(
       { length: end - read },
@@ -90,6 +114,15 @@ export function memcachedCache(
     if (reached < endBefore) return all
     const keys = texts.flatMap((text) => JSON.parse(text ?? '[]') as string[])
     return { position: `${reached} ${end}`, keys }
+  }
+  /** A missing entry may be that of a completed change, so it gets a moment to arrive, and is then a gap. */
+  async function completeChanges(space: string, after: string | undefined): Promise<Changes> {
+    const first = await changes(space, after)
+    const [reached, end] = first.position.split(' ')
+    if (reached === end) return first
+    await sleep(runtime.timers, entryWaitMs)
+    const { position, keys } = await changes(space, first.position)
+    return { position, keys: keys === 'all' ? keys : [...first.keys, ...keys] }
   }
   async function release(lease: FillRight): Promise<void> {
     const [session, leaseId] = lease.token.split(' ')
@@ -145,7 +178,10 @@ export function memcachedCache(
         ]),
       ),
   }
-  const open = (): CacheStore => cacheStore(engine, runtime.timers, outages)
+  const open = (): CacheStore => ({
+    ...cacheStore(engine, runtime.timers, outages),
+    changes: completeChanges,
+  })
   return serverOf ? withReadsByServer(open, (key) => serverOf(itemKey(key))) : open()
 }
 

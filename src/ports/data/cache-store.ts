@@ -13,7 +13,7 @@ export interface CacheStore {
   readonly capabilities: CacheCapabilities
 
   /**
-   * Reads a key, and with `claim` asks for the lease to fill it. Plain reads from one turn of the event loop are
+   * Reads a key, and with `claim` asks for the lease to fill it. The calls of one turn of the event loop may be
    * batched. After `OutcomeUnknownError`, a claimed lease may block the key for its `ttlMs`.
    */
   read(space: string, key: string, claim?: CacheClaim): Promise<CacheAnswer>
@@ -145,4 +145,6 @@ export interface CacheCapabilities {
   readonly revives: 'never' | 'on-failover-or-restart' | 'on-power-cut'
   /** Whether `drop` calls `onDropped`. */
   readonly reportsDrops?: boolean
+  /** The store had no `changes` in release 0.5, whose processes therefore do not log which tag they delete. */
+  readonly lackedChanges?: boolean
 }

@@ -41,5 +41,7 @@ export function remoteCache(
     method,
     (...values: unknown[]) => link.call(wireName(method), ...values),
   ])
-  return cacheStore({ ...Object.fromEntries(calls), capabilities }, runtime.timers)
+  // A value must fit into one message of the link.
+  const limited = { ...capabilities, valueMaxBytes: 524_288 }
+  return cacheStore({ ...Object.fromEntries(calls), capabilities: limited }, runtime.timers)
 }

@@ -7,7 +7,7 @@
  * drops the version, and a load reads the log after it has read the versions: either it sees the deletion, or its version is dropped.
  */
 import { StoreBusyError } from '../../../errors.ts'
-import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
+import type { CacheAnswer, CacheChanges, CacheStore } from '../../../ports/data/cache-store.ts'
 import { backoffMs } from '../../../runtime/backoff.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { CacheContext } from '../context.ts'
@@ -16,22 +16,38 @@ import { retainMaxMs } from '../options.ts'
 import type { SharedTier } from '../shared-tier.ts'
 import { reservedPrefix } from './keys.ts'
 
+export interface TagPosition {
+  readonly log: string | undefined
+  /** The version of `anyTagKey`, where the store needs it. */
+  readonly anyTag?: string
+}
+
 export interface Tags {
-  /** Returns the current versions, and creates or extends them so that they outlive an entry. */
-  versions(keys: readonly string[], retainMs: number): Promise<TagVersions>
+  /**
+   * Returns the current versions, and creates or extends them so that they outlive an entry.
+   * @param isWrite calls the store even if a circuit is open.
+   */
+  versions(keys: readonly string[], retainMs: number, isWrite?: boolean): Promise<TagVersions>
   /** Replaces each answer that has a deleted tag by a miss. It reads nothing for entries without tags. */
   filter(answers: readonly CacheAnswer[]): Promise<readonly CacheAnswer[]>
   /** A past position in the log of deletions, or `undefined` if the store has failed. */
-  position(): Promise<string | undefined>
-  mayBeDeletedSince(position: string | undefined, keys: readonly string[]): Promise<boolean>
+  position(): Promise<TagPosition | undefined>
+  mayBeDeletedSince(position: TagPosition | undefined, keys: readonly string[]): Promise<boolean>
   logDeletion(key: string): Promise<void>
 }
 
-/** In a store without a usable log, every deletion drops this version, which serves as the position. */
+/** In a store without a log of deletions, each of them drops this version, which serves as the position. */
 const anyTagKey = `${reservedPrefix}any-tag`
+/**
+ * Where release 0.5 relies on `anyTagKey` but the cache's own log is readable, a deletion drops a second key with it, which
+ * names the tag. A drop of `anyTagKey` alone may concern any tag.
+ */
+const deletedPrefix = `${reservedPrefix}deleted:`
+const hasDeletionLog = (store: CacheStore): boolean =>
+  store.changes !== undefined && !store.capabilities.lackedChanges
 const hourMs = 3_600_000
-/** Writes of versions are not batched. The others wait here, where the time limit of a call does not run. */
-const renewalsMax = 16
+/** Further writes of versions wait here, where the time limit of a call does not run. */
+const renewalsMax = 400
 const pollBackoff = { baseMs: 5, capMs: 200, jitter: 'equal' } as const
 
 /** @param leaseMs the time limit of a call to the store. */
@@ -43,15 +59,17 @@ export function createTags(
   const { clock, timers, random } = node.runtime
   const logSpace = reservedPrefix + name
   /** An old position is safe, so it is read again only after a use of tags. Loads without tags then pay nothing. */
-  let position: Promise<string | undefined> | undefined
+  let position: Promise<TagPosition | undefined> | undefined
   const renewals = new Map<string, Promise<string>>()
   const lanes: Promise<unknown>[] = []
   let renewalCount = 0
 
-  async function versionOf(key: string, retainMs: number): Promise<string> {
+  async function versionOf(key: string, retainMs: number, isWrite = false): Promise<string> {
     const staleMs = Math.min(retainMs + leaseMs, retainMaxMs - hourMs)
     for (let round = 1; ; round += 1) {
-      const { value, leftMs } = await shared.execute((store) => store.read(name, key))
+      const { value, leftMs } = await (isWrite
+        ? shared.execute((store) => store.read(name, key), key)
+        : shared.read(key))
       if (value !== undefined && leftMs > staleMs) return value
       if (round > 3 || !renewals.has(key)) break
       // Its result may predate a deletion that this caller has seen, or expire too soon, so the version is read again.
@@ -82,12 +100,42 @@ export function createTags(
     throw new StoreBusyError(`other writers kept a tag of the cache "${name}" busy; retry the call`)
   }
 
-  const readLog = (after?: string) =>
-    shared.execute(async (store) => store.changes?.(logSpace, after))
+  async function readPosition(): Promise<TagPosition> {
+    const store = await shared.open(true)
+    if (hasDeletionLog(store)) return { log: (await shared.changes(logSpace))?.position }
+    const [log, anyTag] = await Promise.all([
+      store.changes && shared.changes(name),
+      versionOf(anyTagKey, hourMs),
+    ])
+    return { log: log?.position, anyTag }
+  }
+
+  async function readDeletions({ log, anyTag }: TagPosition): Promise<CacheChanges['keys']> {
+    if (anyTag === undefined) return (await shared.changes(logSpace, log))?.keys ?? 'all'
+    if ((await shared.read(anyTagKey)).value === anyTag) return []
+    const changed = (log !== undefined && (await shared.changes(name, log))?.keys) || 'all'
+    if (changed === 'all') return 'all'
+    const named = changed.filter((key) => key.startsWith(deletedPrefix))
+    if (named.length < changed.filter((key) => key === anyTagKey).length) return 'all'
+    return named.map((key) => key.slice(deletedPrefix.length))
+  }
+
+  /** The loads that end in one tick share a read, which begins after all of them have asked. */
+  const nextReads = new Map<TagPosition, Promise<CacheChanges['keys']>>()
+  function deletionsSince(since: TagPosition): Promise<CacheChanges['keys']> {
+    const reading =
+      nextReads.get(since) ??
+      new Promise<void>((resolve) => timers.defer(resolve)).then(() => {
+        nextReads.delete(since)
+        return readDeletions(since)
+      })
+    nextReads.set(since, reading)
+    return reading
+  }
 
   return {
-    versions: (keys, retainMs) =>
-      Promise.all(keys.map(async (key) => [key, await versionOf(key, retainMs)] as const)),
+    versions: (keys, retainMs, isWrite) =>
+      Promise.all(keys.map(async (key) => [key, await versionOf(key, retainMs, isWrite)] as const)),
     async filter(answers) {
       const recorded = answers.map(({ value }) => tagVersionsOf(value) ?? [])
       const keys = [...new Set(recorded.flat().map(([key]) => key))]
@@ -104,21 +152,20 @@ export function createTags(
       })
     },
     position() {
-      position ??= readLog()
-        .then((log) => log?.position ?? versionOf(anyTagKey, hourMs))
-        .catch(() => undefined) // the shared tier reports it
+      position ??= readPosition().catch(() => undefined) // the shared tier reports it
       return position
     },
     async mayBeDeletedSince(since, keys) {
       position = undefined
       if (since === undefined) return true
-      const deleted = (await readLog(since))?.keys
-      if (deleted === undefined) return (await shared.read(anyTagKey)).value !== since
+      const deleted = await deletionsSince(since)
       return deleted === 'all' || keys.some((key) => deleted.includes(key))
     },
     async logDeletion(key) {
       await shared.execute((store) =>
-        store.changes ? store.drop(logSpace, [key]) : store.drop(name, [anyTagKey]),
+        hasDeletionLog(store)
+          ? store.drop(logSpace, [key])
+          : store.drop(name, store.changes ? [anyTagKey, deletedPrefix + key] : [anyTagKey]),
       )
       position = undefined
     },

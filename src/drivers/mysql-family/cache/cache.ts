@@ -3,33 +3,62 @@
  * notifications, so watchers poll.
  */
 import { errorMessage } from '../../../errors/describe-error.ts'
+import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
 import { outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
-import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
-import { bulkDeletes, deletesMax, surplusMax } from '../../shared/cache/bulk-deletes.ts'
-import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
+import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
+import { batchedLeases, type ClaimRequest } from '../../shared/cache/batched-leases.ts'
+import {
+  bulkDeletes,
+  deletesMax,
+  surplusMax,
+  sweepOnInserts,
+} from '../../shared/cache/bulk-deletes.ts'
+import { type CacheEngine, type CacheKey, cacheStore } from '../../shared/cache/cache-store.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
-import { nowUs, varchar, withMysqlCollation } from '../sql.ts'
+import { longText, nowUs, varchar, withMysqlCollation } from '../sql.ts'
 import { mysqlCacheSchemas } from './schema.ts'
 
 const capabilities: CacheCapabilities = {
-  valueMaxBytes,
+  // With its quotes escaped, a value still fits into MariaDB's default packet of 16 MiB.
+  valueMaxBytes: 8_000_000,
   stepMs: 1,
   watchEveryMs: 250,
   revives: 'on-failover-or-restart',
 }
 
 const nowMs = `${nowUs} div 1000`
-const mariadbRead = `select k.n, c.value, c.ends - ${nowMs} as left_ms
-from json_table(?, '$[*]' columns (n for ordinality, space ${varchar(210)} path '$[0]', name ${varchar(512)} path '$[1]')) as k
-straight_join holdfast_cache c force index (primary) on c.space = k.space and c.name = k.name`
-const endLease = 'token = null, token_ends = 0 where space = ? and name = ? and token = ?'
-const fillStatement = `update holdfast_cache set value = ?, ends = ${nowMs} + ?, row_ends = ${nowMs} + ?, ${endLease}`
-const releaseStatement = `update holdfast_cache set ${endLease}`
+const asked = (more = ''): string => `json_table(?, '$[*]' columns (
+  n for ordinality, in_space ${varchar(210)} path '$[0]', in_name ${varchar(512)} path '$[1]'${more})) as k`
+const itsRow =
+  'straight_join holdfast_cache c force index (primary) on c.space = k.in_space and c.name = k.in_name'
+const tokenColumn = `, in_token ${varchar(100)} path '$[2]'`
+const isFree = `token_ends <= ${nowMs} and ends <= ${nowMs} + k.stale_ms`
+/** Each takes a JSON list of `[space, key, ...more]`. */
+const mariadbStatements = {
+  read: `select k.n, c.value, c.ends - ${nowMs} as left_ms from ${asked()} ${itsRow}`,
+  readClaims: `select k.n, c.value, c.ends - ${nowMs} as left_ms, c.token from ${asked()} ${itsRow}`,
+  readTokens: `select k.n, c.token from ${asked()} ${itsRow}`,
+  // An assignment sees those before it, so `token_ends` comes last.
+  claim: `insert into holdfast_cache (space, name, token, token_ends, row_ends)
+select k.in_space, k.in_name, k.in_token, ${nowMs} + k.ttl_ms, ${nowMs} + k.ttl_ms
+from ${asked(`${tokenColumn}, ttl_ms bigint path '$[3]', stale_ms bigint path '$[4]'`)}
+on duplicate key update token = if(${isFree}, k.in_token, token),
+  row_ends = if(${isFree}, greatest(ends, ${nowMs} + k.ttl_ms), row_ends),
+  token_ends = if(${isFree}, ${nowMs} + k.ttl_ms, token_ends)`,
+  // It leaves a token that has ended, which shows afterwards which rows it has changed.
+  fill: `update ${asked(`${tokenColumn}, body ${longText} path '$[3]', retain_ms bigint path '$[4]', receipt ${varchar(100)} path '$[5]'`)} ${itsRow}
+set c.value = k.body, c.ends = ${nowMs} + k.retain_ms, c.row_ends = ${nowMs} + k.retain_ms, c.token = k.receipt, c.token_ends = 0
+where c.token = k.in_token`,
+  release: `update ${asked(tokenColumn)} ${itsRow} set c.token = null, c.token_ends = 0 where c.token = k.in_token`,
+}
+const mysqlStatements = Object.fromEntries(
+  Object.entries(mariadbStatements).map(([name, text]) => [name, withMysqlCollation(text)]),
+) as typeof mariadbStatements
 const changesStatement = `select s.place, c.changed from holdfast_cache_space s
 left join holdfast_cache_change c on c.space = s.space and c.place > cast(? as signed) where s.space = ?`
 const keysAfterStatement = `select name from holdfast_cache where space = ? and name > ? order by name limit ${deletesMax}`
@@ -47,12 +76,6 @@ interface Row {
   readonly swept?: number
 }
 
-interface Change {
-  readonly key: string
-  readonly put?: readonly [value: string, retainMs: number]
-  readonly isTake?: boolean
-}
-
 export function mysqlCache(
   connection: MysqlConnection,
   database: DatabaseStore,
@@ -60,10 +83,9 @@ export function mysqlCache(
 ): CacheStore {
   const { timers, random } = context.runtime
   const scope = (space: string): string => scopeOf(context.namespace, space)
-  const writers = new Map<string, (change: Change) => Promise<CacheAnswer>>()
-  let readStatement = mariadbRead
+  let statements = mariadbStatements
   const prepare = connection.prepareLater((server) => {
-    if (server === 'mysql') readStatement = withMysqlCollation(mariadbRead)
+    if (server === 'mysql') statements = mysqlStatements
     return ensureSchema(context, database, mysqlCacheSchemas[server])
   })
   const ensureTables = () =>
@@ -84,11 +106,7 @@ export function mysqlCache(
     (await query(text, ...values)).map(({ name }) => String(name))
   const sweep = async () =>
     Number((await call('holdfast_cache_sweep', deletesMax))[0]?.swept) === deletesMax
-  let inserts = 0
-  /** Writers sweep too, from their first row on, because a process may not live until its periodic sweep. That reports failures. */
-  function countInsert(): void {
-    if (inserts++ % (deletesMax / 2) === 0) sweep().catch(() => {})
-  }
+  const countInserts = sweepOnInserts(sweep)
 
   async function write(space: string, changes: readonly Change[], logSteps: number) {
     const lists = [
@@ -99,20 +117,26 @@ export function mysqlCache(
     const taken = await call('holdfast_cache_write', scope(space), ...lists, logSteps)
     return changes.map(({ key }) => toCacheResult(taken.find(({ name }) => name === key)))
   }
-  function change(space: string, request: Change): Promise<CacheAnswer> {
-    if (request.put) countInsert()
-    const writer =
-      writers.get(space) ??
-      createBatcher<Change, CacheAnswer>({
-        defer: timers.defer,
-        sizeMax: 100,
-        inFlightMax: 1,
-        keyOf: ({ key }) => key,
-        weight: { of: ({ put }) => put?.[0].length ?? 0, max: valueMaxBytes },
-        send: splitOnRefusal((changes) => write(space, changes, 1)),
-      })
-    writers.set(space, writer)
-    return writer(request)
+  async function forKeys<Key extends CacheKey>(
+    statement: keyof typeof statements,
+    keys: readonly Key[],
+    more: (key: Key) => readonly MysqlValue[] = () => [],
+  ): Promise<readonly Row[]> {
+    await ensureTables()
+    const list = keys.map((each) => [scope(each.space), each.key, ...more(each)])
+    return connection.query<Row>(statements[statement], [JSON.stringify(list)])
+  }
+  async function rowsOf(statement: keyof typeof statements, keys: readonly CacheKey[]) {
+    const found = new Map((await forKeys(statement, keys)).map((row) => [Number(row.n), row]))
+    return keys.map((_, index) => found.get(index + 1))
+  }
+  async function claimRows(claims: readonly ClaimRequest[], token: string) {
+    if (claims.length === 1) {
+      const { space, key, ttlMs, staleMs } = claims[0] as ClaimRequest
+      return call('holdfast_cache_claim', scope(space), key, token, ttlMs, staleMs)
+    }
+    await forKeys('claim', claims, ({ ttlMs, staleMs }) => [token, ttlMs, staleMs])
+    return rowsOf('readClaims', claims).catch(afterWrite)
   }
 
   const engine: CacheEngine = {
@@ -130,33 +154,37 @@ export function mysqlCache(
       resetLog: (space) => write(space, [], 2),
     }),
     sweep,
-    async readMany(keys) {
-      await ensureTables()
-      const asked = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
-      const rows = await connection.query<Row>(readStatement, [asked])
-      const found = new Map(rows.map((row) => [Number(row.n), row]))
-      return keys.map((_, index) => toCacheResult(found.get(index + 1)))
-    },
-    async claim({ space, key }, { ttlMs, staleMs }) {
-      countInsert()
-      const token = random.id('cache-right')
-      const [row] = await call('holdfast_cache_claim', scope(space), key, token, ttlMs, staleMs)
-      return {
-        ...toCacheResult(row),
-        right: row?.token === token ? { space, key, token } : undefined,
-      }
-    },
-    async fill({ space, key, token }, value, retainMs) {
-      const header = await query(fillStatement, value, retainMs, retainMs, scope(space), key, token)
-      return Object(header).affectedRows === 1
-    },
-    async release({ space, key, token }) {
-      await query(releaseStatement, scope(space), key, token)
-    },
-    put: async (space, key, ...put) => void (await change(space, { key, put })),
-    drop: async (space, keys) =>
-      void (await Promise.all(keys.map((key) => change(space, { key })))),
-    take: ({ space, key }) => change(space, { key, isTake: true }),
+    readMany: async (keys) => (await rowsOf('read', keys)).map(toCacheResult),
+    ...batchedLeases(timers, {
+      async claim(claims) {
+        countInserts(claims.length)
+        const token = random.id('cache-right')
+        const rows = await claimRows(claims, token)
+        return claims.map(({ space, key }, index) => ({
+          ...toCacheResult(rows[index]),
+          right: rows[index]?.token === token ? { space, key, token } : undefined,
+        }))
+      },
+      async fill(fills) {
+        const receipt = random.id('cache-right')
+        const header = await forKeys('fill', fills, ({ token, value, retainMs }) => [
+          token,
+          value,
+          retainMs,
+          receipt,
+        ])
+        const { affectedRows } = Object(header)
+        if (affectedRows === 0 || affectedRows === fills.length)
+          return fills.map(() => affectedRows > 0)
+        const rows = await rowsOf('readTokens', fills).catch(afterWrite)
+        return rows.map((row) => row?.token === receipt)
+      },
+      release: (leases) => forKeys('release', leases, ({ token }) => [token]),
+    }),
+    ...batchedChanges(timers, (space, changes) => {
+      countInserts(changes.filter(({ put }) => put).length)
+      return write(space, changes, 1)
+    }),
     async changes(space, after) {
       const rows = await query(changesStatement, after ?? null, scope(space))
       if (rows.length === 0) {
@@ -175,6 +203,10 @@ export function mysqlCache(
     },
   }
   return { ...cacheStore(engine, timers, connection.outages), prepare: ensureTables }
+}
+
+function afterWrite(error: unknown): never {
+  throw withUnknownOutcome(error)
 }
 
 function toCacheResult(row: Row | undefined): CacheAnswer {

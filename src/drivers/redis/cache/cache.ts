@@ -9,12 +9,17 @@ import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
 import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import {
+  batchedLeases,
+  type LeaseBatches,
+  unbatchedLeases,
+} from '../../shared/cache/batched-leases.ts'
+import {
   type CacheEngine,
   type CacheKey,
   cacheStore,
   valueMaxBytes,
 } from '../../shared/cache/cache-store.ts'
-import { changesMax } from '../../shared/cache/change-log.ts'
+import { burstChangesMax, changesMax } from '../../shared/cache/change-log.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
@@ -28,10 +33,32 @@ const capabilities: CacheCapabilities = {
   revives: 'on-failover-or-restart',
 }
 
+/** In these three, KEYS has the value and the lease of each entry. */
 const CLAIM = `
-local value, left = redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1])
-local given = left <= tonumber(ARGV[3]) and redis.call('SET', KEYS[2], ARGV[1], 'NX', 'PX', ARGV[2])
-return {value, left, given and 1 or 0}`
+local answers = {}
+for at = 2, #KEYS, 2 do
+  local value = redis.call('GET', KEYS[at - 1])
+  local left = value and redis.call('PTTL', KEYS[at - 1]) or 0
+  local given = left <= tonumber(ARGV[at + 1]) and redis.call('SET', KEYS[at], ARGV[1], 'NX', 'PX', ARGV[at])
+  answers[at / 2] = {value, left, given and 1 or 0}
+end
+return answers`
+const FILL = `
+local time, filled = redis.call('TIME'), {}
+for at = 2, #KEYS, 2 do
+  local token, value, retain, needsValue = unpack(ARGV, 2 * at - 3, 2 * at)
+  filled[at / 2] = 0
+  if redis.call('GET', KEYS[at]) == token and (needsValue == '0' or redis.call('EXISTS', KEYS[at - 1]) == 1) then
+    local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + retain)
+    redis.call('SET', KEYS[at - 1], ends .. ' ' .. value, 'PXAT', ends)
+    filled[at / 2] = redis.call('DEL', KEYS[at])
+  end
+end
+return filled`
+const RELEASE = `
+for at = 2, #KEYS, 2 do
+  if redis.call('GET', KEYS[at]) == ARGV[at / 2] then redis.call('DEL', KEYS[at]) end
+end`
 
 const STORE = `
 local time = redis.call('TIME')
@@ -39,14 +66,21 @@ local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) +
 redis.call('SET', KEYS[1], ends .. ' ' .. ARGV[1], 'PXAT', ends)
 redis.call('DEL', KEYS[2])`
 
-/** The change log is the last of KEYS. Its channel and the new entry are the last two of ARGV. */
+/**
+ * The change log is the last of KEYS. Its channel and the new entry are the last two of ARGV. Beyond its usual length, it keeps
+ * the last five seconds and the entry before them, which is the position of a watcher that was idle.
+ */
 const appendChange = `
-local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${changesMax}, '*', 'keys', ARGV[#ARGV])
+local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${burstChangesMax}, '*', 'keys', ARGV[#ARGV])
+local surplus = (tonumber(redis.pcall('XLEN', KEYS[#KEYS])) or 0) - ${changesMax}
+if surplus > 0 and surplus % 100 == 0 then
+  local before = string.format('%.0f', string.match(id, '%d+') - 5000)
+  local old = redis.call('XREVRANGE', KEYS[#KEYS], before, '-', 'COUNT', 1)[1]
+  if old then redis.call('XTRIM', KEYS[#KEYS], 'MINID', '~', old[1], 'LIMIT', surplus) end
+end
 redis.call('EXPIRE', KEYS[#KEYS], 86400)
 redis.pcall('PUBLISH', ARGV[#ARGV - 1], '')`
 
-const FILL = `if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end ${STORE} return 1`
-const RELEASE = `if redis.call('GET', KEYS[2]) == ARGV[1] then redis.call('DEL', KEYS[2]) end`
 const PUT = STORE + appendChange
 const DROP = `redis.call('DEL', unpack(KEYS, 1, #KEYS - 1)) ${appendChange}`
 const READ = `return { redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1]) }`
@@ -134,6 +168,7 @@ export function redisCache(
     )
   }
 
+  const leases = leaseScripts(connection, random, entryKeys)
   const engine: CacheEngine = {
     capabilities,
     ...(isCluster && {
@@ -155,21 +190,7 @@ export function redisCache(
         parseReply(sentMs, text as string | null),
       )
     },
-    async claim(key, { ttlMs, staleMs }) {
-      const token = random.id('cache-right')
-      const reply = await connection.script(CLAIM, entryKeys(key), [token, ttlMs, staleMs])
-      const [text, remainingMs, granted] = reply as readonly [string | null, number, number]
-      return {
-        ...toCacheResult(text, remainingMs),
-        right: granted === 1 ? { ...key, token } : undefined,
-      }
-    },
-    async fill(lease, value, retainMs) {
-      return (await connection.script(FILL, entryKeys(lease), [value, retainMs, lease.token])) === 1
-    },
-    async release(lease) {
-      await connection.script(RELEASE, entryKeys(lease), [lease.token])
-    },
+    ...(isCluster ? unbatchedLeases(leases) : batchedLeases(timers, leases)),
     async put(space, key, value, retainMs) {
       if (isCluster) {
         return changeInCluster(space, [key], (redisKeys) =>
@@ -228,6 +249,43 @@ export function redisCache(
       ),
   }
   return cacheStore(engine, timers, connection.outages)
+}
+
+function leaseScripts(
+  connection: RedisConnection,
+  random: Runtime['random'],
+  entryKeys: (entry: CacheKey) => string[],
+): LeaseBatches {
+  function run(script: string, entries: readonly CacheKey[], values: readonly (string | number)[]) {
+    const keys: string[] = []
+    for (const entry of entries) keys.push(...entryKeys(entry))
+    return connection.script(script, keys, values)
+  }
+  return {
+    async claim(claims) {
+      const token = random.id('cache-right')
+      const values: (string | number)[] = [token]
+      for (const { ttlMs, staleMs } of claims) values.push(ttlMs, staleMs)
+      const replies = (await run(CLAIM, claims, values)) as readonly unknown[]
+      return claims.map(({ space, key }, index) => {
+        const [text, remainingMs, granted] = replies[index] as [string | null, number, number]
+        const { value, leftMs } = toCacheResult(text, remainingMs)
+        return { value, leftMs, right: granted === 1 ? { space, key, token } : undefined }
+      })
+    },
+    async fill(fills) {
+      const values: (string | number)[] = []
+      for (const { token, value, retainMs, needsValue } of fills)
+        values.push(token, value, retainMs, needsValue ? 1 : 0)
+      return ((await run(FILL, fills, values)) as readonly number[]).map((count) => count === 1)
+    },
+    release: (leases) =>
+      run(
+        RELEASE,
+        leases,
+        leases.map(({ token }) => token),
+      ),
+  }
 }
 
 function toCacheResult(text: string | null, remainingMs: number): CacheAnswer {

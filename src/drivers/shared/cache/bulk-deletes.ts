@@ -47,3 +47,17 @@ export function bulkDeletes(table: CacheTable): Required<Pick<CacheStore, 'clear
     },
   }
 }
+
+/**
+ * Writers sweep too, from their first row on, because a process may not live until its periodic sweep. That reports failures.
+ * @returns a function that counts inserted rows.
+ */
+export function sweepOnInserts(sweep: () => Promise<unknown>): (rows: number) => void {
+  let rowsLeft = 0
+  return (rows) => {
+    rowsLeft -= rows
+    if (rowsLeft >= 0) return
+    rowsLeft += deletesMax / 2
+    sweep().catch(() => {})
+  }
+}

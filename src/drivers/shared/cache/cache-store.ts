@@ -15,12 +15,10 @@ import type { Timers } from '../../../runtime/clock.ts'
 import { createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
+import type { CacheKey } from './batched-leases.ts'
 import { type ChangeLog, followChangeLog } from './change-log.ts'
 
-export interface CacheKey {
-  readonly space: string
-  readonly key: string
-}
+export type { CacheKey }
 
 export interface CacheEngine
   extends Omit<CacheStore, 'read' | 'readAll' | 'prepare' | 'watch' | 'changes'>,
@@ -36,8 +34,8 @@ export interface CacheEngine
   claim(key: CacheKey, claim: CacheClaim): Promise<CacheAnswer>
 }
 
-/** The same on all engines. A value of this size fits into a memcached item as base64. */
-export const valueMaxBytes = 524_288
+/** For Redis, Postgres and SQLite. They could hold more, but each read of such a value would stall the process. */
+export const valueMaxBytes = 16_777_216
 const retainMaxMs = 2_592_000_000
 
 export function cacheStore(
@@ -75,13 +73,13 @@ export function cacheStore(
       return engine.claim({ space, key }, claim)
     },
     async fill(lease, value, retainMs) {
-      requireValue(value, retainMs)
+      requireValue(value, retainMs, capabilities.valueMaxBytes)
       return engine.fill(lease, value, retainMs)
     },
     release: engine.release,
     async put(space, key, value, retainMs) {
       requireKey(space, key)
-      requireValue(value, retainMs)
+      requireValue(value, retainMs, capabilities.valueMaxBytes)
       return engine.put(space, key, value, retainMs)
     },
     async drop(space, keys, onDropped) {
@@ -107,13 +105,13 @@ function requireKey(space: string, key: string): void {
   requireName('key', key, 512)
 }
 
-function requireValue(value: string, retainMs: number): void {
+function requireValue(value: string, retainMs: number, bytesMax: number): void {
   requireInteger('retainMs', retainMs, 1, retainMaxMs)
-  requireLength('value', value, valueMaxBytes)
+  requireLength('value', value, bytesMax)
   requireWellFormed('value', value)
   requireNoNul('value', value)
-  if (value.length * 3 <= valueMaxBytes) return
+  if (value.length * 3 <= bytesMax) return
   const { length } = new TextEncoder().encode(value)
-  if (length <= valueMaxBytes) return
-  throw new InvalidArgumentError(`value has ${length} bytes; expected at most ${valueMaxBytes}`)
+  if (length <= bytesMax) return
+  throw new InvalidArgumentError(`value has ${length} bytes; expected at most ${bytesMax}`)
 }

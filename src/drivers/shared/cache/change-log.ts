@@ -22,6 +22,8 @@ export interface ChangeLog {
 
 /** The number of changes that an engine keeps for each space. Must agree with the released SQL of Postgres. */
 export const changesMax = 1_000
+/** How many recent changes a watcher can catch up with, on an engine that logs each write separately. */
+export const burstChangesMax = 50_000
 const responseTimeoutMs = 2_000
 /** The pause between polls, so that a busy writer does not cost each watcher a round trip per key. */
 const pollGapMs = 5

@@ -15,6 +15,8 @@ import type {
   SqlStatement,
   SqlValue,
 } from '../../../runtime/sql.ts'
+import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
+import { batchedLeases } from '../../shared/cache/batched-leases.ts'
 import { bulkDeletes, deletesMax, surplusMax } from '../../shared/cache/bulk-deletes.ts'
 import { type CacheEngine, cacheStore, valueMaxBytes } from '../../shared/cache/cache-store.ts'
 import { changesMax } from '../../shared/cache/change-log.ts'
@@ -41,11 +43,9 @@ const PUT = `
   INSERT OR REPLACE INTO holdfast_cache (space, key, value, ends_ms) VALUES (?1, ?2, ?3, ${now} + ?4)`
 const DROP = `
   DELETE FROM holdfast_cache WHERE space = ?1 AND key IN (SELECT value FROM json_each(?2))`
-const deleteExpired = (limit: number): string => `
+const DELETE_EXPIRED = `
   DELETE FROM holdfast_cache WHERE rowid IN (
-    SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT ${limit})`
-/** Deletes more rows than a write adds, so that expired rows cannot pile up. */
-const DELETE_EXPIRED = deleteExpired(4)
+    SELECT rowid FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${now} + 0 LIMIT ?1)`
 const ANY_EXPIRED = `
   SELECT key FROM holdfast_cache WHERE max(ends_ms, token_ends_ms) <= ${nowForReads} + 0 LIMIT 1`
 const TAKE = `
@@ -102,17 +102,23 @@ export function sqliteCacheEngine(
     await ensureTables()
     return (await file.run(batch)).results
   }
-  /** @returns the result of the last statement. */
+  /** Also deletes more expired rows than it adds, so that they cannot pile up. */
   async function write(writes: readonly SqlStatement[], overrides?: Partial<SqlBatch>) {
-    const statements = [advanceCounter(readClock()), bind(DELETE_EXPIRED), ...writes]
-    return (await run({ statements, durability: 'relaxed', ...overrides })).at(-1)
+    const first = [advanceCounter(readClock()), bind(DELETE_EXPIRED, writes.length + 3)]
+    const statements = [...first, ...writes]
+    return (await run({ statements, durability: 'relaxed', ...overrides })).slice(first.length)
   }
-  async function change(space: string, keys: readonly string[], statement: SqlStatement) {
-    const logStatements = [
-      bind(APPEND, scope(space), JSON.stringify(keys)),
-      bind(TRIM, scope(space)),
-    ]
-    return write([...logStatements, statement], notifying(space))
+  async function changeAll(space: string, changes: readonly Change[]) {
+    const statements = changes.map(({ key, put, isTake }) => {
+      if (put) return bind(PUT, scope(space), key, ...put)
+      return isTake
+        ? bind(TAKE, scope(space), key)
+        : bind(DROP, scope(space), JSON.stringify([key]))
+    })
+    const keys = JSON.stringify(changes.map(({ key }) => key))
+    statements.push(bind(APPEND, scope(space), keys), bind(TRIM, scope(space)))
+    const results = await write(statements, notifying(space))
+    return changes.map((_, index) => toCacheResult(results[index]?.rows[0]))
   }
   const notifying = (space: string) => ({
     durability,
@@ -136,7 +142,7 @@ export function sqliteCacheEngine(
     async sweep() {
       const expired = await selectKeys(bind(ANY_EXPIRED, ...clockParameters(readClock())))
       if (expired.length === 0) return false
-      return (await write([bind(deleteExpired(deletesMax))]))?.changes === deletesMax
+      return (await write([bind(DELETE_EXPIRED, deletesMax)]))[0]?.changes === deletesMax
     },
     async readMany(keys) {
       const keysJson = JSON.stringify(keys.map(({ space, key }) => [scope(space), key]))
@@ -144,28 +150,32 @@ export function sqliteCacheEngine(
       const [result] = await run({ statements, mode: 'read' })
       return result?.rows.map(toCacheResult) ?? []
     },
-    async claim({ space, key }, { ttlMs, staleMs }) {
-      const token = runtime.random.id('cache-right')
-      const claim = bind(CLAIM, scope(space), key, token, ttlMs, staleMs)
-      const row = (await write([claim, bind(READ_CLAIM, scope(space), key)]))?.rows[0]
-      return row?.token === token
-        ? { ...toCacheResult(row), right: { space, key, token } }
-        : toCacheResult(row)
-    },
-    async fill({ space, key, token }, value, retainMs) {
-      return (await write([bind(FILL, scope(space), key, token, value, retainMs)]))?.changes === 1
-    },
-    async release({ space, key, token }) {
-      await write([bind(RELEASE, scope(space), key, token)])
-    },
-    async put(space, key, value, retainMs) {
-      await change(space, [key], bind(PUT, scope(space), key, value, retainMs))
-    },
-    async drop(space, keys) {
-      await change(space, keys, bind(DROP, scope(space), JSON.stringify(keys)))
-    },
-    take: async ({ space, key }) =>
-      toCacheResult((await change(space, [key], bind(TAKE, scope(space), key)))?.rows[0]),
+    ...batchedLeases(runtime.timers, {
+      async claim(claims) {
+        const token = runtime.random.id('cache-right')
+        const results = await write(
+          claims.flatMap(({ space, key, ttlMs, staleMs }) => [
+            bind(CLAIM, scope(space), key, token, ttlMs, staleMs),
+            bind(READ_CLAIM, scope(space), key),
+          ]),
+        )
+        return claims.map(({ space, key }, index) => {
+          const row = results[2 * index + 1]?.rows[0]
+          return row?.token === token
+            ? { ...toCacheResult(row), right: { space, key, token } }
+            : toCacheResult(row)
+        })
+      },
+      async fill(fills) {
+        const statements = fills.map(({ space, key, token, value, retainMs }) =>
+          bind(FILL, scope(space), key, token, value, retainMs),
+        )
+        return (await write(statements)).map(({ changes }) => changes === 1)
+      },
+      release: (leases) =>
+        write(leases.map(({ space, key, token }) => bind(RELEASE, scope(space), key, token))),
+    }),
+    ...batchedChanges(runtime.timers, changeAll),
     async changes(space, after) {
       const from = Number(after ?? Number.MAX_SAFE_INTEGER)
       const statements = [bind(LAST_POSITION, scope(space)), bind(CHANGES, scope(space), from)]

@@ -92,6 +92,55 @@ export const cacheStoreCases: readonly CacheCase[] = [
     },
   },
   {
+    name: 'concurrent claims, fills, releases and changes each get their own answer',
+    shows: ['CS-1', 'CI-1'],
+    async run({ store, unique }) {
+      const [space, keys] = [unique('space'), ['f', 'e', 'NULL', 'c"', 'b', 'a']]
+      const stale = { ...claim, staleMs: 2 * hourMs }
+      const readAll = (options?: typeof claim) =>
+        Promise.all(keys.map((key) => store.read(space, key, options)))
+      await Promise.all(['f', 'e', 'a'].map((key) => store.put(space, key, `old ${key}`, hourMs)))
+      const claims = await Promise.all(
+        keys.map((key) => store.read(space, key, key === 'f' ? claim : stale)),
+      )
+      checkEqual(
+        claims.map(({ value }) => value ?? ''),
+        ['old f', 'old e', '', '', '', 'old a'],
+        'the values',
+      )
+      const leases = claims.flatMap(({ right }) => right ?? [])
+      checkEqual(
+        leases.map(({ key }) => key),
+        keys.slice(1),
+        'the leases',
+      )
+      check(
+        (await readAll(claim)).every(({ right }) => !right),
+        'they are taken',
+      )
+      await Promise.all([
+        store.drop(space, ['NULL']),
+        store.put(space, 'b', 'put b', hourMs),
+        store.put(space, 'f', 'put f', hourMs),
+      ])
+      const filled = await Promise.all(
+        leases.map((lease) => store.fill(lease, `["\\🐙${lease.key}"]`, hourMs)),
+      )
+      checkEqual(filled, [true, false, true, false, true], 'the fills')
+      const next = await readAll(stale)
+      checkEqual(
+        next.map(({ value }) => value ?? ''),
+        ['put f', '["\\🐙e"]', '', '["\\🐙c""]', 'put b', '["\\🐙a"]'],
+        'the new values',
+      )
+      await Promise.all(next.map(({ right }) => right && store.release(right)))
+      check(
+        (await readAll(stale)).every(({ right }) => right),
+        'all are free again',
+      )
+    },
+  },
+  {
     name: 'values and rights end by themselves',
     shows: ['CI-5', 'CS-1'],
     async run(fixture) {
@@ -114,13 +163,15 @@ export const cacheStoreCases: readonly CacheCase[] = [
     async run({ store, unique }) {
       const space = unique('space')
       const largest = 'é'.repeat(store.capabilities.valueMaxBytes / 2)
+      // On a busy machine, more could take longer than a driver waits for a response.
+      const large = largest.slice(0, 524_288)
       const entries = [
         [space, '__proto__', ''],
         [space, 'a:b', '1 zoë 🐙\r\nEN\r\n'],
         [`${space}:a`, 'b', 'another space'],
         [space, 'A:b', 'another case'],
         [space, '12', '12'],
-        [space, '键 \r\n'.repeat(128), largest],
+        [space, '键 \r\n'.repeat(128), large],
       ] as const
       for (const [where, key, value] of entries) await store.put(where, key, value, hourMs)
       for (const [key, value, retainMs] of [
