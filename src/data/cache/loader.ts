@@ -112,7 +112,7 @@ export function createLoader<Value>(
       const isNew = text !== undefined && text !== unusable
       if (isNew && (await isUsable(text, leftMs))) {
         await fills.release(right)
-        return { text, endsMs: requestedMs + leftMs, currentAt }
+        return { text, endsMs: requestedMs + leftMs, currentAt, currentAtMs: requestedMs }
       }
       if (isNew) unusableCount += 1
       unusable = text
@@ -123,7 +123,7 @@ export function createLoader<Value>(
         if (!(await hasLoadFailed())) return undefined
       }
       try {
-        return await fills.loadAndFill(key, { answer, requestedMs }, flight)
+        return await fills.loadAndFill(key, { answer, requestedMs, mayKeep: true }, flight)
       } catch (error) {
         // One waiter takes over from an abandoned load. So it does after a timeout, when the source may be overloaded.
         const isHandedOver = flight.isAborted || clock.monotonicMs() - requestedMs >= timeoutMs

@@ -13,6 +13,9 @@ import { tagVersionsOf } from './entry.ts'
 import { createBoundedMap, type Eviction, entryBytes } from './eviction.ts'
 import { hashKey } from './hash-key.ts'
 
+/** The store will never take the value, or cannot take it now. */
+export type Unstored = 'refused' | 'unavailable'
+
 export interface NearTier<Value> {
   size(): number
   get(key: string): Promise<Value> | undefined
@@ -28,7 +31,7 @@ export interface NearTier<Value> {
     untilMs: number,
     requestedAt: number,
     requestedMs?: number,
-    unstored?: 'refused' | 'unavailable',
+    unstored?: Unstored,
   ): void
   readonly polls: CachePolls
   invalidate(keys: readonly string[] | 'all'): void

@@ -55,7 +55,10 @@ interface JournalEntry extends StoredValue {
   readonly isParked?: boolean
 }
 
-const batchMax = 32
+/** The most saves in flight. */
+const savesMax = 32
+/** How long a value that is suspected of crashes lets the other saves finish first. */
+const suspectWaitMs = 1_000
 /** The poll interval of an idle process, and so how soon it notices that its engine is unavailable. */
 const idleMs = 4_000
 const crashesMax = 5
@@ -71,6 +74,9 @@ const afterFailure = { baseMs: 1_000, capMs: 300_000 }
 function isBeingSaved({ crashes = 0, isParked, followsSave }: JournalEntry): boolean {
   return followsSave === true || (crashes > 0 && isParked !== true)
 }
+
+const isSuspect = ({ value }: StoredRecord): boolean =>
+  /"crashes":\d+(,"isParked":true)?}$/.test(value.slice(-40))
 
 const parseEntry = ({ value }: StoredRecord): JournalEntry => JSON.parse(value) as JournalEntry
 
@@ -98,6 +104,8 @@ export function createJournal(
     signal,
   })
   const wakes = notifier(timers)
+  const running = new Set<Promise<void>>()
+  let lastSuspect: Promise<unknown> = Promise.resolve()
   let hasValues = false
   let saving: Promise<void> | undefined
   let behindSinceMs = Number.POSITIVE_INFINITY
@@ -157,24 +165,44 @@ export function createJournal(
     await records.put({ space, key, value, expected: newer.version, dueInMs: saveEveryMs })
   }
 
+  /** Each save frees its own slot, so one that hangs delays no other key. */
+  function startSaves(records: RecordStore, due: readonly StoredRecord[]): void {
+    function track({ key }: StoredRecord, work: Promise<void>): Promise<void> {
+      const ended = work
+        .catch((error: unknown) => reportFailure(error, key))
+        .finally(() => {
+          running.delete(ended)
+          wakes.notify()
+        })
+      running.add(ended)
+      return ended
+    }
+    const others = due
+      .filter((record) => !isSuspect(record))
+      .map((record) => track(record, saveOne(records, record)))
+    const suspects = due.filter(isSuspect)
+    if (suspects.length === 0) return
+    const othersEnded = settledWithin(timers, suspectWaitMs, Promise.all(others))
+    // One at a time, so that further crashes count only against the value that causes them.
+    for (const record of suspects) {
+      const begin = () => (lifecycle.signal.aborted ? undefined : saveOne(records, record))
+      lastSuspect = track(record, Promise.all([lastSuspect, othersEnded]).then(begin))
+    }
+  }
+
   /** @returns how long to wait. */
   async function saveDue(records: RecordStore): Promise<number> {
+    if (running.size >= savesMax) return idleMs
     await polls.watch(options.beforeSaves())
-    const taken = await polls.watch(records.take(space, { limit: batchMax, holdMs }))
+    const limit = savesMax - running.size
+    const taken = await polls.watch(records.take(space, { limit, holdMs }))
     polls.recovered()
     hasValues = taken.records.length > 0 || taken.nextInMs !== undefined
-    const isBehind = taken.records.length === batchMax
+    const isBehind = taken.records.length === limit
     behindSinceMs = isBehind
       ? Math.min(behindSinceMs, clock.monotonicMs())
       : Number.POSITIVE_INFINITY
-    const attempt = (record: StoredRecord) =>
-      saveOne(records, record).catch((error: unknown) => reportFailure(error, record.key))
-    const suspects = taken.records.filter(({ value }) =>
-      /"crashes":\d+(,"isParked":true)?}$/.test(value.slice(-40)),
-    )
-    await Promise.all(taken.records.filter((record) => !suspects.includes(record)).map(attempt))
-    // One at a time, so that a crash counts only against the value that causes it.
-    for (const record of suspects) if (!lifecycle.signal.aborted) await attempt(record)
+    startSaves(records, taken.records)
     return taken.records.length > 0 ? 0 : Math.min(idleMs, taken.nextInMs ?? idleMs)
   }
   async function runSaveLoop(): Promise<void> {
@@ -190,6 +218,7 @@ export function createJournal(
         })
       await wakes.wait({ timeoutMs: waitMs, signal, background: true })
     }
+    await Promise.all(running)
   }
 
   async function set(key: string, stored: StoredValue): Promise<void> {

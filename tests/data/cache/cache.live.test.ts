@@ -120,3 +120,44 @@ engineSuite('redis', 'a Redis that evicts', () => {
     await expect.poll(() => rows.get('a'), patiently).toBeUndefined()
   })
 })
+
+engineSuite('redis', 'a cache on a busy Redis', () => {
+  const keys = Array.from({ length: 1_000 }, (_, index) => `key ${index}`)
+  const lasting = { freshMs: 3_600_000, timeoutMs: 600_000 }
+
+  it('fills in batches, serves reads when it is full, and removes what it could not replace', async () => {
+    await using server = await redisServer()
+    const client = new Redis(server.url).on('error', () => {})
+    onTestFinished(() => client.disconnect())
+    await using node = holdfast({ namespace: 'test', cache: redis(client), observe: [] })
+    let row = 1
+    const loadAll = async (missing: string[]) => new Map(missing.map((key) => [key, row]))
+    const rows = cache(node, 'rows', { ...lasting, loadAll })
+    await rows.get('connect')
+    await client.config('RESETSTAT')
+    await rows.getAll(keys)
+    const calls = [...(await client.info('commandstats')).matchAll(/cmdstat_eval\w*:calls=(\d+)/g)]
+    expect(calls.reduce((sum, [, count]) => sum + Number(count), 0)).toBeLessThanOrEqual(10)
+
+    await client.config('SET', 'maxmemory', '1')
+    row = 2
+    expect([await rows.get('new'), await rows.get('key 1')]).toEqual([2, 1])
+    await expect(rows.set('key 1', 2)).rejects.toMatchObject({ outcome: 'not-applied' })
+    await expect.poll(() => client.keys('*key 1'), patiently).toEqual([])
+  })
+
+  it('keeps a burst of changes in its log, and trims them when they are old', async () => {
+    await using server = await redisServer()
+    const client = new Redis(server.url).on('error', () => {})
+    onTestFinished(() => client.disconnect())
+    await using node = holdfast({ namespace: 'test', cache: redis(client), observe: [] })
+    const store = await node.port('cache')
+    await store.changes?.('rows', undefined)
+    const [log = ''] = await client.keys('*changes')
+    await client.del(log)
+    await Promise.all(keys.map((_, index) => client.xadd(log, `1-${index}`, 'keys', '[]')))
+    await Promise.all([...keys, ...keys].map((key) => store.drop('rows', [key])))
+    expect((await store.changes?.('rows', '1-999'))?.keys).toHaveLength(2_000)
+    expect((await store.changes?.('rows', '1-500'))?.keys).toBe('all')
+  })
+})

@@ -171,15 +171,15 @@ describe('reading', () => {
   )
 
   it(
-    'CO-5: a near tier that has missed more changes than the log keeps is emptied',
+    'CO-5: a near tier loses only the changed keys in a burst of writes',
     withSource(async ({ rows, source, pass, node }) => {
       const at = node()
       const [one, store] = [rows({ near }, at), await at.port('cache')]
-      await one.get('a')
+      await one.getAll(['a', 'b'])
       source.row = 2
       await Promise.all(['a', ...keysOf(1_001)].map((key) => store.drop('rows', [key])))
       await pass(100)
-      expect(await one.get('a')).toBe(2)
+      expect([await one.getAll(['a', 'b']), one.stats().nearHits]).toEqual([[2, 1], 1])
     }),
   )
 
@@ -204,12 +204,16 @@ describe('reading', () => {
   )
 
   it(
-    'CS-4: a value that is too large is given out, reported and not kept',
-    withSource(async ({ rows, source, events }) => {
-      source.row = 'x'.repeat(600_000)
+    'CS-4: a value that is too large is given out, reported, and kept only in the near tier',
+    withSource(async ({ rows, source, events, pass }) => {
+      source.row = 'x'.repeat(2 ** 24)
       const one = rows({ near })
-      for (const _ of [1, 2]) expect(await one.get('a')).toHaveLength(600_000)
-      expect([source.loads.length, events.includes('cacheValueRefused')]).toEqual([2, true])
+      await one.delete('connect')
+      for (const _ of [1, 2])
+        expect(await pass(10_000).then(() => one.get('a'))).toHaveLength(2 ** 24)
+      expect([source.loads.length, events.includes('cacheValueRefused')]).toEqual([1, true])
+      await rows().set('a', 2)
+      expect(await pass(100).then(() => one.get('a'))).toBe(2)
     }),
   )
 })

@@ -91,6 +91,7 @@ export function createReader<Value>(
             response.value,
             requestedMs + leftMs - entry.refreshMs,
             requestedAt,
+            requestedMs,
           )
           return entry.value
         }
@@ -105,9 +106,14 @@ export function createReader<Value>(
     }
     counters.forUpdate().misses += 1
     if (!find) return undefined
-    const { text, endsMs, currentAt } = await find(key, storedKey, requestedAt, signal)
+    const { text, endsMs, currentAt, currentAtMs, unstored } = await find(
+      key,
+      storedKey,
+      requestedAt,
+      signal,
+    )
     const { value, refreshMs } = await entries.decode(text)
-    near?.set(storedKey, value, text, endsMs - refreshMs, currentAt)
+    near?.set(storedKey, value, text, endsMs - refreshMs, currentAt, currentAtMs, unstored)
     return value
   }
 

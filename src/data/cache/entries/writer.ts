@@ -13,13 +13,14 @@ import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
 import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import type { CacheContext } from '../context.ts'
-import type { EntryCodec } from '../entry.ts'
+import type { EncodedEntry, EntryCodec } from '../entry.ts'
 import { type CacheSetOptions, retainMaxMs, type Settings } from '../options.ts'
 import { rethrowInvalid, type SharedTier } from '../shared-tier.ts'
 import type { Source } from '../source.ts'
 import type { Cleanup } from './cleanup.ts'
 import { toTagKey, toTagKeys } from './keys.ts'
 import type { Tags } from './tags.ts'
+import { createWriteOrder } from './write-order.ts'
 
 export interface Writer<Value> {
   set(key: string, value: Value, options?: CacheSetOptions): Promise<void>
@@ -48,19 +49,28 @@ const setNames = optionNames<CacheSetOptions>(
 )
 
 export function createWriter<Value>(
-  { node, name }: CacheContext,
-  { staleMs }: Settings<Value>,
+  context: CacheContext,
+  { staleMs, timeoutMs, saveEveryMs }: Settings<Value>,
   parts: WriterParts<Value>,
 ): Writer<Value> {
+  const { node, name } = context
   const { shared, entries, tags, cleanup, requireOpen, requireKey, drop, invalidateLocally } = parts
   const { write, discard } = parts.source
   const setSubject = `set() of the cache "${name}"`
+  const inOrder = createWriteOrder(context, timeoutMs, dropLater)
+  const isWriteThrough = write !== undefined && saveEveryMs === undefined
+  /** The `set` calls that are storing an entry, with its tags. `deleteTag` and `clear` must not overtake them. */
+  const storing = new Map<Promise<unknown>, readonly string[]>()
 
+  function dropLater(storedKey: string): void {
+    shared.dropLater(storedKey)
+    invalidateLocally([storedKey])
+  }
   const retryLater =
     (storedKey: string) =>
     (error: unknown): never => {
       if (outcomeOf(error) === 'invalid') throw error
-      shared.dropLater(storedKey)
+      dropLater(storedKey)
       const message = `the cache "${name}" may serve the old value until its store answers`
       throw new OutcomeUnknownError(message, { cause: error })
     }
@@ -74,6 +84,27 @@ export function createWriter<Value>(
     throw new UnavailableError(`${setSubject} stored no value: ${errorMessage(cause)}`, { cause })
   }
 
+  async function put(storedKey: string, entry: EncodedEntry, tagKeys: readonly string[]) {
+    let { text, retainMs, withTags } = entry
+    try {
+      if (tagKeys.length > 0)
+        text = withTags(await tags.versions(tagKeys, retainMs, true).catch(beforeWrite))
+      await shared.put(storedKey, text, retainMs)
+    } catch (error) {
+      if (outcomeOf(error) !== 'invalid') shared.dropLater(storedKey)
+      throw error
+    } finally {
+      invalidateLocally([storedKey])
+      cleanup.countWrite()
+    }
+  }
+  function remove(storedKey: string): Promise<CacheAnswer> {
+    return shared
+      .take(storedKey)
+      .finally(() => invalidateLocally([storedKey]))
+      .catch(retryLater(storedKey))
+  }
+
   return {
     async set(key, value, options) {
       const storedKey = requireKey(key)
@@ -84,23 +115,26 @@ export function createWriter<Value>(
         requireInteger(`freshMs of ${setSubject}`, freshMs, 1, retainMaxMs - staleMs)
       const tagKeys = options?.tags === undefined ? [] : toTagKeys(node.runtime, name, options.tags)
       if (!write) {
-        let { text, retainMs, withTags } = await entries.encode(value, undefined, freshMs)
-        if (tagKeys.length > 0)
-          text = withTags(await tags.versions(tagKeys, retainMs).catch(beforeWrite))
-        try {
-          return await shared.execute((store) => store.put(name, storedKey, text, retainMs))
-        } finally {
-          invalidateLocally([storedKey])
-          cleanup.countWrite()
-        }
+        const encoding = entries.encode(value, undefined, freshMs)
+        const setting = inOrder(
+          storedKey,
+          'set',
+          encoding.then((entry) => () => put(storedKey, entry, tagKeys)),
+        )
+        storing.set(setting, tagKeys)
+        return setting.finally(() => storing.delete(setting))
       }
       if (freshMs !== undefined || tagKeys.length > 0) {
         throw new InvalidArgumentError(
           `with save, ${setSubject} removes the entry, so it takes no freshMs or tags; set freshMs on the cache, and call addTags in load`,
         )
       }
-      const ready = () => shared.open().catch(rethrowInvalid)
-      await write(key, value, ready).catch(afterFailedChange(storedKey))
+      const prepared = pausedAt((turn) =>
+        write(key, value, () => turn().then(() => shared.open().catch(rethrowInvalid))),
+      )
+      await inOrder(storedKey, isWriteThrough ? 'save' : 'set', prepared).catch(
+        afterFailedChange(storedKey),
+      )
       // Delete instead of overwriting, because two writers can reach the source and the cache in different orders.
       await dropWithRetry(storedKey).catch((cause: unknown) => {
         throw new OutcomeUnknownError(`the value is saved, but ${errorMessage(cause)}`, {
@@ -111,20 +145,38 @@ export function createWriter<Value>(
     },
     async take(key) {
       const storedKey = requireKey(key)
-      await discard?.(storedKey).catch(afterFailedChange(storedKey))
-      return shared
-        .take(storedKey)
-        .finally(() => invalidateLocally([storedKey]))
-        .catch(retryLater(storedKey))
+      if (!write) {
+        const removing = inOrder(
+          storedKey,
+          'delete',
+          Promise.resolve(() => remove(storedKey)),
+        )
+        return (await removing) ?? { leftMs: 0 }
+      }
+      // With `save`, every change ends in a removal, so only those of the journal need an order. A write-through `save` may
+      // itself delete its key.
+      const discardNow = async () => discard?.(storedKey)
+      const discarding = isWriteThrough
+        ? discardNow()
+        : inOrder(storedKey, 'delete', Promise.resolve(discardNow))
+      await discarding.catch((error: unknown) => {
+        if (outcomeOf(error) === 'not-applied') dropLater(storedKey)
+        return afterFailedChange(storedKey)(error)
+      })
+      return remove(storedKey)
     },
     async deleteTag(tag) {
       const tagKey = toTagKey(node.runtime, name, tag)
       requireOpen()
+      await Promise.allSettled(
+        [...storing].flatMap(([set, keys]) => (keys.includes(tagKey) ? [set] : [])),
+      )
       await tags.logDeletion(tagKey)
       await dropWithRetry(tagKey)
     },
     async clear() {
       requireOpen()
+      await Promise.allSettled(storing.keys())
       const store = await shared.open()
       if (!store.clear) {
         throw new CapabilityMissingError(
@@ -143,4 +195,22 @@ export function createWriter<Value>(
       }
     },
   }
+}
+
+/** Runs `work` until it asks for its turn, and returns a function that runs the rest. */
+function pausedAt(
+  work: (turn: () => Promise<void>) => Promise<void>,
+): Promise<() => Promise<void>> {
+  return new Promise((resolve, reject) => {
+    const working: Promise<void> = work(
+      () =>
+        new Promise((proceed) =>
+          resolve(() => {
+            proceed()
+            return working
+          }),
+        ),
+    )
+    working.catch(reject)
+  })
 }

@@ -9,6 +9,7 @@ import type { Cleanup } from '../entries/cleanup.ts'
 import type { Tags } from '../entries/tags.ts'
 import { mayHaveOtherVersions, withOtherVersions } from '../entries/versions.ts'
 import type { EntryCodec } from '../entry.ts'
+import type { Unstored } from '../near-tier.ts'
 import type { Settings } from '../options.ts'
 import type { SharedTier } from '../shared-tier.ts'
 import type { Flight } from '../single-flight.ts'
@@ -17,16 +18,22 @@ import type { LoadRequest, SourceCalls } from './source-calls.ts'
 
 export interface LoadResult {
   readonly text: string
-  /** The expiry time on the monotonic clock. It is 0 if the value was not stored, so that it is not cached locally. */
+  /** The expiry time on the monotonic clock. It is 0 if the value must not be cached locally. */
   readonly endsMs: number
   /** A `tick` at which this value included every completed change. */
   readonly currentAt: number
+  /** The monotonic time of that tick. */
+  readonly currentAtMs?: number
+  /** Why the store does not have the value. */
+  readonly unstored?: Unstored
 }
 
 export interface Claim {
   /** `undefined` if the store has failed. */
   readonly answer: CacheAnswer | undefined
   readonly requestedMs: number
+  /** Whether the near tier may keep a value that is loaded without the lease. */
+  readonly mayKeep?: boolean
 }
 
 export interface Fills {
@@ -58,7 +65,7 @@ export function createFills<Value>(
   const { clock, random } = runtime
 
   const fill = (lease: FillRight, text: string, retainMs: number): Promise<boolean> =>
-    shared.execute((store) => store.fill(lease, text, retainMs))
+    shared.execute((store) => store.fill(lease, text, retainMs), lease.key)
 
   async function release(lease: FillRight | undefined): Promise<void> {
     if (lease) await shared.execute((store) => store.release(lease)).catch(() => {})
@@ -106,7 +113,16 @@ export function createFills<Value>(
       const { tagKeys, freshMs } = request
       observer.measure('cacheLoadMs', nowMs - beganMs, { cache: name })
       let { text, retainMs, withTags } = await entries.encode(value, nowMs - beganMs, freshMs)
-      if (!lease) return { text, endsMs: 0, currentAt: loadedAt }
+      const onlyLocal = (unstored: Unstored): LoadResult => ({
+        // The near tier follows tags by their keys, and needs no versions.
+        text: tagKeys.length > 0 ? withTags(tagKeys.map((tagKey) => [tagKey, ''])) : text,
+        endsMs: nowMs + retainMs,
+        currentAt: loadedAt,
+        currentAtMs: beganMs,
+        unstored,
+      })
+      if (!lease)
+        return claim.mayKeep ? onlyLocal('unavailable') : { text, endsMs: 0, currentAt: loadedAt }
       const filledAt = tick()
       try {
         if (tagKeys.length > 0) {
@@ -115,6 +131,7 @@ export function createFills<Value>(
             // A version that no tag has makes this a miss, which shows the waiters that a load was discarded.
             const discarded = withTags([[tagKeys[0] as string, random.id('cache-tag')]])
             await (isRefresh ? release(lease) : fill(lease, discarded, timeoutMs))
+            if (position === undefined) return onlyLocal('unavailable')
             return { text, endsMs: 0, currentAt: loadedAt }
           }
         }
@@ -123,12 +140,13 @@ export function createFills<Value>(
           : await fill(lease, text, retainMs)
         if (isStored) {
           cleanup.countWrite()
-          return { text, endsMs: nowMs + retainMs, currentAt: filledAt }
+          return { text, endsMs: nowMs + retainMs, currentAt: filledAt, currentAtMs: nowMs }
         }
       } catch (error) {
         if (outcomeOf(error) === 'invalid')
           observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
         runtime.tasks.spawn('cache-release', () => giveUp(lease))
+        return onlyLocal(outcomeOf(error) === 'invalid' ? 'refused' : 'unavailable')
       }
       return { text, endsMs: 0, currentAt: loadedAt }
     },

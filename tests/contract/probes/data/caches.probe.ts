@@ -221,10 +221,6 @@ export const probes = [
     define: (setup) => saving(setup, 'prices', { saveEveryMs: 10 }),
     run: write,
     cases: { 'shutdown/held value': takeOverFromStuck },
-    failing: {
-      'isolation/hanging key':
-        'A write-behind save that hangs delays all others until `timeoutMs`.',
-    },
   }),
   probe({
     name: 'caches',
@@ -243,7 +239,6 @@ export const probes = [
       remove: (prices, key) => prices.delete(key),
       read: (prices, key) => prices.get(key),
     },
-    failing: { 'order/overlapping': 'A `delete` can overtake an earlier `set`.' },
   }),
   probe({
     name: 'cache coherence',
