@@ -54,7 +54,7 @@ engineSuiteWith(describe, { controlled: true })('redis', 'a lock in the format o
     const orders = lock(node, 'order', { fence: false })
     await client.multi().hset('order:1', javaThread, 2).pexpire('order:1', 600_000).exec()
     await client.hset('order:2', 'cents', 900)
-    expect(await orders.tryAcquire('1')).toBeUndefined()
+    expect(await orders.tryAcquire(1)).toBeUndefined()
     expect(await heldKeys(orders)).toEqual(['1'])
     await lock(node, 'own').run('1', async () => {
       const { inspection } = await node.port('leases')
@@ -82,6 +82,10 @@ engineSuiteWith(describe, { controlled: true })('redis', 'a lock in the format o
     ])
     await store.withdraw(request.name, 'ab')
     expect(await store.read(request.name)).toEqual([])
+  })
+
+  test('makes a busy process pause for other waiters, because it has no wait queue', async () => {
+    expect((await open().port('leases')).capabilities.preventsStarvation).toBe(false)
   })
 
   test.each([

@@ -44,7 +44,10 @@ export function withExistingLocks(
 
   // No spread of `own`: a method that is not routed would take a shared lock in the wrong format.
   return {
-    capabilities: own.capabilities,
+    capabilities: {
+      ...own.capabilities,
+      preventsStarvation: [own, external].every((store) => store.capabilities.preventsStarvation),
+    },
     checkDefinition(use) {
       const route = routes.find(({ name }) => name === use.name)
       if (route) requireSupported(route, use, external.capabilities)

@@ -5,6 +5,7 @@ import {
   readWriteLock,
   semaphore,
 } from '../../../../src/coordination/index.ts'
+import { redis } from '../../../../src/drivers/redis/index.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 
@@ -83,6 +84,24 @@ export const probes = [
     define: ({ node, version }) => lock(node, 'account', { ...ttl(version), reentrant: true }),
     run: (locks, { key, id }, { callback }) =>
       locks.run(key, () => locks.run(key, (held) => callback(id, held.signal))),
+  }),
+  probe({
+    ...rights,
+    name: 'locks',
+    variant: 'redisson',
+    covers: ['lock'],
+    engines: ['redis'],
+    keys: 'exclusive',
+    nodeOptions: ({ url, scene }) => ({
+      otherwise: redis(url, {
+        existing: { order: { format: 'redisson', key: `${scene.namespace}:{key}` } },
+      }),
+    }),
+    define: ({ node, version }) => lock(node, 'order', { ...ttl(version), fence: false }),
+    exempt: {
+      'isolation/starvation':
+        "Redisson's format has no wait queue, so the first request after a release wins.",
+    },
   }),
   ...['read', 'write'].map((side) =>
     probe({

@@ -76,7 +76,7 @@ export function existingLockCases({
     expect(Number(await readFile(file, 'utf8'))).toBe(seen.length + peerTurns)
   }, 120_000)
 
-  test.each(['a:b', '{eu}:7', '订单 七', '42', 'x/y', '$&%2F*.'])(
+  test.each(['a:b', '{eu}:7', '订单 七', 42, 'x/y', '$&%2F*.'])(
     'both sides exclude and wake each other on the key %s',
     async (key) => {
       // Redisson sleeps for the holder's TTL unless it is woken.
@@ -87,7 +87,7 @@ export function existingLockCases({
       await held.release()
       await theirs
       expect(await orders.tryAcquire(key)).toBeUndefined()
-      expect(await heldKeys(orders)).toEqual([key])
+      expect(await heldKeys(orders)).toEqual([String(key)])
       const ours = orders.acquire(key)
       await peer.unlock(nameOf(key))
       expect(await (await ours).release()).toBe(true)
