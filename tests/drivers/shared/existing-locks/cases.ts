@@ -127,9 +127,25 @@ export function existingLockCases({
     await peer.unlock(nameOf('ours'))
   }, 60_000)
 
+  test('reentrant calls enter, and a deadlock between Holdfast processes is found', async () => {
+    let holders = 0
+    const cross = (first: number, second: number) => {
+      const { orders } = open({ reentrant: true })
+      return orders.run(first, async () => {
+        await orders.run(first, () => void holders++)
+        await expect.poll(() => holders, { timeout: 10_000 }).toBe(2)
+        return orders.run(second, () => 'ran', { waitMs: 30_000 }).catch(({ code }) => code)
+      })
+    }
+    expect((await Promise.all([cross(1, 2), cross(2, 1)])).toSorted()).toEqual(['deadlock', 'ran'])
+  }, 60_000)
+
   test('evict takes the lock from the peer', async () => {
     const { orders } = open()
     await peer.lock(nameOf('stuck'))
+    expect(await orders.inspect('stuck')).toMatchObject({
+      holders: [{ holder: expect.stringContaining(format) }],
+    })
     expect([await orders.evict('stuck'), await orders.evict('stuck')]).toEqual([true, false])
     expect(await orders.run('stuck', () => 'ran', { waitMs: 5_000 })).toBe('ran')
   })
