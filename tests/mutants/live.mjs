@@ -133,7 +133,7 @@ const postgres = [
   mutant(
     'postgres-late-release-was-held',
     'postgresLeases',
-    'src/drivers/postgres/migrations/006-lease-lookups.sql',
+    'src/drivers/postgres/migrations/014-lease-priority.sql',
     'r.token = tok and r.until > clock_timestamp() and not r.turn, false)',
     'r.token = tok and not r.turn, false)',
     'who comes too late hears that its work was protected to the end',
@@ -141,7 +141,7 @@ const postgres = [
   mutant(
     'postgres-repeated-attempt-is-refused',
     'postgresLeases',
-    'src/drivers/postgres/migrations/006-lease-lookups.sql',
+    'src/drivers/postgres/migrations/014-lease-priority.sql',
     'if is_taken and r.attempt = a and not r.turn then',
     'if false then',
     'who asks again after a lost answer is refused its own lease',

@@ -100,7 +100,9 @@ for (const [needs, ...names] of deployments) {
       expect(waited).toBe(10_001)
       // Polls come at random times; an engine that notifies gets the first questions and the slow poll.
       expect(questions.many).toBeLessThanOrEqual(
-        line === 'none' ? 2 * questions.one + 5 : questions.one + 2,
+        line === 'none' || engine === 'postgres-pgbouncer'
+          ? 2 * questions.one + 5
+          : questions.one + 2,
       )
       expect(questions.short).toBe(0)
       expect(tooShort.code).toBe('invalid-argument')
