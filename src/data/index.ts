@@ -18,6 +18,7 @@ export type { BackupOptions } from './backup/options.ts'
 export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export type { CacheKey } from './cache/entries/keys.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
+export type { FollowedChanges } from './cache/invalidation/follow-option.ts'
 export type {
   CacheLoadAllOptions,
   CacheLoadOptions,
@@ -109,3 +110,6 @@ export {
 export type { TableShardsOptions } from './sharding/table-shards.ts'
 export { store } from './store/store.ts'
 export type { Store, StoreListOptions, StoreOptions, StoreWriteOptions } from './store/types.ts'
+export type { TableChange } from './table-changes/change-log.ts'
+export type { TableChangesOptions } from './table-changes/options.ts'
+export { type TableChanges, tableChanges } from './table-changes/table-changes.ts'

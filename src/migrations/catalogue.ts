@@ -8,6 +8,7 @@ import { auditLogSchema } from '../data/audit-log/audit-table.ts'
 import { projectionSchema } from '../data/event-sourcing/checkpoint-table.ts'
 import { eventSchema } from '../data/event-sourcing/event-tables.ts'
 import { shardSchema } from '../data/sharding/ownership.ts'
+import { changeSchema } from '../data/table-changes/tables.ts'
 import { mysqlCacheSchemas } from '../drivers/mysql-family/cache/schema.ts'
 import { mysqlJobSchemas } from '../drivers/mysql-family/jobs/schema.ts'
 import { mysqlRegistrySchemas } from '../drivers/mysql-family/registry/schema.ts'
@@ -64,4 +65,5 @@ export const joinedSchemas: Readonly<Record<JoinedTables, SqlSchema>> = {
   participant: participantSchema,
   'two-phase-commit': branchSchema,
   workflow: workflowStepSchema,
+  'table-changes': changeSchema,
 }

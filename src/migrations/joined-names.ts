@@ -16,6 +16,7 @@ export const joinedNames = [
   'participant',
   'two-phase-commit',
   'workflow',
+  'table-changes',
 ] as const
 
 /** A group of tables that Holdfast writes in your own transactions. */

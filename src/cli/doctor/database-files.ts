@@ -3,7 +3,14 @@
  * SQLite would recover the log left by a crash and thereby change the file.
  */
 
-import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  statSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import { migrations } from '../../drivers/sqlite/migrations.ts'
@@ -14,9 +21,13 @@ import { checkHeader } from '../../runtime/nodejs/sqlite/sqlite-open.ts'
 import { primaryCode } from '../../runtime/sqlite/sql-failure.ts'
 import { sqliteCodes } from '../../runtime/sqlite/sqlite.ts'
 import { type Finding, formatSize } from './finding.ts'
+import { checkFollowedInFile } from './followed-tables.ts'
 import { readUserVersion } from './user-version.ts'
 
-export function checkDatabases(folders: readonly string[], everyPage: boolean): readonly Finding[] {
+export async function checkDatabases(
+  folders: readonly string[],
+  everyPage: boolean,
+): Promise<readonly Finding[]> {
   const paths = folders.flatMap((folder) =>
     readdirSync(folder)
       .filter((name) => name.endsWith('.db'))
@@ -28,10 +39,26 @@ export function checkDatabases(folders: readonly string[], everyPage: boolean): 
   return checkFiles(paths, everyPage)
 }
 
-export function checkFiles(paths: readonly string[], everyPage: boolean): readonly Finding[] {
+export async function checkFiles(
+  paths: readonly string[],
+  everyPage: boolean,
+): Promise<readonly Finding[]> {
   const holders = findFileHolders(paths)
-  return paths.map((path) => checkFile(path, holders.get(path) ?? [], everyPage))
+  const findings: Finding[] = []
+  for (const path of paths) {
+    const finding = checkFile(path, holders.get(path) ?? [], everyPage)
+    findings.push(finding)
+    if (finding.verdict !== 'bad' && isSafeToOpen(path, holders.has(path))) {
+      // The other checks report a missing library, and a file that this user may not open.
+      findings.push(...(await checkFollowedInFile(path, holders.has(path)).catch(() => [])))
+    }
+  }
+  return findings
 }
+
+/** Whether SQLite would find no log of a crash to recover. */
+const isSafeToOpen = (path: string, isShared: boolean): boolean =>
+  isShared || !['-wal', '-journal'].some((suffix) => existsSync(path + suffix))
 
 function checkFile(path: string, holders: readonly string[], everyPage: boolean): Finding {
   const subject = path

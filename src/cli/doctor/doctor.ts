@@ -99,20 +99,20 @@ async function folderReport(path: string, everyPage: boolean): Promise<Report> {
     ...(await Promise.all([checkClock(), checkSync(folder)])),
     checkFileSystem(folder),
     checkSpace(folder),
-    ...checkDatabases(folders, everyPage),
+    ...(await checkDatabases(folders, everyPage)),
   ]
   return { folder, findings }
 }
 
 /** Writes nothing, so it does not time the disk. */
-function fileReport(file: string, everyPage: boolean): Report {
+async function fileReport(file: string, everyPage: boolean): Promise<Report> {
   const folder = dirname(file)
   const findings = [
     checkSqlite(),
     checkFileSystem(folder),
     checkSpace(folder),
     checkAccess(file),
-    ...checkFiles([file], everyPage),
+    ...(await checkFiles([file], everyPage)),
   ]
   return { file, findings }
 }

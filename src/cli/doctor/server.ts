@@ -11,6 +11,7 @@ import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { schemeOf, serverDriver } from '../store/drivers.ts'
 import type { Finding } from './finding.ts'
+import { checkFollowedOnServer } from './followed-tables.ts'
 
 const timeoutMs = 60_000
 
@@ -44,9 +45,11 @@ export async function checkServer(
   }
   const runtime = nodeRuntime()
   let findings = [unreachable(`no answer within ${timeoutMs / 1_000} s`)]
-  const diagnosing = driver.examine({ runtime, namespace, observer: silentObserver }).then(
-    (results) => {
+  const context = { runtime, namespace, observer: silentObserver }
+  const diagnosing = driver.examine(context).then(
+    async (results) => {
       findings = results.map(toFinding)
+      findings.push(...(await checkFollowedOnServer(driver, context)))
     },
     (error: unknown) => {
       findings = [unreachable(redactPassword(errorMessage(error), url))]

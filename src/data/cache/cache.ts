@@ -27,6 +27,8 @@ import { createReader } from './entries/reader.ts'
 import { createTags } from './entries/tags.ts'
 import { createWriter } from './entries/writer.ts'
 import { createEntryCodec } from './entry.ts'
+import { createFollowers } from './invalidation/follows.ts'
+import { createRemoval } from './invalidation/removal.ts'
 import { createInvalidations, type Invalidations } from './invalidations.ts'
 import { createLoader } from './loader.ts'
 import { batchKeysMax } from './loads/batches.ts'
@@ -216,7 +218,7 @@ function createCachePart<Value>(
     async drain(drainMs): Promise<void> {
       drainEndMs = runtime.clock.monotonicMs() + drainMs
       await calls.drain(drainMs)
-      const owed = Promise.all([outbox.drain(), cleanup.trim()])
+      const owed = Promise.all([outbox.drain(), followers.drain(), cleanup.trim()])
       await Promise.all([
         settledWithin(runtime.timers, drainLeftMs(), owed),
         shared.drain(drainLeftMs()),
@@ -262,6 +264,13 @@ function createCachePart<Value>(
     requireKey,
     drop,
     invalidateLocally,
+  })
+  const remove = createRemoval(tags, drop)
+  const followers = createFollowers(context, settings.mappings, {
+    shared,
+    stopping: lifecycle.stopping,
+    remove,
+    clear: writer.clear,
   })
   const outbox: Invalidations = createInvalidations(context, drop, discard)
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
@@ -343,6 +352,7 @@ function createCachePart<Value>(
     async start() {
       await shared.open().catch(rethrowInvalid)
       if (settings.outbox) await outbox.start()
+      await followers.start()
     },
   }
 }

@@ -20,6 +20,7 @@ import { requireVersioned } from '../../ports/versioned.ts'
 import type { ReplicaPlacement } from '../keyspace/placement.ts'
 import type { CacheKey } from './entries/keys.ts'
 import { type Eviction, requireEviction } from './eviction.ts'
+import { type Follows, type Mapping, resolveFollows } from './invalidation/follow-option.ts'
 
 export interface CacheLoadOptions extends Required<Waiting> {
   /** Tags the entry that is being loaded, for `deleteTag`. Call it before `load` ends. An entry has at most 100 tags. */
@@ -134,6 +135,12 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPl
    * @defaultValue true
    */
   readonly outbox?: boolean
+  /**
+   * Removes an entry when any program changes its row. Each of up to 100 items is a `tableChanges` whose keys are those of the
+   * cache, or `{ changes, key, tag }` to map them. Requires `node.start()`.
+   * @defaultValue none
+   */
+  readonly follows?: Follows
 }
 
 export type OptionsWithLoad<Value> = CacheOptions<Value> & {
@@ -148,6 +155,7 @@ export type Settings<Value> = OptionsWithLoad<Value> &
     readonly name: string
     /** It has `load` or `loadAll`. */
     readonly hasLoad: boolean
+    readonly mappings: readonly Mapping[]
   }
 
 export const retainMaxMs = 2_592_000_000
@@ -172,6 +180,7 @@ const cacheNames = optionNames<OptionsWithLoad<unknown>>(
     timeoutMs: true,
     concurrency: true,
     outbox: true,
+    follows: true,
     copies: true,
     members: true,
   },
@@ -233,5 +242,6 @@ export function resolveSettings<Value>(
       )
     }
   }
-  return { ...options, name, hasLoad, staleMs, absentMs, timeoutMs, concurrency, outbox }
+  const mappings = resolveFollows(node, name, options.follows)
+  return { ...options, name, hasLoad, mappings, staleMs, absentMs, timeoutMs, concurrency, outbox }
 }

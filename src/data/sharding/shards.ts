@@ -32,6 +32,7 @@ import type { SqlPool } from '../sql/pool/pool.ts'
 import { createBroadcastPart } from './broadcast/broadcast.ts'
 import { parseDefinition, requireName, type TablesOption } from './definition.ts'
 import { fencedTransaction } from './fenced-transaction.ts'
+import { addShardedTables } from './guard/sharded-tables.ts'
 import { openShards } from './guard/start.ts'
 import { migrationMethods } from './migrate/methods.ts'
 import type { ShardMigrations } from './migrate/types.ts'
@@ -213,6 +214,7 @@ export function shards<Tx>(
   const owners = placement.assign(Object.keys(databases), [])
 
   return node.part('shards', name, { ...options, placement: [placement.placement, owners] }, () => {
+    addShardedTables(node, definition.tables.keys())
     const scope = `${node.namespace}/${name}`
     const createShards = (byName: ShardsOptions<unknown>['databases']) =>
       new Map(

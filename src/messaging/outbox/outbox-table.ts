@@ -42,7 +42,7 @@ export interface OutboxRow {
 export type RowKey = Pick<OutboxRow, 'seq' | 'id' | 'at'>
 
 /** Milliseconds since the epoch. SQLite has none, because its processes share the clock of their machine. */
-const serverClocks: Partial<Record<SqlDialect, string>> = {
+export const serverClocks: Partial<Record<SqlDialect, string>> = {
   postgres: "CAST(floor(date_part('epoch', clock_timestamp()) * 1000) AS bigint)",
   mysql: "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000",
 }

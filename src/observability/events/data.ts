@@ -102,6 +102,19 @@ export const caches: Section = {
     '{cache}: a load ignores its signal, and lost its slot after {afterMs}; give its client a timeout',
   ),
   cacheRefreshFailed: warn('{cache}: a load failed[: {error}]; the stale value is served'),
+  tableTriggersMissing: error('{name}: changes of the table {table} may go unnoticed[: {error}]'),
+  tableTriggersIncomplete: warn(
+    '{name}: the triggers of {table} miss {missedWrites}; restart a process that may install them, or run the statements in this event',
+  ),
+  tableChangesReset: warn(
+    '{name}: the triggers or partitions of {table} have changed, so its caches and groups get a reset',
+  ),
+  tableUnfollowed: warn(
+    '{name}: nobody has followed the table {table} for an hour, and its changes pile up; start a follower, or run: {removal}',
+  ),
+  cacheFollowsFailed: error(
+    '{cache}: a function in follows failed[: {error}]; the whole cache is cleared instead',
+  ),
   cacheRelayFailed: warn('{cache}: invalidations wait in the outbox[: {error}]; retrying'),
   cacheSaveParked: error(
     '{cache}: {crashes} processes crashed while saving {key}; it stays in the journal, and is retried hourly or when it is set',

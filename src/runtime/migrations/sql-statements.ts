@@ -59,7 +59,7 @@ const joinStatements = (statements: readonly string[]): string =>
   statements.map((statement) => `${statement.trim().replace(/;$/, '')};`).join('\n')
 
 /** One statement, so it is atomic with any client and behind any pooler. Processes run it one at a time. */
-const lockedBlock = (body: string): string => `DO $holdfast$ BEGIN
+export const lockedBlock = (body: string): string => `DO $holdfast$ BEGIN
 SET LOCAL client_min_messages = warning;
 SET LOCAL lock_timeout = '4s';
 PERFORM pg_advisory_xact_lock(${postgresMigrationLock});
@@ -92,7 +92,7 @@ ${forget}${joinStatements(statements)}`)
  * Autovacuum yields only to a lock request that has waited for `deadlock_timeout`, by default a second, and DDL gives up sooner.
  * This lock can wait that long, because it does not block reads or writes.
  */
-const cancelAutovacuum = (table: string): string => `SET LOCAL lock_timeout = '3s';
+export const cancelAutovacuum = (table: string): string => `SET LOCAL lock_timeout = '3s';
 LOCK TABLE ${table} IN SHARE UPDATE EXCLUSIVE MODE;
 SET LOCAL lock_timeout = '${postgresLockTimeout}';
 `

@@ -124,7 +124,7 @@ async function findPending(
 }
 
 /** The server releases the lock when the connection ends, so a killed process does not keep it. */
-async function withMysqlLock(
+export async function withMysqlLock(
   { runtime, waitMs = defaultWaitMs }: MigrationContext,
   connecting: Promise<Session>,
   work: (run: RunSql) => Promise<void>,
@@ -180,7 +180,7 @@ function isDuplicateError(error: unknown): boolean {
 }
 
 /** Lock timeout, deadlock or serialization failure; on Postgres also a race for one name or row of the catalog. */
-function isContention(error: unknown): boolean {
+export function isContention(error: unknown): boolean {
   if (isHoldfastError(error) && error.code === 'busy') return true
   const { code, errno, message = '' } = clientErrorOf(error)
   if (code === '23505') return message.includes('"pg_')

@@ -1,0 +1,17 @@
+/**
+ * How caches and other features follow table changes. It imports only types, so they do not load the triggers' code.
+ */
+import type { Follower, Following } from './follower.ts'
+
+export const changeSource: unique symbol = Symbol.for('holdfast.changeSource')
+
+export interface ChangeSource {
+  /** Whether the user gets keys as lists. */
+  readonly hasListKey: boolean
+  /** Installs the triggers if necessary. Every commit after it has resolved reaches the follower. */
+  follow(follower: Follower): Promise<Following>
+}
+
+/** @returns `undefined` unless `tableChanges` returned the value. */
+export const sourceOf = (value: unknown): ChangeSource | undefined =>
+  (value as { readonly [changeSource]?: ChangeSource } | undefined)?.[changeSource]

@@ -1,0 +1,138 @@
+/** What holds on every engine. */
+import { expect, it } from 'vitest'
+import { checkFollowedInFile } from '../../../src/cli/doctor/followed-tables.ts'
+import { checkServer } from '../../../src/cli/doctor/server.ts'
+import { createTable, define, eventually, type Place, startPrices } from './fixture.ts'
+
+export function commonCases(place: Place): void {
+  it('removes the entries of rows that another program inserts, updates and deletes', async () => {
+    const table = await createTable(place)
+    const apps = await Promise.all([startPrices(place, table), startPrices(place, table)])
+    const id = '9007199254740993'
+    for (const [statement, cents] of [
+      ['SELECT 1', null],
+      [`INSERT INTO ${table} VALUES (${id}, 1)`, 1],
+      [`UPDATE ${table} SET cents = 2`, 2],
+      [`DELETE FROM ${table}`, null],
+    ]) {
+      await place.run(statement)
+      for (const { prices } of apps) await eventually(() => prices.get(id)).toBe(cents)
+    }
+    expect(apps.flatMap(({ named }) => named('backgroundFailed'))).toEqual([])
+  })
+
+  it('gives a group the changes of a key in order, with quoted names and several columns', async () => {
+    await createTable(place)
+    const table = `"商品 It's?"`
+    await place.run(`CREATE TABLE ${table} ("Order" BIGINT PRIMARY KEY, "编号" VARCHAR(20))`)
+    const { node, changes, consume } = define(place, "商品 It's?", { key: ['Order', '编号'] })
+    const seen = consume()
+    await node.start()
+    await place.run(`INSERT INTO ${table} VALUES (9223372036854775807, '皂🙂,a'), (1, NULL)`)
+    await place.run(`UPDATE ${table} SET "编号" = '皂🙂,A' WHERE "Order" > 1`)
+    await place.run(`DELETE FROM ${table}`)
+    await changes.reset()
+    await eventually(() => seen.length).toBe(5)
+    expect(seen).toContainEqual({ kind: 'reset' })
+    for (const text of ['皂🙂,a', '皂🙂,A']) {
+      const key = ['9223372036854775807', text]
+      expect(seen.filter((change) => change.key?.[1] === text)).toEqual([
+        { kind: 'changed', key },
+        { kind: 'deleted', key },
+      ])
+    }
+  })
+
+  it('catches up on a backlog after a restart, without DDL or a reset', async () => {
+    const table = await createTable(place)
+    await place.run(
+      `INSERT INTO ${table} VALUES ${Array.from({ length: 2_501 }, (_, id) => `(${id}, 1)`)}`,
+    )
+    const first = await startPrices(place, table)
+    await first.prices.getAll([0, 1, 1_001, 2_500])
+    await first.node.stop()
+    await place.run(`UPDATE ${table} SET cents = 2 WHERE id > 0`)
+    const { prices, named } = await startPrices(place, table)
+    await eventually(() => prices.getAll([1, 1_001, 2_500])).toEqual([2, 2, 2])
+    const { loads } = prices.stats()
+    await prices.get(0)
+    expect([prices.stats().loads, named('migrationApplied')]).toEqual([loads, []])
+  })
+
+  it('names what is missing, and starts with the triggers of sql()', async () => {
+    const table = await createTable(place)
+    await expect(startPrices(place, 'absent')).rejects.toThrow(/no such table.*create it/)
+    await expect(startPrices(place, table, { key: 'sku' })).rejects.toThrow('no column "sku"')
+    await expect(startPrices(place, table, { migrate: false })).rejects.toThrow(
+      'statements of sql()',
+    )
+    const statements = define(place, table).changes.sql()
+    for (const statement of [...statements, ...statements]) await place.run(statement)
+    const { prices } = await startPrices(place, table, { migrate: false })
+    await prices.get(1)
+    await place.run(`INSERT INTO ${table} VALUES (1, 1)`)
+    await eventually(() => prices.get(1)).toBe(1)
+  })
+
+  it('clears the cache when a migration has replaced the table', async () => {
+    const table = await createTable(place)
+    const { prices } = await startPrices(place, table)
+    await prices.get(1)
+    await place.run(`ALTER TABLE ${table} RENAME TO ${table}_old`)
+    await place.run(`CREATE TABLE ${table} (id BIGINT PRIMARY KEY, cents INT)`)
+    await place.run(`INSERT INTO ${table} VALUES (1, 1)`)
+    await define(place, table).node.start()
+    await eventually(() => prices.get(1)).toBe(1)
+  })
+
+  it('lets doctor report a table that nobody follows, with SQL that removes its triggers', async () => {
+    const table = await createTable(place)
+    const { node } = await startPrices(place, table)
+    const find = async () =>
+      (
+        await (place.connect
+          ? checkServer(place.engines.otherwise, 'shop')
+          : checkFollowedInFile(place.url))
+      ).find(({ found }) => found?.slice(1, -1) === table)
+    expect(await find()).toBeUndefined()
+    await node.stop()
+    const [, removal] = (await find()).remedy.split('triggers: ')
+    for (const statement of removal.split('; ')) await place.run(statement)
+    expect(await find()).toBeUndefined()
+    await expect(startPrices(place, table, { migrate: false })).rejects.toThrow(
+      'trigger is missing',
+    )
+  })
+}
+
+export function serverCases(place: Place): void {
+  it('neither waits for an open transaction nor skips its late commit', async () => {
+    const table = await createTable(place)
+    const { prices } = await startPrices(place, table)
+    const tx = await place.connect()
+    await tx.query('BEGIN')
+    await tx.query(`INSERT INTO ${table} VALUES (1, 1)`)
+    await prices.getAll([1, 2, 3])
+    for (const id of [2, 3]) {
+      await place.run(`INSERT INTO ${table} VALUES (${id}, 1)`)
+      await eventually(() => prices.get(id)).toBe(1)
+    }
+    await tx.query('COMMIT')
+    tx.release()
+    await eventually(() => prices.get(1)).toBe(1)
+  })
+
+  it('lets writers through while its installation waits for a lock', async () => {
+    const table = await createTable(place)
+    const tx = await place.connect()
+    await tx.query('BEGIN')
+    await tx.query(`INSERT INTO ${table} VALUES (1, 1)`)
+    const { node, named } = define(place, table)
+    const starting = node.start()
+    await eventually(() => named('migrationDelayed')).not.toEqual([])
+    await place.run(`INSERT INTO ${table} VALUES (2, 1)`)
+    await tx.query('COMMIT')
+    tx.release()
+    await starting
+  })
+}
