@@ -1,6 +1,7 @@
 /**
  * Finds tables whose triggers record changes that nobody reads.
  */
+import { accessSync, constants } from 'node:fs'
 import { findUnfollowed } from '../../data/table-changes/feeds.ts'
 import { createQueries } from '../../data/table-changes/tables.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
@@ -63,6 +64,8 @@ export async function checkFollowedInFile(
   isShared = false,
 ): Promise<readonly Finding[]> {
   if (isShared && hasWalResetBug(loadSqlite().version)) return []
+  // A read-only connection would leave a log behind that the file's owner cannot write.
+  accessSync(path, constants.W_OK)
   const file = loadSqlite().open(path)
   const runtime = nodeRuntime()
   try {

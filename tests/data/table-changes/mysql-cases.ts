@@ -9,18 +9,21 @@ import { createTable, define, eventually, type Place } from './fixture.ts'
 export function mysqlCases(startServer: typeof mariadbServer): void {
   const place = {} as Place
   beforeAll(async () => {
-    const { url, stop } = await startServer({
+    const server = await startServer({
       settings: { 'log-bin': 'bin', 'server-id': '1', 'character-set-server': 'utf8mb4' },
     })
+    // MariaDB gives every user all privileges on the database `test`.
+    const admin = createPool({ uri: server.url })
+    await admin.query('CREATE DATABASE shop').finally(() => admin.end())
+    const url = new URL('/shop', server.url).href
     const pool = createPool({ uri: url })
-    await pool.query('ALTER DATABASE CHARACTER SET utf8mb4')
     Object.assign(place, {
       url,
       engines: { otherwise: mysql(url) },
       run: async (text) => (await pool.query(text.replaceAll('"', '`')))[0],
       connect: () => pool.getConnection(),
     })
-    return () => pool.end().then(stop)
+    return () => pool.end().then(server.stop)
   })
   commonCases(place)
   serverCases(place)

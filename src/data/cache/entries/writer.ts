@@ -14,6 +14,7 @@ import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
 import type { CacheContext } from '../context.ts'
 import type { EncodedEntry, EntryCodec } from '../entry.ts'
+import { resetTagsOf } from '../invalidation/follows.ts'
 import { type CacheSetOptions, retainMaxMs, type Settings } from '../options.ts'
 import { rethrowInvalid, type SharedTier } from '../shared-tier.ts'
 import type { Source } from '../source.ts'
@@ -50,7 +51,7 @@ const setNames = optionNames<CacheSetOptions>(
 
 export function createWriter<Value>(
   context: CacheContext,
-  { staleMs, timeoutMs, saveEveryMs }: Settings<Value>,
+  { staleMs, timeoutMs, saveEveryMs, mappings }: Settings<Value>,
   parts: WriterParts<Value>,
 ): Writer<Value> {
   const { node, name } = context
@@ -84,7 +85,11 @@ export function createWriter<Value>(
     throw new UnavailableError(`${setSubject} stored no value: ${errorMessage(cause)}`, { cause })
   }
 
-  async function put(storedKey: string, entry: EncodedEntry, tagKeys: readonly string[]) {
+  async function put(storedKey: string, entry: EncodedEntry, ownTags: readonly string[]) {
+    const tagKeys =
+      mappings.length > 0
+        ? [...ownTags, ...(await resetTagsOf(shared).catch(beforeWrite))]
+        : ownTags
     let { text, retainMs, withTags } = entry
     try {
       if (tagKeys.length > 0)

@@ -1,6 +1,7 @@
 /**
  * The life of a fill lease: it is claimed, and ends with the loaded value or with its release.
  */
+
 import { errorFields } from '../../../errors/describe-error.ts'
 import { outcomeOf } from '../../../errors.ts'
 import type { CacheAnswer, FillRight } from '../../../ports/data/cache-store.ts'
@@ -9,6 +10,7 @@ import type { Cleanup } from '../entries/cleanup.ts'
 import type { Tags } from '../entries/tags.ts'
 import { mayHaveOtherVersions, withOtherVersions } from '../entries/versions.ts'
 import type { EntryCodec } from '../entry.ts'
+import { resetTagsOf } from '../invalidation/follows.ts'
 import type { Unstored } from '../near-tier.ts'
 import type { Settings } from '../options.ts'
 import type { SharedTier } from '../shared-tier.ts'
@@ -58,7 +60,7 @@ interface FillParts<Value> {
 
 export function createFills<Value>(
   { node, name, tick }: CacheContext,
-  { timeoutMs }: Settings<Value>,
+  { timeoutMs, mappings }: Settings<Value>,
   { shared, entries, tags, cleanup, sourceCalls, notices }: FillParts<Value>,
 ): Fills {
   const { runtime, observer } = node
@@ -105,7 +107,14 @@ export function createFills<Value>(
     async loadAndFill(key, claim, flight, isRefresh = false) {
       const lease = claim.answer?.right
       const position = lease && (await tags.position())
-      const request: LoadRequest = { key, flight, isRefresh, tagKeys: [], freshMs: undefined }
+      const resetTags = lease && mappings.length > 0 ? await resetTagsOf(shared) : []
+      const request: LoadRequest = {
+        key,
+        flight,
+        isRefresh,
+        tagKeys: resetTags,
+        freshMs: undefined,
+      }
       const loadedAt = tick()
       const beganMs = clock.monotonicMs()
       const value = await sourceCalls.load(request)
