@@ -3,6 +3,9 @@ import { query } from '../../harness/servers.ts'
 import { probe } from '../../probe.ts'
 import { databaseOf } from './support.ts'
 
+const inOnePartition =
+  'Groups read a topic, so a change that hangs or is retried delays the other keys of its partition.'
+
 export const probes = [
   probe({
     name: 'table changes',
@@ -31,5 +34,6 @@ export const probes = [
     run: ({ database }, { id }) =>
       database.transaction((tx) => tx.query(`INSERT INTO products VALUES ('${id}')`)),
     reads: { stats: ({ group }) => group.stats() },
+    exempt: { 'isolation/failing key': inOnePartition, 'isolation/hanging key': inOnePartition },
   }),
 ]
