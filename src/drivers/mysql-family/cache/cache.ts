@@ -10,7 +10,11 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
-import { batchedLeases, type ClaimRequest } from '../../shared/cache/batched-leases.ts'
+import {
+  batchedLeases,
+  type ClaimRequest,
+  type FillRequest,
+} from '../../shared/cache/batched-leases.ts'
 import {
   bulkDeletes,
   deletesMax,
@@ -59,6 +63,8 @@ where c.token = k.in_token`,
 const mysqlStatements = Object.fromEntries(
   Object.entries(mariadbStatements).map(([name, text]) => [name, withMysqlCollation(text)]),
 ) as typeof mariadbStatements
+const fillStatement = `update holdfast_cache set value = ?, ends = ${nowMs} + ?, row_ends = ${nowMs} + ?, token = null, token_ends = 0
+where space = ? and name = ? and token = ?`
 const changesStatement = `select s.place, c.changed from holdfast_cache_space s
 left join holdfast_cache_change c on c.space = s.space and c.place > cast(? as signed) where s.space = ?`
 const keysAfterStatement = `select name from holdfast_cache where space = ? and name > ? order by name limit ${deletesMax}`
@@ -130,6 +136,11 @@ export function mysqlCache(
     const found = new Map((await forKeys(statement, keys)).map((row) => [Number(row.n), row]))
     return keys.map((_, index) => found.get(index + 1))
   }
+  /** Avoids JSON and a temporary table, which are slow for a large value. */
+  async function fillOne({ space, key, token, value, retainMs }: FillRequest): Promise<boolean> {
+    const header = await query(fillStatement, value, retainMs, retainMs, scope(space), key, token)
+    return Object(header).affectedRows === 1
+  }
   async function claimRows(claims: readonly ClaimRequest[], token: string) {
     if (claims.length === 1) {
       const { space, key, ttlMs, staleMs } = claims[0] as ClaimRequest
@@ -166,6 +177,7 @@ export function mysqlCache(
         }))
       },
       async fill(fills) {
+        if (fills.length === 1) return [await fillOne(fills[0] as FillRequest)]
         const receipt = random.id('cache-right')
         const header = await forKeys('fill', fills, ({ token, value, retainMs }) => [
           token,
