@@ -148,6 +148,33 @@ groups:
         annotations:
           summary: A database of {{ $labels.name }} has a prepared branch that no record owns. List it with `holdfast transactions branches`.
 
+      # Only reads close a circuit, so that of an idle cache says nothing about the server.
+      - alert: HoldfastCacheServerFailing
+        expr: max by (job, cache) (holdfast_cache_servers_failing and rate(holdfast_cache_reads_total[2m]) > 0) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: The cache {{ $labels.cache }} bypasses a server, so more reads reach its source. The console names the server.
+
+      - alert: HoldfastCacheLoadsFailing
+        expr: |
+          sum by (job, cache) (rate(holdfast_cache_loads_failed_total[5m]))
+            > 0.05 * sum by (job, cache) (rate(holdfast_cache_loads_total[5m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 5 % of the loads of the cache {{ $labels.cache }} fail or time out. Look at its source.
+
+      # A good hit ratio differs from cache to cache, so each is compared with its own past.
+      - alert: HoldfastCacheHitRatioDropped
+        expr: |
+          sum by (job, cache) (rate(holdfast_cache_misses_total[5m])) / (sum by (job, cache) (rate(holdfast_cache_reads_total[5m])) > 1)
+            > 0.2 + sum by (job, cache) (rate(holdfast_cache_misses_total[6h] offset 15m)) / sum by (job, cache) (rate(holdfast_cache_reads_total[6h] offset 15m))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The hit ratio of the cache {{ $labels.cache }} has dropped by over 20 points. Look for a full or flushed server.
+
       - alert: HoldfastAlertRaised
         expr: max by (job, alert) (holdfast_alert_raised) > 0
         labels: { severity: warning }

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { election, lock, semaphore } from '../../src/coordination/index.ts'
+import { cache, lru } from '../../src/data/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import { job } from '../../src/jobs/index.ts'
 import { flawsOnPhone, keepPicture, openBrowser, openPage } from './browser.ts'
@@ -15,6 +16,7 @@ import { nodeOn, servedConsole } from './stored-work.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-health-'))
 const app = nodeOn(sqlite(`${folder}/billing.db`))
+const host = nodeOn(sqlite(`${folder}/billing.db`))
 const exporting = job(app, 'export')
 let [browser, served, open, page, worker] = []
 
@@ -37,7 +39,7 @@ beforeAll(async () => {
     execArgv: [],
   })
   await once(worker, 'message')
-  served = await servedConsole(nodeOn(sqlite(`${folder}/billing.db`)))
+  served = await servedConsole(host)
   browser = await openBrowser()
   open = await openPage(browser, served.url)
   page = open.page
@@ -127,6 +129,57 @@ it('shows the locks and leaders of a process that is not inspectable, and evicts
   expect((await invoices.inspect(oddKey)).holders).toEqual([])
   await Promise.all(permits.map((permit) => permit.release()))
   expect(open.complaints).toEqual([])
+})
+
+it('shows a cache with its hot keys, and removes a key and a tag', async () => {
+  let version = 1
+  const prices = cache(host, 'prices', {
+    freshMs: 3_600_000,
+    timeoutMs: 120_000,
+    near: lru({ entriesMax: 10 }),
+    async load(_, { addTags }) {
+      addTags(['sale'])
+      return version
+    },
+  })
+  const read = () => prices.getAll([oddKey, 'kelp-soap'])
+  for (let count = 0; count < 4; count += 1) await read()
+  await page.locator('nav [data-page=caches]').click()
+  await see('75.0%')
+  await picture('caches')
+  for (let count = 0; count < 4; count += 1) await read()
+  await follow('prices')
+  await see(shownKey)
+  await see('closed: in use')
+
+  async function remove(name, within, notice): Promise<void> {
+    await within.getByRole('button', { name }).click()
+    await page.getByRole('dialog').getByRole('button', { name }).click()
+    await page.getByText(notice).waitFor()
+  }
+  await picture('cache')
+  await read()
+  version = 2
+  await remove('Remove key', page.locator('tr', { hasText: shownKey }), /key .* was removed/)
+  expect(await read()).toEqual([2, 1])
+  await page.getByRole('textbox', { name: 'Key or tag' }).fill('sale')
+  await remove('Remove tag', page, /tag .* was removed/)
+  expect(await read()).toEqual([2, 2])
+  await go('actions')
+  await page
+    .locator('tr', { hasText: `prices ${shownKey}` })
+    .getByText('on-call')
+    .waitFor()
+  expect(open.complaints).toEqual([])
+})
+
+it('keeps the keys of a cache and their removal from viewers', async () => {
+  const instance = host.runtime.identity.process
+  for (const name of ['caches/hot-keys/list', 'caches/delete-key', 'caches/delete-tag']) {
+    const data = { instance, name, input: { name: 'prices', id: 'sale' }, timeoutMs: 30_000 }
+    const response = await page.request.post(`${served.url}support?api=ask`, { data })
+    expect(await response.json()).toMatchObject({ error: { code: 'forbidden' } })
+  }
 })
 
 it('says so when the store cannot be read', async () => {

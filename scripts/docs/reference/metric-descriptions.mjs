@@ -61,12 +61,15 @@ export const metricSections = {
     idempotentReplays: 'Repeated requests that got the stored response.',
   },
   'Caches and sessions': {
+    cacheReads: 'Reads of a key: the sum of the three kinds of hit and the misses.',
     cacheNearHits: 'Reads that the in-process tier served.',
     cacheSharedHits:
       'Reads that found a fresh value, or a cached "not found", in the shared store.',
     cacheStaleHits: 'Reads that found a value past `freshMs`, but within `staleMs`.',
     cacheMisses: 'Reads that found no usable value.',
     cacheLoads: 'Calls of `load`. Concurrent misses of a key share one.',
+    cacheLoadsFailed:
+      'Loads that threw or timed out, also while waiting for a slot. Refusals and abandoned loads do not count.',
     cacheLoadMs: 'The duration of a successful load, including its wait for a `concurrency` slot.',
     cacheAgeMs: 'The age of values read from the shared store, for a sample of the hits.',
     cacheEvictions: 'Entries that the in-process tier evicted.',

@@ -3,6 +3,7 @@
  */
 
 import { type JSX, render } from 'preact'
+import { CachePage, Caches } from './caches/caches.tsx'
 import { Compute } from './compute/compute.tsx'
 import { type ConsoleView, connection, openSession, session, view } from './data/view.ts'
 import { OpenForm } from './forms/buttons.tsx'
@@ -58,6 +59,7 @@ const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
   queues: [Queues, QueuePage],
   transactions: [Transactions, TransactionPage],
   locks: [Locks],
+  caches: [Caches, CachePage],
   shards: [Shards],
   compute: [Compute],
   traces: [Traces, TracePage],

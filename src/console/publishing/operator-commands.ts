@@ -1,16 +1,19 @@
 /**
- * An operator's commands on a node: parked transactions, rollouts, jobs, quarantines, dead letters, configuration, leases, consumers and services.
+ * An operator's commands on a node: parked transactions, rollouts, jobs, quarantines, dead letters, configuration, leases, caches, consumers and services.
  * Each uses the feature's own methods, with their checks. A feature is loaded when its command is first run.
  */
 import type { Configuration } from '../../coordination/configuration/configuration.ts'
 import type { Candidate } from '../../coordination/election/candidate.ts'
+import type { Cache } from '../../data/cache/cache.ts'
+import { reservedPrefix } from '../../data/cache/entries/keys.ts'
+import { readHotKeys, type WithHotKeys } from '../../data/cache/monitoring/section.ts'
 import { InvalidArgumentError, refuse } from '../../errors.ts'
 import type { Queue } from '../../messaging/queue/queue.ts'
 import { requireList, requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { Durable } from '../../ports/durable.ts'
 import type { HoldfastNode, Pausable } from '../../ports/node.ts'
 import { evictLease } from '../work/locks/reader.ts'
-import type { DeadLetterSummary, NodeInfo } from './sections.ts'
+import type { DeadLetterSummary, ListedHotKey, NodeInfo } from './sections.ts'
 
 type Commands = Readonly<Record<string, (node: HoldfastNode, input: never) => Promise<unknown>>>
 
@@ -32,6 +35,13 @@ const readCommands: Commands = {
     }
     throw refuse('this dead letter is no longer there')
   },
+  async 'caches/hot-keys/list'(node, { name }: { readonly name: string }) {
+    const hotKeys = requirePart<WithHotKeys>(node, 'cache', name)[readHotKeys]()
+    return hotKeys.map(({ key, reads }): ListedHotKey => {
+      const isDigest = key.startsWith(reservedPrefix)
+      return { key: isDigest ? key.slice(key.lastIndexOf(':') + 1) : key, isDigest, reads }
+    })
+  },
   async 'configurations/read'(node, { name }: { readonly name: string }) {
     const { seenValuesOf } = await import('../../coordination/configuration/configuration.ts')
     const part = requirePart<Configuration<unknown>>(node, 'configuration', name)
@@ -49,6 +59,10 @@ const pauseCommand =
 const writeCommands: Commands = {
   'consumers/pause': pauseCommand('consumer'),
   'services/pause': pauseCommand('service'),
+  'caches/delete-key': (node, { name, id }: { name: string; id: string }) =>
+    requirePart<Cache<unknown, unknown>>(node, 'cache', name).delete(id),
+  'caches/delete-tag': (node, { name, id }: { name: string; id: string }) =>
+    requirePart<Cache<unknown, unknown>>(node, 'cache', name).deleteTag(id),
   async 'elections/resign'(node, { name, token }: { name: string; token: string }) {
     if (!requirePart<Candidate>(node, 'candidate', name).resign(token))
       throw refuse('that term has ended already')

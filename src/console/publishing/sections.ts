@@ -56,3 +56,12 @@ export interface DeadLetterSummary {
   readonly diedAtMs: number
   readonly position: string
 }
+
+/** The command `caches/hot-keys/list` returns these, for the last 30 to 60 seconds. */
+export interface ListedHotKey {
+  readonly key: string
+  /** The cache knows only the digest of a key that is too long or unusual to be stored. */
+  readonly isDigest: boolean
+  /** An estimate from samples. */
+  readonly reads: number
+}

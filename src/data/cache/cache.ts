@@ -20,7 +20,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { replicatedStoreOpener } from '../keyspace/cache-option.ts'
-import { type Counts, createCacheContext, releaseMs } from './context.ts'
+import { createCacheContext, releaseMs } from './context.ts'
 import { createCleanup } from './entries/cleanup.ts'
 import { type CacheKey, reservedPrefix, toKeyText, toStoredKey } from './entries/keys.ts'
 import { createReader } from './entries/reader.ts'
@@ -33,6 +33,8 @@ import { createInvalidations, type Invalidations } from './invalidations.ts'
 import { createLoader } from './loader.ts'
 import { batchKeysMax } from './loads/batches.ts'
 import { createCoherentStore } from './mesi/coherent-store.ts'
+import type { Counts } from './monitoring/counters.ts'
+import { type CacheSection, readHotKeys, type WithHotKeys } from './monitoring/section.ts'
 import { createNearTier } from './near-tier.ts'
 import {
   type CacheOptions,
@@ -206,7 +208,7 @@ export function cache(
 function createCachePart<Value>(
   node: HoldfastNode,
   settings: Settings<Value>,
-): Cache<Value, undefined> & Part {
+): Cache<Value, undefined> & Part & WithHotKeys {
   const { runtime, observer } = node
   const { name, timeoutMs, concurrency } = settings
   const subject = `the cache "${name}"`
@@ -274,7 +276,14 @@ function createCachePart<Value>(
   })
   const outbox: Invalidations = createInvalidations(context, drop, discard)
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
-  const unpublish = observer.snapshot(`caches/${name}`, stats)
+  const unpublish = observer.snapshot(
+    `caches/${name}`,
+    (): CacheSection => ({
+      ...stats(),
+      recent: counters.recent.figures(),
+      servers: shared.servers(),
+    }),
+  )
   const keySubject = `key of the cache "${name}"`
   const getSubject = `get() of the cache "${name}"`
 
@@ -333,6 +342,7 @@ function createCachePart<Value>(
     deleteTag: (tag) => calls.run(() => writer.deleteTag(tag)),
     clear: () => calls.run(writer.clear),
     stats,
+    [readHotKeys]: counters.recent.hotKeys,
     getAll,
     // The deletion has succeeded even if the old entry cannot be checked. The shared tier reports a failure.
     delete: (key) =>

@@ -117,7 +117,7 @@ export function createNearTier<Value>(
         (tagTombstones && hasDeletedTag(entry))
       )
         return void entries.delete(key)
-      counters.forUpdate().nearHits += 1
+      counters.forRead(key).nearHits += 1
       return typeof entry.result === 'string' ? decode(entry.result) : entry.result
     },
     set(key, value, text, untilMs, requestedAt, requestedMs = Number.NEGATIVE_INFINITY, unstored) {

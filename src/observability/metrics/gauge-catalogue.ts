@@ -20,6 +20,8 @@ export interface GaugeSection {
 
 const gauge = (name: string, help: string, of: Gauge['of']): Gauge => ({ name, help, of })
 const oldest = ({ oldestMs }: Fields): number => Number(oldestMs) / 1_000
+const failingServers = ({ servers }: Fields): number | undefined =>
+  (servers as readonly Fields[] | undefined)?.filter(({ state }) => state !== 'closed').length
 const jobStates = ['delayed', 'waiting', 'running', 'compensating', 'parked', 'failed']
 const messageStates = ['ready', 'delayed', 'inFlight', 'blocked', 'dead']
 
@@ -85,6 +87,14 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
   locks: {
     aggregator: 'sum',
     gauges: [gauge('leases_held', 'Leases that this process holds.', (locks) => locks.total)],
+  },
+  caches: {
+    label: 'cache',
+    aggregator: 'sum',
+    gauges: [
+      gauge('cache_near_entries', 'Entries in the in-process tier.', (of) => of.nearEntries),
+      gauge('cache_servers_failing', 'Servers whose circuit is open or half-open.', failingServers),
+    ],
   },
   alerts: {
     label: 'alert',

@@ -39,6 +39,28 @@ tests:
           - { labels: '{alertname="HoldfastProcessDown"}', value: 1 }
           - { labels: '{alertname="HoldfastMetricsAbsent"}', value: 1 }
 
+  - name: caches
+    interval: 1m
+    input_series:
+      - { series: holdfast_process_resident_bytes, values: 1x50 }
+      - { series: 'holdfast_cache_reads_total{cache="prices"}', values: 0+1000x50 }
+      - { series: 'holdfast_cache_misses_total{cache="prices"}', values: 0+100x30 3500+500x19 }
+      - { series: 'holdfast_cache_loads_total{cache="prices"}', values: 0+100x30 3500+500x19 }
+      - { series: 'holdfast_cache_loads_failed_total{cache="prices"}', values: 0+1x30 80+50x19 }
+      - { series: 'holdfast_cache_servers_failing{cache="prices"}', values: 0x30 1x19 }
+      - { series: 'holdfast_cache_reads_total{cache="always-cold"}', values: 0+1000x50 }
+      - { series: 'holdfast_cache_misses_total{cache="always-cold"}', values: 0+900x50 }
+      - { series: 'holdfast_cache_reads_total{cache="idle"}', values: 7x50 }
+      - { series: 'holdfast_cache_servers_failing{cache="idle"}', values: 1x50 }
+    promql_expr_test:
+      - { eval_time: 30m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
+      - eval_time: 45m
+        expr: count by (alertname, cache) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastCacheServerFailing", cache="prices"}', value: 1 }
+          - { labels: '{alertname="HoldfastCacheLoadsFailing", cache="prices"}', value: 1 }
+          - { labels: '{alertname="HoldfastCacheHitRatioDropped", cache="prices"}', value: 1 }
+
   - name: jobs, workflows and schedules
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { DatabaseSync } from '@photostructure/sqlite'
 import { holdfast } from 'holdfast'
 import { lock } from 'holdfast/coordination'
+import { cache, lru } from 'holdfast/data'
 import { mariadb } from 'holdfast/drivers/mariadb'
 import { postgres } from 'holdfast/drivers/postgres'
 import { sqlite } from 'holdfast/drivers/sqlite'
@@ -125,7 +126,15 @@ engineSuite('postgres', 'metrics on Postgres', () => {
     await calls.fail(undefined).catch(() => {})
     await orders.send(1)
     await order.run(1, { id: 'one' })
+    const load = async (key) => (key === 'bad' ? Promise.reject(new Error('planted')) : key)
+    const caches = [
+      cache(node, 'near', { load, freshMs: 600_000, near: lru({ entriesMax: 10 }) }),
+      cache(node, 'shared', { load, freshMs: 600_000 }),
+      cache(node, 'stale', { load, freshMs: 1, staleMs: 600_000 }),
+    ]
+    await expect(caches[0].get('bad')).rejects.toThrow()
     const missing = async () => {
+      for (const each of caches) await each.get('key')
       // Taken again if a stall of the machine has ended it before its first renewal.
       await lock(node, 'renewed', { ttlMs: 2_000 }).tryAcquire('key')
       return missingIn(await registry.metrics())

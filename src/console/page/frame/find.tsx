@@ -1,5 +1,5 @@
 /**
- * Ctrl K: finds any page, process, queue, transaction or lock by its name, and asks the store for work with this id or tag.
+ * Ctrl K: finds any page, process, queue, cache, transaction or lock by its name, and asks the store for work with this id or tag.
  */
 
 import { type Signal, signal } from '@preact/signals'
@@ -9,6 +9,7 @@ import { anyStatus } from '../../work/search/report.ts'
 import { parseTag } from '../../work/search/tag-text.ts'
 import type { FindResult } from '../../work/stored-work.ts'
 import type { WorkEntry } from '../../work/types.ts'
+import { selectCaches } from '../caches/cache-list.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { session, view } from '../data/view.ts'
 import { selectLocks } from '../locks/lock-list.ts'
@@ -45,6 +46,7 @@ function listTargets(now: ConsoleView): readonly Match[] {
     ...now.processes.map(
       ({ instance }) => [instance, 'process', hrefOf('processes', instance)] as const,
     ),
+    ...selectCaches(now).map(({ name }) => [name, 'cache', hrefOf('caches', name)] as const),
     ...selectQueues(now).map(({ name }) => [name, 'queue', hrefOf('queues', name)] as const),
     ...selectTransactions(now).map(
       ({ id, key, name }) => [id, name, hrefOf('transactions', key)] as const,

@@ -26,8 +26,9 @@ const usageRules: Readonly<Partial<Record<NavItem['page'], UsageRule>>> = {
   outboxes: { kinds: ['outbox'] },
   'half-messages': { kinds: ['half-message'] },
   locks: { published: ['locks', 'waiters', 'raft/'] },
+  caches: { published: ['caches/'] },
   services: {
-    published: ['rpc', 'serving/', 'upstreams/', 'discovery/', 'policies/', 'limits/', 'caches/'],
+    published: ['rpc', 'serving/', 'upstreams/', 'discovery/', 'policies/', 'limits/'],
   },
   routes: { published: ['gateway/'] },
   shards: { published: ['shards/'] },

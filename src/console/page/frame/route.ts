@@ -19,6 +19,7 @@ export interface NavItem {
     | 'webhooks'
     | 'outboxes'
     | 'half-messages'
+    | 'caches'
     | 'compute'
     | 'queues'
     | 'transactions'
@@ -50,6 +51,7 @@ export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
   { page: 'outboxes', name: 'Outboxes', key: 'u', stored: 'outbox' },
   { page: 'half-messages', name: 'Half messages', key: 'i', stored: 'half-message' },
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
+  { page: 'caches', name: 'Caches', key: 'k' },
   { page: 'services', name: 'Services', key: 's' },
   { page: 'routes', name: 'Routes', key: 'e' },
   { page: 'shards', name: 'Shards', key: 'd' },

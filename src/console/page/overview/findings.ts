@@ -4,6 +4,7 @@
  */
 
 import type { WorkRef } from '../../work/types.ts'
+import { isFailing, selectCaches } from '../caches/cache-list.ts'
 import { latestBySection, listReadErrors, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { selectCluster } from '../locks/lock-list.ts'
@@ -46,6 +47,7 @@ export function collectFindings(view: ConsoleView): readonly Finding[] {
     ...selectProcesses(view).flatMap((item) => checkProcess(item, view.nowMs)),
     ...checkServices(view),
     ...checkBreakers(view),
+    ...checkCaches(view),
     ...checkAlerts(view),
     ...checkRefusals(view),
     ...checkTransactions(view),
@@ -174,6 +176,22 @@ function checkBreakers(view: ConsoleView): readonly Finding[] {
       why: `Calls are refused at ${openAt.join(', ')} until probe calls succeed.`,
       at: ['services'],
     }))
+}
+
+function checkCaches(view: ConsoleView): readonly Finding[] {
+  return selectCaches(view).flatMap(({ name, servers }): Finding[] => {
+    const failing = servers.filter(isFailing).length
+    if (failing === 0) return []
+    return [
+      {
+        tone: 'warn',
+        hurt: [formatCount(failing), 'failing'],
+        title: `The cache ${name} cannot use ${servers.length === 1 ? 'its server' : `${failing} of its ${servers.length} servers`}`,
+        why: 'Reads bypass a failing server, so more of them reach the source.',
+        at: ['caches', name],
+      },
+    ]
+  })
 }
 
 function checkAlerts(view: ConsoleView): readonly Finding[] {

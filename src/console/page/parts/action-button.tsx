@@ -13,7 +13,7 @@ interface Action extends Confirmation {
   readonly command: string
   readonly input: object
   /** The notice afterwards. */
-  readonly done: string
+  readonly done: string | ((output: unknown) => string)
 }
 
 export function ActionButton({
@@ -26,7 +26,8 @@ export function ActionButton({
   if (!mayAct() || !view.value || findInstance(view.value, command, [instance]) === undefined)
     return null
   async function run(): Promise<void> {
-    if (await showDialog(question)) await act(instance, command, input, () => done)
+    if (await showDialog(question))
+      await act(instance, command, input, typeof done === 'string' ? () => done : done)
   }
   return (
     <button type="button" class={question.hard ? 'danger' : ''} onClick={() => void run()}>

@@ -51,8 +51,8 @@ export function createReader<Value>(
     !(error instanceof ClosedError) &&
     outcomeOf(error) !== 'invalid'
 
-  function countHit({ staleMs, retainMs }: Entry<Value>, leftMs: number): void {
-    const counts = counters.forUpdate()
+  function countHit(storedKey: string, { staleMs, retainMs }: Entry<Value>, leftMs: number): void {
+    const counts = counters.forRead(storedKey)
     if ((counts.sharedHits + counts.staleHits) % ageSampling === 0) {
       observer.measure('cacheAgeMs', retainMs - leftMs, { cache: name })
     }
@@ -82,7 +82,7 @@ export function createReader<Value>(
         const entry = decoded instanceof Promise ? await decoded : decoded
         const leftMs = Math.min(response.leftMs, entry.retainMs)
         if (leftMs >= entry.expiredMs) {
-          countHit(entry, leftMs)
+          countHit(storedKey, entry, leftMs)
           if (leftMs <= entry.refreshMs)
             loads?.refresh(key, storedKey, entry.refreshMs, response.hasOthers)
           near?.set(
@@ -104,7 +104,7 @@ export function createReader<Value>(
     } finally {
       end?.()
     }
-    counters.forUpdate().misses += 1
+    counters.forRead(storedKey).misses += 1
     if (!find) return undefined
     const { text, endsMs, currentAt, currentAtMs, unstored } = await find(
       key,

@@ -2,6 +2,7 @@
  * Calls `load` and `loadAll` within the time limit and the concurrency limit of the cache.
  */
 import { throwIfRefusal } from '../../../errors/inner-outcome.ts'
+import { isRefusal } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
 import type { ExecuteOptions } from '../../../resilience/executor.ts'
 import { timeoutExecutor } from '../../../resilience/timeout.ts'
@@ -49,7 +50,8 @@ export function createSourceCalls<Value>(
   ): Promise<Result> {
     const keys = requests.map(({ key }) => key)
     const isRefresh = requests.every((request) => request.isRefresh)
-    return timed.execute((attempt) => {
+    const beganMs = runtime.clock.monotonicMs()
+    const loading = timed.execute((attempt) => {
       const signal = () => (stopped.aborted ? stopped : attempt.signal)
       function begin(): Promise<Result> {
         counters.forUpdate().loads += 1
@@ -59,6 +61,14 @@ export function createSourceCalls<Value>(
       }
       return limitCall(runtime, untilStopped, () => slots.run({ keys, isRefresh, signal }, begin))
     }, caller)
+    loading.then(
+      () => counters.recent.addLoad(runtime.clock.monotonicMs() - beganMs),
+      (error: unknown) => {
+        const isAbandoned = stopped.aborted || caller.signal?.aborted
+        if (!isAbandoned && !isRefusal(error)) counters.forUpdate().loadFailures += 1
+      },
+    )
+    return loading
   }
 
   function addTags(request: LoadRequest | undefined, tags: readonly string[]): void {
