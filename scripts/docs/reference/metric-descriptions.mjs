@@ -67,7 +67,7 @@ export const metricSections = {
       'Reads that found a fresh value, or a cached "not found", in the shared store.',
     cacheStaleHits: 'Reads that found a value past `freshMs`, but within `staleMs`.',
     cacheMisses: 'Reads that found no usable value.',
-    cacheLoads: 'Calls of `load`. Concurrent misses of a key share one.',
+    cacheLoads: 'Calls of `load` or `loadAll`. Concurrent misses of a key share one.',
     cacheLoadsFailed:
       'Loads that threw or timed out, also while waiting for a slot. Refusals and abandoned loads do not count.',
     cacheLoadMs: 'The duration of a successful load, including its wait for a `concurrency` slot.',
