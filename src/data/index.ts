@@ -19,6 +19,7 @@ export { type Cache, type CacheStats, cache } from './cache/cache.ts'
 export type { CacheKey } from './cache/entries/keys.ts'
 export { type Eviction, type EvictionOptions, lfu, lru } from './cache/eviction.ts'
 export type { FollowedChanges } from './cache/invalidation/follow-option.ts'
+export type { CacheSelection } from './cache/invalidation/selection.ts'
 export type {
   CacheLoadAllOptions,
   CacheLoadOptions,

@@ -28,7 +28,9 @@ import { createTags } from './entries/tags.ts'
 import { createWriter } from './entries/writer.ts'
 import { createEntryCodec } from './entry.ts'
 import { createFollowers } from './invalidation/follows.ts'
+import { createPending } from './invalidation/pending.ts'
 import { createRemoval } from './invalidation/removal.ts'
+import { type CacheSelection, resolveSelection } from './invalidation/selection.ts'
 import { createInvalidations, type Invalidations } from './invalidations.ts'
 import { createLoader } from './loader.ts'
 import { batchKeysMax } from './loads/batches.ts'
@@ -85,8 +87,11 @@ export interface Cache<Value, Miss, Input = Value> {
    * @throws {CapabilityMissingError} on memcached, and with `copies` or MESI.
    */
   clear(): Promise<void>
-  /** Removes the entry in all processes soon after your transaction commits, and only then. Requires `node.start()`. */
-  invalidate<Tx extends Transaction>(tx: Tx, key: CacheKey): Joined<Tx, void>
+  /**
+   * Removes one entry, or those of `{ keys, tags }`, in all processes soon after your transaction commits, and only then. Meanwhile
+   * this process reads them from the source, so it sees its own write. Requires `node.start()`.
+   */
+  invalidate<Tx extends Transaction>(tx: Tx, key: CacheKey | CacheSelection): Joined<Tx, void>
   /** Preloads up to 1_000_000 keys. It never overwrites a newer value, and stops at the first failure. */
   warm(keys: readonly CacheKey[], options?: WarmOptions): Promise<void>
   /** Returns the hits, misses and loads of this process. */
@@ -254,7 +259,8 @@ function createCachePart<Value>(
   const loads = settings.hasLoad
     ? createLoader(context, settings, { shared, entries, tags, cleanup, source, stopping })
     : undefined
-  const reader = createReader(context, settings, { shared, entries, tags, near, loads })
+  const pending = createPending(context, invalidateLocally)
+  const reader = createReader(context, settings, { shared, entries, tags, near, loads, pending })
   const requireOpen = (): void => lifecycle.stopping.throwIfAborted()
   const writer = createWriter(context, settings, {
     shared,
@@ -274,7 +280,7 @@ function createCachePart<Value>(
     remove,
     clear: writer.clear,
   })
-  const outbox: Invalidations = createInvalidations(context, drop, discard)
+  const outbox: Invalidations = createInvalidations(context, pending, remove, discard)
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
   const unpublish = observer.snapshot(
     `caches/${name}`,
@@ -347,7 +353,10 @@ function createCachePart<Value>(
     // The deletion has succeeded even if the old entry cannot be checked. The shared tier reports a failure.
     delete: (key) =>
       calls.run(async () => reader.isLive(await writer.take(keyText(key))).catch(() => true)),
-    invalidate: (tx, key) => outbox.write(tx, requireKey(key)),
+    invalidate(tx, selection) {
+      requireOpen()
+      return outbox.write(tx, resolveSelection(context, selection, requireKey))
+    },
     async warm(keys, options) {
       if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)
       const texts = Array.from(keys, keyText)

@@ -1,5 +1,5 @@
 /**
- * Transactional invalidation: a key is written to the outbox table in the user's transaction, and dropped after the commit.
+ * Transactional invalidation: keys and tags are written to the outbox table in the user's transaction, and dropped after the commit.
  * Drops need no order and may be repeated, so every process relays and none needs a lease.
  */
 
@@ -10,24 +10,33 @@ import {
 } from '../../messaging/outbox/database-identity.ts'
 import {
   deleteRows,
-  insertRow,
   outboxSchema,
   parseRow,
   selectOldest,
 } from '../../messaging/outbox/outbox-table.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import type {
+  Joined,
+  PartStatement,
+  SqlDialect,
+  Transaction,
+  TransactionPart,
+} from '../../ports/transaction.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import type { CacheContext, Timestamp } from './context.ts'
+import { tagPrefix } from './entries/keys.ts'
+import { findEnded } from './invalidation/ended-transactions.ts'
+import { callId, type Pending } from './invalidation/pending.ts'
+import type { Remove } from './invalidation/removal.ts'
 
 export interface Invalidations {
   /** An unusable database does not fail the start. `write` throws the error instead. */
   start(): Promise<void>
-  write<Tx extends Transaction>(tx: Tx, key: string): Joined<Tx, void>
+  write<Tx extends Transaction>(tx: Tx, storedKeys: readonly string[]): Joined<Tx, void>
   /** Relays all that is committed. */
   catchUp(): Promise<void>
   /** Relays what this process may have left. Never rejects. */
@@ -37,13 +46,36 @@ export interface Invalidations {
 /** Rows that a crashed process left are found within this time. */
 const idleMs = 5_000
 const batchMax = 100
+/** The poll interval while reads bypass the cache. */
+const pendingMs = 500
+/** Most calls are relayed sooner, and their transaction need not be looked up. */
+const lookUpAfterMs = 20
+
+/** Inserts nothing in a database with another identity. */
+function insertKeys(
+  dialect: SqlDialect,
+  outbox: string,
+  [at, count]: Timestamp,
+  keys: readonly string[],
+  identity: string,
+): PartStatement {
+  const list = keys.map(() => 'SELECT ? AS message').join(' UNION ALL ')
+  const returning =
+    dialect === 'postgres' ? ' RETURNING CAST(txid_current() AS text) AS transaction' : ''
+  return {
+    text: `INSERT INTO holdfast_outbox (outbox, target, id, message, at)
+      SELECT ?, 'cache', ?, message, ? FROM holdfast_database, (${list}) AS listed WHERE one = 1 AND id = ?${returning}`,
+    values: [outbox, String(count), at, ...keys, identity],
+  }
+}
 
 export function createInvalidations(
   { node, name, stopped, timestamp }: CacheContext,
-  drop: (keys: readonly string[]) => Promise<void>,
+  pending: Pending,
+  remove: Remove,
   discard: ((key: string, upTo: Timestamp) => Promise<void>) | undefined,
 ): Invalidations {
-  const { timers } = node.runtime
+  const { clock, timers } = node.runtime
   const path = `cache:${JSON.stringify([node.namespace, name])}`
   const wakes = notifier(timers)
   const commits = commitWakes(timers, wakes.notify)
@@ -64,21 +96,33 @@ export function createInvalidations(
       parseRow,
     )
     if (rows.length === 0) return 0
-    await Promise.all(rows.map(({ message, at, id }) => discard?.(message, [at, Number(id)])))
-    await drop(rows.map(({ message }) => message))
+    const ofEntries = rows.filter(({ message }) => !message.startsWith(tagPrefix))
+    await Promise.all(ofEntries.map(({ message, at, id }) => discard?.(message, [at, Number(id)])))
+    await remove(rows.map(({ message }) => message))
+    for (const { message, at, id } of rows) pending.settle(callId([at, Number(id)]), [message])
     await database.run(deleteRows(database.dialect, path, rows))
     return rows.length
   }
   async function relay(database: DatabaseStore): Promise<void> {
-    for (let count = batchMax; count === batchMax; ) {
-      count = await relaying.track(relayBatch(database)).catch(() => 0)
-    }
+    while ((await relaying.track(relayBatch(database))) === batchMax);
+  }
+  /** Ends the bypass for calls that were rolled back, or relayed by another process. */
+  async function settleEnded(database: DatabaseStore): Promise<void> {
+    const beforeMs = clock.monotonicMs() - lookUpAfterMs
+    const calls = [...pending.calls.values()].filter(({ calledMs }) => calledMs <= beforeMs)
+    if (calls.length === 0) return
+    const ended = await relaying.track(findEnded(database, path, calls))
+    if (ended.length > 0) await relay(database)
+    for (const { id } of ended) pending.settle(id)
   }
   async function runRelay(database: DatabaseStore): Promise<void> {
     while (!stopped.aborted) {
       wakes.clear()
       await relay(database)
-      await wakes.wait({ timeoutMs: idleMs, signal: stopped, background: true })
+        .then(() => settleEnded(database))
+        .catch(() => {}) // `relaying` reports it
+      const timeoutMs = pending.calls.size > 0 ? pendingMs : idleMs
+      await wakes.wait({ timeoutMs, signal: stopped, background: true })
     }
     commits.stop()
   }
@@ -96,10 +140,10 @@ export function createInvalidations(
         startError = error
       }
     },
-    write: (tx, key) =>
+    write: (tx, keys) =>
       join(
         tx,
-        function* (): TransactionPart<void> {
+        function* (dialect): TransactionPart<void> {
           if (!opened) {
             throw (
               startError ??
@@ -108,11 +152,19 @@ export function createInvalidations(
               )
             )
           }
-          const [at, count] = timestamp()
-          const row = { target: 'cache', id: String(count), message: key, at }
-          const { changed } = yield insertRow(path, row, opened.identity.id)
-          if (changed === 0) {
-            throw opened.identity.mismatch(`so ${subject} would have no effect`)
+          for (let from = 0; from < keys.length; from += batchMax) {
+            const [now, some] = [timestamp(), keys.slice(from, from + batchMax)]
+            const { rows, changed } = yield insertKeys(dialect, path, now, some, opened.identity.id)
+            if (changed === 0) {
+              throw opened.identity.mismatch(`so ${subject} would have no effect`)
+            }
+            const transaction = dialect === 'sqlite' ? tx : rows[0]?.transaction
+            pending.add({
+              id: callId(now),
+              keys: new Set(some),
+              calledMs: clock.monotonicMs(),
+              transaction,
+            })
           }
           hasWritten = true
           commits.onWrite()
@@ -123,7 +175,7 @@ export function createInvalidations(
       while (opened && (await relayBatch(opened.database)) === batchMax);
     },
     async drain() {
-      if (opened && hasWritten) await relay(opened.database)
+      if (opened && hasWritten) await relay(opened.database).catch(() => {})
     },
   }
 }

@@ -1,10 +1,12 @@
 /** Table changes on MySQL and MariaDB. */
+
 import { createPool } from 'mysql2/promise'
 import { beforeAll, expect, it } from 'vitest'
 import { mysql } from '../../../src/drivers/mysql/index.ts'
 import type { mariadbServer } from '../../../src/testing/engines/index.ts'
 import { commonCases, serverCases } from './cases.ts'
 import { createTable, define, eventually, type Place } from './fixture.ts'
+import { invalidateCases } from './invalidate-cases.ts'
 
 export function mysqlCases(startServer: typeof mariadbServer): void {
   const place = {} as Place
@@ -27,6 +29,7 @@ export function mysqlCases(startServer: typeof mariadbServer): void {
   })
   commonCases(place)
   serverCases(place)
+  invalidateCases(place)
 
   async function urlOfUser(name: string, ...grants: string[]): Promise<string> {
     await place.run(`CREATE USER ${name}@'127.0.0.1'`)

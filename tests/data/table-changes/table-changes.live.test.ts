@@ -1,4 +1,5 @@
 /** Table changes on SQLite and Postgres. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
 import { commonCases, serverCases } from './cases.ts'
 import { createTable, define, eventually, type Place, startPrices } from './fixture.ts'
+import { invalidateCases } from './invalidate-cases.ts'
 
 describe('on SQLite', () => {
   const place = {} as Place
@@ -31,6 +33,7 @@ describe('on SQLite', () => {
     }
   })
   commonCases(place)
+  invalidateCases(place, () => new DatabaseSync(place.url))
 
   it('sees the rows that REPLACE deletes, and keeps the results of statements', async () => {
     const table = await createTable(
@@ -69,6 +72,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'on Postgres', () =>
   })
   commonCases(place)
   serverCases(place)
+  invalidateCases(place)
 
   it('sees writers with few privileges and other settings, and TRUNCATE', async () => {
     await createTable(place)

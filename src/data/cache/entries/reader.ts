@@ -7,6 +7,7 @@ import type { CacheAnswer } from '../../../ports/data/cache-store.ts'
 import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
 import type { CacheContext } from '../context.ts'
 import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
+import type { Pending } from '../invalidation/pending.ts'
 import type { Loader } from '../loader.ts'
 import type { LoadResult } from '../loads/fills.ts'
 import type { NearTier } from '../near-tier.ts'
@@ -31,7 +32,10 @@ interface ReaderParts<Value> {
   readonly tags: Tags
   readonly near: NearTier<Value> | undefined
   readonly loads: Loader | undefined
+  readonly pending: Pending
 }
+
+type Finder = Pick<Loader, 'find' | 'bypass'>
 
 /** The age of a value is sampled once in this many shared hits. */
 const ageSampling = 64
@@ -39,7 +43,7 @@ const ageSampling = 64
 export function createReader<Value>(
   { node, name, stopped, calls, counters, tick }: CacheContext,
   { concurrency, loadAll, coherence, version = 1 }: Settings<Value>,
-  { shared, entries, tags, near, loads }: ReaderParts<Value>,
+  { shared, entries, tags, near, loads, pending }: ReaderParts<Value>,
 ): Reader<Value> {
   const { runtime, observer } = node
   const select = (answer: CacheAnswer): VersionAnswer => selectVersion(answer, version)
@@ -66,17 +70,19 @@ export function createReader<Value>(
     storedKey: string,
     signal: AbortSignal | undefined,
     batched?: Promise<CacheAnswer>,
-    find = loads?.find,
+    finder: Finder | undefined = loads,
   ): Promise<Value | undefined> {
     const requestedAt = tick()
     const requestedMs = runtime.clock.monotonicMs()
     const end = batched ? undefined : calls.begin()
     let isDecoding = false
+    let isBypassed = pending.hasKey(storedKey)
     try {
       let response = select(await (batched ?? untilAborted(shared.read(storedKey), signal)))
       if (!batched && hasTags(response.value))
         response = (await untilAborted(tags.filter([response]), signal))[0] as CacheAnswer
-      if (response.value !== undefined) {
+      isBypassed ||= pending.hasTagOf(response.value, requestedAt)
+      if (response.value !== undefined && !isBypassed) {
         isDecoding = true
         const decoded = entries.decode(response.value)
         const entry = decoded instanceof Promise ? await decoded : decoded
@@ -105,29 +111,32 @@ export function createReader<Value>(
       end?.()
     }
     counters.forRead(storedKey).misses += 1
-    if (!find) return undefined
-    const { text, endsMs, currentAt, currentAtMs, unstored } = await find(
-      key,
-      storedKey,
-      requestedAt,
-      signal,
-    )
+    if (!finder) return undefined
+    const found = isBypassed ? undefined : await finder.find(key, storedKey, requestedAt, signal)
+    if (!found || pending.hasKey(storedKey) || pending.hasTagOf(found.text, requestedAt)) {
+      const { text } = await finder.bypass(key, storedKey, requestedAt, signal)
+      return (await entries.decode(text)).value
+    }
+    const { text, endsMs, currentAt, currentAtMs, unstored } = found
     const { value, refreshMs } = await entries.decode(text)
     near?.set(storedKey, value, text, endsMs - refreshMs, currentAt, currentAtMs, unstored)
     return value
   }
 
   /** Without `loadAll`, loads `concurrency` keys at a time, so that the later keys of a long list do not time out while they wait. */
-  function findInTurns({ find }: Loader, signal: AbortSignal | undefined): Loader['find'] {
+  function findInTurns(loader: Loader, signal: AbortSignal | undefined): Finder {
     const chains: Promise<LoadResult>[] = []
     let count = 0
-    return (...request) => {
-      const index = count++ % (loadAll ? readsMax : concurrency)
-      const begin = () =>
-        signal?.aborted ? Promise.reject(abortedWaitError(signal)) : find(...request)
-      chains[index] = chains[index]?.then(begin) ?? begin()
-      return chains[index]
-    }
+    const inTurn =
+      (find: Loader['find']): Loader['find'] =>
+      (...request) => {
+        const index = count++ % (loadAll ? readsMax : concurrency)
+        const begin = () =>
+          signal?.aborted ? Promise.reject(abortedWaitError(signal)) : find(...request)
+        chains[index] = chains[index]?.then(begin) ?? begin()
+        return chains[index]
+      }
+    return { find: inTurn(loader.find), bypass: inTurn(loader.bypass) }
   }
 
   const readPage: Reader<Value>['readAll'] = (keys, signal) => {
@@ -137,12 +146,12 @@ export function createReader<Value>(
     const answers = calls.run(() =>
       shared.readAll(missing).then((all) => tags.filter(all.map(select))),
     )
-    const find = loads && findInTurns(loads, signal)
+    const finder = loads && findInTurns(loads, signal)
     const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
     let next = 0
     const values = keys.map(
       ([key, storedKey], index) =>
-        hits[index] ?? read(key, storedKey, undefined, answerAt(next++), find),
+        hits[index] ?? read(key, storedKey, undefined, answerAt(next++), finder),
     )
     return untilAborted(Promise.all(values), signal)
   }
