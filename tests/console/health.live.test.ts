@@ -113,12 +113,14 @@ it('shows the locks and leaders of a process that is not inspectable, and evicts
     bank.acquire('acme'),
     bank.acquire('acme'),
   ])
+  const waiting = lock(host, 'invoice').run(oddKey, () => {})
   const store = await app.port('leases')
   await store.acquire({ name: 'outbox/orders', ttlMs: 600_000, attemptId: 'relay' })
   const row = page.locator('[data-lock^="lock/invoice"]')
   await row.getByText(`invoice/${shownKey}`).waitFor()
   await row.getByText(app.runtime.identity.process).waitFor()
   await page.getByRole('table', { name: 'Elections' }).getByText('reports').waitFor()
+  await page.getByRole('table', { name: 'Locks with waiters' }).getByText(shownKey).waitFor()
   await see('(1 hidden)')
   await picture('stored-locks')
   await page.getByRole('checkbox').check()
@@ -126,7 +128,7 @@ it('shows the locks and leaders of a process that is not inspectable, and evicts
   await row.getByRole('button', { name: 'Take away' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Take away' }).click()
   await page.getByText(/was taken from/).waitFor()
-  expect((await invoices.inspect(oddKey)).holders).toEqual([])
+  await waiting
   await Promise.all(permits.map((permit) => permit.release()))
   expect(open.complaints).toEqual([])
 })

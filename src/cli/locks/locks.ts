@@ -13,7 +13,7 @@ import { readBusyLocks, readLockNames } from '../../console/work/locks/reader.ts
 import { createStoredLocks } from '../../console/work/locks/stored-locks.ts'
 import type { Eviction, StoredLock } from '../../console/work/locks/types.ts'
 import { visibleText } from '../../console/work/visible-text.ts'
-import { escapedKeyPrefix } from '../../coordination/lock/key-path.ts'
+import { escapedKeyPrefix, toKeyText, toStoredKey } from '../../coordination/lock/key-path.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
@@ -91,7 +91,10 @@ export function list(request: ListRequest, name: string | undefined): Promise<nu
 async function find(node: HoldfastNode, { kind, name, key }: KeyRequest): Promise<StoredLock[]> {
   requireText('NAME', name, 512)
   const prefix = escapedKeyPrefix(name)
-  const path = key === undefined ? prefix.slice(0, -1) : prefix + key
+  const path =
+    key === undefined
+      ? prefix.slice(0, -1)
+      : prefix + toStoredKey(node.runtime, toKeyText(name, key))
   if (kind === 'internal') return readBusyLocks(node, [key === undefined ? name : path])
   const kinds = kind === undefined ? lockKinds.filter((each) => each !== 'internal') : [kind]
   return readBusyLocks(

@@ -49,11 +49,16 @@ test('lists a key as one line of text, whatever it contains', async () => {
   expect(stderr).toContain('there are more')
 })
 
-test('shows a key, and evicts its holder only if the command is unambiguous', async () => {
-  const key = '42'
+test('shows a long key, and evicts its holder only if the command is unambiguous', async () => {
+  const key = 'long'.repeat(100)
   const held = await first.acquire(key)
   const next = second.acquire(key)
-  expect((await run('show', 'order', key)).stdout).toMatch(/\n {2}holder {2}\S+\/web-1 /)
+  await expect
+    .poll(() => first.inspect(key), { timeout: 60_000 })
+    .toMatchObject({ holders: [{ token: held.token, heldMs: expect.any(Number) }], waiters: [{}] })
+  expect((await run('show', 'order', key)).stdout).toMatch(
+    /\n {2}holder {2}\S+\/web-1 .*held for .*\n {2}waiter /,
+  )
   expect((await run('evict', 'order', key, '--token', '1')).status).toBe(1)
   await semaphore(nodes[0], 'order', { permits: 2 }).acquire(key)
   expect((await run('evict', 'order', key)).status).toBe(2)

@@ -67,7 +67,7 @@ export function Contention(props: {
             columns={[
               ['name', (row) => <LockName row={row} />, 'user-text'],
               ['leader', (row) => <Holders row={row} />, 'user-text'],
-              ['token', ({ holders }) => holders[0]?.token, 'num w mono'],
+              ['token', ({ holders }) => <span class="mono">{holders[0]?.token}</span>, 'num w'],
               ['leads for', ({ holders }) => <Duration ms={holders[0]?.heldMs} />, 'num'],
               ['other candidates', (row) => <Waiters row={row} />, 'user-text w'],
               ['last changes', ({ name }) => formatChanges(name) || 'none seen', 'w'],
