@@ -136,11 +136,12 @@ describe('a nested call', () => {
     withNode(async ({ node }) => {
       const orders = lock(node, 'order', reentrant)
       const seen = []
+      const mail = job(node, 'mail')
+      mail.consume(
+        async () => void seen.push(await orders.run('a', done, { waitMs: 0 }).catch(codeOf)),
+      )
+      await node.start()
       await orders.run('a', async () => {
-        const mail = job(node, 'mail')
-        mail.consume(
-          async () => void seen.push(await orders.run('a', done, { waitMs: 0 }).catch(codeOf)),
-        )
         await mail.begin('hello')
         await pass(node, 3_000)
       })
