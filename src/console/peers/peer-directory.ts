@@ -57,6 +57,7 @@ export async function openPeerDirectory(
   const watch = watchRegistry(runtime, await node.port('registry'), {
     prefix: peerPrefix,
     report: { observer: node.observer, task: 'the list of inspectable processes' },
+    onRejected: updates.notify,
     onUpdate(update) {
       members.apply(update, runtime.clock.monotonicMs())
       keepOnly(members.present())

@@ -23,6 +23,8 @@ export interface RegistryWatchOptions {
   onUpdate(update: RegistryUpdate): void
   /** Called once for each outage of the registry. */
   silent?(reason: string): void
+  /** Called when the registry rejects the watch, for example because its tables are missing. The watch is retried. */
+  onRejected?(): void
 }
 
 export interface RegistryWatch {
@@ -39,7 +41,7 @@ const retryBackoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 export function watchRegistry(
   runtime: Runtime,
   registry: Pick<Registry, 'watch'>,
-  { prefix, report, onUpdate, silent }: RegistryWatchOptions,
+  { prefix, report, onUpdate, silent, onRejected }: RegistryWatchOptions,
 ): RegistryWatch {
   const { clock, timers, random, tasks } = runtime
   const closing = new AbortController()
@@ -85,6 +87,7 @@ export function watchRegistry(
         onFailure('the watch ended')
       } catch (error) {
         onFailure(error)
+        onRejected?.()
       }
       const pauseMs = backoffMs(retryBackoff, random, 'registry-watch-backoff', failures)
       await sleep(timers, pauseMs, { signal: closing.signal, background: true }).catch(() => {})

@@ -76,7 +76,7 @@ export function pageOf(folder) {
     const path = `${resultsPath}/${name}/waiters.jsonl`
     return (has(path) ? read(path) : []).map(({ line, questions, ttlMinMs }) => [
       name,
-      line === 'none' || name.endsWith('-pgbouncer') ? 'polling' : 'notification',
+      line === 'none' || /pgbouncer|mysql|mariadb/.test(name) ? 'polling' : 'notification',
       questions.one,
       questions.many,
       ttlMinMs,

@@ -41,6 +41,8 @@ const capabilities: LeaseCapabilities = {
   ttlStepMs: 1,
   capacityMax: 100,
   shared: true,
+  // Waiters of 0.5 are not in the queue, so a busy process must still pause for them.
+  preventsStarvation: false,
   forgets: 'never',
   notes:
     'Waiters poll, so a handover between processes takes up to a tenth of the wait, and at most 200 ms. With an ' +

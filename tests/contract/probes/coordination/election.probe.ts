@@ -12,7 +12,7 @@ export const probes = [
   probe({
     name: 'leader election',
     covers: ['election'],
-    engines: ['redis', 'postgres'],
+    engines: ['redis', 'postgres', 'mysql'],
     hasBackgroundWork: true,
     define({ node, version }) {
       const reports = election(node, 'reports', { ttlMs: 60_000 * version })

@@ -109,7 +109,7 @@ export const probes = [
       name: 'locks',
       variant: side,
       covers: ['readWriteLock'],
-      engines: ['redis'],
+      engines: ['redis', 'mysql'],
       keys: side === 'read' ? 'repeatable' : 'exclusive',
       define: ({ node, version }) => readWriteLock(node, 'prices', ttl(version))[side],
     }),

@@ -66,7 +66,7 @@ export const probes = [
   probe({
     ...members,
     name: 'membership',
-    engines: ['redis', 'postgres'],
+    engines: ['redis', 'postgres', 'mysql'],
     hasBackgroundWork: true,
     define: ({ node, version }) =>
       membership(node, 'workers', { detector: leased({ ttlMs: 60_000 * version }) }),

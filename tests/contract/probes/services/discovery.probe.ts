@@ -11,7 +11,7 @@ export const probes = [
   probe({
     name: 'discovery',
     covers: ['discovery', 'registration'],
-    engines: ['postgres', 'redis'],
+    engines: ['postgres', 'redis', 'mysql'],
     hasBackgroundWork: true,
     define(setup) {
       register(setup)
