@@ -27,6 +27,7 @@ import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import {
   changesStatement,
   claimStatement,
+  dropManyStatement,
   dropStatement,
   fillStatement,
   keysAfterStatement,
@@ -110,7 +111,12 @@ export function postgresCache(
   async function dropAll(space: string, changes: readonly Change[]): Promise<CacheAnswer[]> {
     const keys = changes.map(({ key }) => key)
     const takes = changes.flatMap(({ key, isTake }) => (isTake ? [key] : []))
-    const taken = await write(dropStatement, space, keys, takes)
+    const taken = await write(
+      keys.length > 1 ? dropManyStatement : dropStatement,
+      space,
+      keys,
+      takes,
+    )
     return keys.map((key) => toCacheResult(taken.find((row) => row.key === key)))
   }
   /** Drops and puts are a statement each, and fail separately. */

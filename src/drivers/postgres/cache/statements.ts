@@ -72,9 +72,14 @@ export const putManyStatement: string = `${lockSpace}, others as (
   ${replaceValue} returning 1)
 ${putStatement} from (select count(*) from others) done where done.count >= 0`
 /** Returns what the keys in $3 held. */
-export const dropStatement: string = `${lockKeys}, logged as materialized (
+const dropHeld = `logged as materialized (
   select holdfast_cache_write($1, $2::text[], null, null)::text from (select count(*) from held) done where done.count >= 0)
 select key, value, ${leftMs('ends')} as left_ms from logged left join held on key = any($3::text[])`
+export const dropStatement: string = `${lockKeys}, ${dropHeld}`
+/** Inserts the absent keys to lock them. A row that a claim adds meanwhile would otherwise be locked out of order. */
+export const dropManyStatement: string = `${lockSpace}, held as (
+  insert into holdfast_cache (space, key) select $1, key from unnest($2::text[]) as asked (key) where ${afterLock}
+  ${endLease} returning key, value, ends), ${dropHeld}`
 export const removeStatement: string = `${lockKeys}
 delete from holdfast_cache where (select count(*) from held) >= 0 and space = $1 and key = any($2::text[])`
 

@@ -138,6 +138,22 @@ export const cacheStoreCases: readonly CacheCase[] = [
         (await readAll(stale)).every(({ right }) => right),
         'all are free again',
       )
+      const old = keys.map(() => '')
+      await Promise.all(
+        keys.map((key, index) =>
+          store.drop(space, [key], (_, { value = '' }) => old.splice(index, 1, value)),
+        ),
+      )
+      if (store.capabilities.reportsDrops)
+        checkEqual(
+          old,
+          next.map(({ value }) => value ?? ''),
+          'the dropped values',
+        )
+      check(
+        (await readAll()).every(({ value }) => value === undefined),
+        'all are dropped',
+      )
     },
   },
   {
