@@ -79,8 +79,5 @@ export const probes = [
         )
       },
     },
-    failing: {
-      'isolation/failing leader': 'A failing leader is elected again while its standby waits.',
-    },
   }),
 ]
