@@ -7,6 +7,7 @@
 import { SchemaMismatchError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
+import { checkedEncoder } from '../../ports/values/checked-encoder.ts'
 import { type StoredValue, type VersionedValues, versionedValues } from '../../ports/versioned.ts'
 import type { Settings } from './options.ts'
 
@@ -106,6 +107,7 @@ export function createEntryCodec<Value>(
   const { name, schema, codec, version: currentVersion = 1 } = settings
   const subject = `a value of the cache "${name}"`
   const values = versionedValues<Value, unknown>(node, subject, settings)
+  const encodeValue = checkedEncoder(node, subject, settings)
 
   /**
    * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
@@ -135,22 +137,23 @@ export function createEntryCodec<Value>(
     expiredMsOf: (text) => toEntry(parseEntry(subject, text), undefined as Value).expiredMs,
     async encode(value, loadMs, ownFreshMs) {
       const isLoaded = loadMs !== undefined
-      const stored: StoredValue =
-        value instanceof AlreadyStored
-          ? value.stored
-          : isLoaded && (value === undefined || value === null)
-            ? { version: currentVersion, value }
-            : await values.store(value)
-      const json = stored.value
-      const isAbsent = isLoaded && (json === undefined || json === null)
+      const stored = value instanceof AlreadyStored ? value.stored : undefined
+      const encoded =
+        stored || (isLoaded && (value === undefined || value === null))
+          ? {
+              text: JSON.stringify(stored ? stored.value : value) as string | undefined,
+              needsCodec: stored?.codec === true,
+            }
+          : encodeValue(value)
+      const { text: valueText, needsCodec } = encoded instanceof Promise ? await encoded : encoded
+      const isAbsent = isLoaded && (valueText === undefined || valueText === 'null')
       // Add jitter, so that entries that were loaded together do not expire together.
       const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
       const freshMs =
         ownFreshMs ?? Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
       const staleMs = isAbsent ? 0 : settings.staleMs
-      const valueText = JSON.stringify(json) as string | undefined
       const head = (fresh: number | string) =>
-        `[${stored.version},${fresh},${staleMs},${Math.round(loadMs ?? 0)}`
+        `[${stored?.version ?? currentVersion},${fresh},${staleMs},${Math.round(loadMs ?? 0)}`
       function withExtras(tags?: TagVersions): string {
         const extras: Extras = {
           freshMs,
@@ -158,9 +161,9 @@ export function createEntryCodec<Value>(
           ...(ownFreshMs !== undefined && { hasOwnTtl: true }),
           ...(valueText === undefined && { isUndefined: true }),
         }
-        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${stored.codec === true},${JSON.stringify(extras)}]`
+        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec},${JSON.stringify(extras)}]`
       }
-      const tail = valueText === undefined ? '' : `,${valueText}${stored.codec ? ',true' : ''}`
+      const tail = valueText === undefined ? '' : `,${valueText}${needsCodec ? ',true' : ''}`
       return {
         text: ownFreshMs === undefined ? `${head(freshMs)}${tail}]` : withExtras(),
         retainMs: freshMs + staleMs,

@@ -15,7 +15,9 @@ export interface SlotRequest {
   readonly keys: readonly string[]
   /** Nobody waits for it, so other loads go first. */
   readonly isRefresh: boolean
-  signal(): AbortSignal
+  isAborted(): boolean
+  /** Takes it out of the queue at once. Without this, an aborted request leaves when its turn comes. */
+  readonly signal: (() => AbortSignal) | undefined
 }
 
 export interface LoadSlots {
@@ -36,7 +38,7 @@ export interface LoadSlots {
 export const refreshSlotsOf = (concurrency: number): number =>
   Math.max(1, Math.floor(0.75 * concurrency))
 
-interface Load extends SlotRequest {
+interface Load extends Omit<SlotRequest, 'signal'> {
   readonly slots: Slots
   readonly waits: Set<Wait>
   isEnded: boolean
@@ -84,10 +86,10 @@ class Slots implements LoadSlots {
   }
 
   async run<Result>(request: SlotRequest, work: () => Promise<Result>): Promise<Result> {
-    const { keys, isRefresh, signal } = request
+    const { keys, isRefresh, isAborted } = request
     if (isRefresh ? this.#hasSlotForRefresh() : this.#hasFreeSlot(keys)) this.#take(request)
     else await this.#queue(request)
-    const load: Load = { slots: this, keys, isRefresh, signal, waits: new Set(), isEnded: false }
+    const load: Load = { slots: this, keys, isRefresh, isAborted, waits: new Set(), isEnded: false }
     for (const key of keys) this.#running.set(key, (this.#running.get(key) ?? new Set()).add(load))
     loadsRunning += 1
     const deadline = createDeadline(this.#node.runtime.clock.monotonicMs() + this.#holdMs, () => {
@@ -184,7 +186,7 @@ class Slots implements LoadSlots {
     const before = new Map<Wait, Wait | undefined>([[first, undefined]])
     for (const wait of before.keys()) {
       for (const load of wait.slots.#running.get(wait.key) ?? []) {
-        if (load.signal().aborted) continue
+        if (load.isAborted()) continue
         if (load === caller) {
           const path: Wait[] = []
           for (let step: Wait | undefined = wait; step; step = before.get(step)) path.push(step)
@@ -218,24 +220,25 @@ class Slots implements LoadSlots {
   }
 
   #queue(request: SlotRequest): Promise<void> {
-    const signal = request.signal()
+    const signal = request.signal?.()
     return new Promise((resolve, reject) => {
       const leave = () => this.#queued.delete(queued) || this.#queuedRefreshes.delete(queued)
       const abort = (): void => {
         leave()
-        reject(new CancelledError('aborted before the load began', { cause: signal.reason }))
+        reject(new CancelledError('aborted before the load began', { cause: signal?.reason }))
       }
       const queued: QueuedLoad = {
         keys: request.keys,
         admit: () => {
+          if (request.isAborted()) return abort()
           leave()
-          signal.removeEventListener('abort', abort)
+          signal?.removeEventListener('abort', abort)
           this.#take(request)
           resolve()
         },
       }
-      if (signal.aborted) return abort()
-      signal.addEventListener('abort', abort, { once: true })
+      if (request.isAborted()) return abort()
+      signal?.addEventListener('abort', abort, { once: true })
       if (request.isRefresh) this.#queuedRefreshes.add(queued)
       else this.#queued.add(queued)
     })

@@ -72,6 +72,12 @@ test('setFreshMs shortens or lengthens the TTL of one entry', async ({ rows, pas
 })
 
 describe('load slots', () => {
+  test('a load that times out in the queue never runs', async ({ rows, pass }) => {
+    const one = rows({ concurrency: 1, timeoutMs: 1_000, load: () => pass(1_300) })
+    await Promise.allSettled([one.get('a'), one.get('b'), pass(5_000)])
+    expect(one.stats().loads).toBe(1)
+  })
+
   test('a load loses its slot half a timeout after its limit, and only once', async ({
     rows,
     pass,

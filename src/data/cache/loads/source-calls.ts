@@ -4,6 +4,7 @@
 import { throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { isRefusal } from '../../../errors.ts'
 import { requireInteger } from '../../../ports/arguments.ts'
+import { isAborted } from '../../../resilience/attempt-scope.ts'
 import type { ExecuteOptions } from '../../../resilience/executor.ts'
 import { timeoutExecutor } from '../../../resilience/timeout.ts'
 import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
@@ -59,7 +60,13 @@ export function createSourceCalls<Value>(
           throwIfRefusal(await work(signal)),
         )
       }
-      return limitCall(runtime, untilStopped, () => slots.run({ keys, isRefresh, signal }, begin))
+      const slot = {
+        keys,
+        isRefresh,
+        isAborted: () => stopped.aborted || isAborted(attempt),
+        signal: requests[0]?.flight.canBeAbandoned ? signal : undefined,
+      }
+      return limitCall(runtime, untilStopped, () => slots.run(slot, begin))
     }, caller)
     loading.then(
       () => counters.recent.addLoad(runtime.clock.monotonicMs() - beganMs),
