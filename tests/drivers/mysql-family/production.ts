@@ -179,6 +179,7 @@ export function productionCases(engine: MysqlEngine, { isShort = false } = {}): 
       expect(named('serverSettingUnsafe')).toContainEqual(expect.objectContaining(unsafe))
       await Promise.all([orders.stats(), (await node.port('jobs')).declare('export', 'job')])
       await (await node.port('cache')).read('pages', 'home')
+      await (await node.port('registry')).list('')
       await root.query('set global innodb_flush_log_at_trx_commit = 1, global sync_binlog = 1')
       onTestFinished(() =>
         root
