@@ -6,7 +6,8 @@
 
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
-import { ConfigurationError, UnavailableError } from '../../errors.ts'
+import { errorMessage } from '../../errors/describe-error.ts'
+import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type {
   CacheAnswer,
   CacheCapabilities,
@@ -85,15 +86,24 @@ export function memcachedCache(
   ): Promise<Reply | undefined> {
     const items = keys.map((key) => itemKey({ space, key }))
     const commands = items.flatMap((item) => [command(item), `md ${item}:right`])
-    const replies = await request([...first, ...commands, incrementCommand(space, 1)])
-    const counter = replies.at(-1)
-    const entry = setCommand(
-      `${changeLogKey(space)}:${counter?.value}`,
-      JSON.stringify(keys),
-      60_000,
-    )
-    await request([entry]).catch(() => {}) // a number without its entry is a gap
-    return replies[0]
+    async function log(before: readonly string[] = []): Promise<Reply | undefined> {
+      const replies = await request([...before, incrementCommand(space, 1)])
+      const entry = `${changeLogKey(space)}:${replies.at(-1)?.value}`
+      await request([setCommand(entry, JSON.stringify(keys), 60_000)]).catch(() => {}) // a number without its entry is a gap
+      return replies[0]
+    }
+    const logServer = serverOf?.(changeLogKey(space))
+    if (items.every((item) => serverOf?.(item) === logServer)) return log([...first, ...commands])
+    // A failed change is logged too, so that near tiers drop its keys and keep the others.
+    const [reply] = await request([...first, ...commands]).catch(async (error: unknown) => {
+      await log().catch(() => {}) // the caller gets the first failure
+      throw error
+    })
+    await log().catch((cause: unknown) => {
+      const message = `only some memcached servers have the change: ${errorMessage(cause)}`
+      throw new OutcomeUnknownError(message, { cause })
+    })
+    return reply
   }
   async function changes(space: string, after: string | undefined): Promise<Changes> {
     const [counter] = await request([incrementCommand(space, 0)])

@@ -56,13 +56,9 @@ export function memcachedServers(
       const commandsOf = (server: string) => commands.filter((_, at) => owners[at] === server)
       const send = (server: string) =>
         (connections.get(server) as MemcachedConnection).request(commandsOf(server), session)
-      const last = owners.at(-1) ?? ''
-      const others = [...new Set(owners)].filter((server) => server !== last)
-      if (others.length === 0) return send(last)
-      // The last command counts a change, which readers must not see before the change itself.
-      const results = await Promise.allSettled(others.map(send))
-      results.push(...(await Promise.allSettled([send(last)])))
-      const servers = [...others, last]
+      const servers = [...new Set(owners)]
+      if (servers.length === 1) return send(servers[0] as string)
+      const results = await Promise.allSettled(servers.map(send))
       const replies = unwrapReplies(results, servers.map(commandsOf))
       return owners.map((server) => replies[servers.indexOf(server)]?.shift() as Reply)
     },

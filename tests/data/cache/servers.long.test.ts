@@ -19,13 +19,14 @@ import {
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const keys = Array.from({ length: 600 }, (_, index) => `key ${index}`)
 
-async function expectPartialOutage(driver, server) {
+async function expectPartialOutage(driver, servers) {
   await using node = holdfast({ namespace: 'test', cache: driver, observe: [] })
   let row = 'cached'
   const rows = cache(node, 'rows', { freshMs: 3_600_000, timeoutMs: 60_000, load: async () => row })
   await rows.warm(keys)
   const store = await node.port('cache')
-  const address = store.servers().find((name) => name.endsWith(`:${server.port}`))
+  const address = store.servers().find((name) => name !== store.serverOf('rows', ''))
+  const server = servers.find(({ port }) => address.endsWith(`:${port}`))
   const expected = keys.map((key) =>
     store.serverOf('rows', key) === address ? 'loaded' : 'cached',
   )
@@ -34,20 +35,24 @@ async function expectPartialOutage(driver, server) {
   row = 'loaded'
   expect(await rows.getAll(keys)).toEqual(expected)
   expect(await Promise.all(keys.map((key) => rows.get(key)))).toEqual(expected)
+  const lost = keys[expected.indexOf('loaded')]
+  const { position } = await store.changes('rows', undefined)
+  await expect(store.drop('rows', [lost])).rejects.toMatchObject({ outcome: 'not-applied' })
+  expect((await store.changes('rows', position)).keys).toEqual([lost])
 }
 
 engineSuite('memcached', 'two memcached servers', () => {
   it('only the keys of the dead one are loaded', async () => {
     await using one = await memcachedServer({ args: [] })
     await using two = await memcachedServer({ args: [] })
-    await expectPartialOutage(memcached([one, two].map(({ url }) => new URL(url).host)), two)
+    await expectPartialOutage(memcached([one, two].map(({ url }) => new URL(url).host)), [one, two])
   })
 })
 
 engineSuite('redis', 'a Redis Cluster', () => {
   it('only the keys of the dead shard are loaded', async () => {
     await using cluster = await redisCluster({ replicas: 0, downAfterMs: 120_000 })
-    await expectPartialOutage(redis(cluster.servers[0].url), cluster.servers[1])
+    await expectPartialOutage(redis(cluster.servers[0].url), cluster.servers)
   })
 })
 

@@ -144,7 +144,7 @@ export function redisCache(
     return toCacheResult(...(reply as [string | null, number]))
   }
 
-  /** Logs the keys even if a write has failed, because it may have taken effect. */
+  /** Logs the keys even if a write has failed, because the copies in near tiers are outdated either way. */
   async function changeInCluster(
     space: string,
     keys: readonly string[],
@@ -156,10 +156,10 @@ export function redisCache(
     )
     const isUntouched =
       failures.length === keys.length && failures.every((error) => outcomeOf(error) !== 'unknown')
-    if (isUntouched) throw failures[0]
     await connection
       .script(APPEND, [changeLogKey(space)], changeArguments(space, keys))
       .catch((error: unknown) => failures.push(error))
+    if (isUntouched) throw failures[0]
     if (failures.length === 0) return
     const [cause] = failures
     throw new OutcomeUnknownError(
