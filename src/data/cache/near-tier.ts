@@ -96,7 +96,11 @@ export function createNearTier<Value>(
     polls: {
       began() {
         polledMs = clock.monotonicMs()
-        if (confirmedMs === Number.NEGATIVE_INFINITY) confirmedUntilMs = confirmedMs
+        if (confirmedMs > Number.NEGATIVE_INFINITY) return
+        // From now on a pause shows as a lack of confirmations, and the next poll tells what it has missed.
+        timer?.cancel()
+        trustedUntilMs = Number.POSITIVE_INFINITY
+        confirmedUntilMs = confirmedMs
       },
       succeeded() {
         confirmedMs = polledMs
@@ -113,10 +117,10 @@ export function createNearTier<Value>(
       const nowMs = clock.monotonicMs()
       if (
         nowMs >= Math.min(entry.untilMs, trustedUntilMs) ||
-        (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) ||
         (tagTombstones && hasDeletedTag(entry))
       )
         return void entries.delete(key)
+      if (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) return undefined
       counters.forRead(key).nearHits += 1
       return typeof entry.result === 'string' ? decode(entry.result) : entry.result
     },

@@ -298,7 +298,7 @@ it(
   }),
 )
 
-it('a process that was paused does not trust its near tier', () =>
+it('a process that was paused does not trust its near tier until it has caught up', () =>
   inVirtualTime(async (world, runtime) => {
     let pausedMs = 0
     const clock = { ...runtime.clock, monotonicMs: () => runtime.clock.monotonicMs() + pausedMs }
@@ -310,6 +310,9 @@ it('a process that was paused does not trust its near tier', () =>
     pausedMs = 3_000
     await rows.get('a')
     expect(rows.stats().nearHits).toBe(1)
+    pausedMs = 9_000
+    await sleep(runtime.timers, 2_000).then(() => rows.get('a'))
+    expect(rows.stats().nearHits).toBe(2)
   }))
 
 it('get loads while the store hangs in the creation of its tables', () =>

@@ -125,6 +125,18 @@ test('near keeps a tagged value that a full engine refuses, until its tag is del
   expect(await one.get('tagged')).toBe(2)
 })
 
+test('readers that time out one after another share the first load', async ({
+  rows,
+  faults,
+  source,
+  pass,
+}) => {
+  const one = await rows({ near: lru({ entriesMax: 9 }) })
+  faults.before = hang
+  await Promise.all(range(20).map((index) => pass(50 * index).then(() => one.get('a'))))
+  expect(source.loads).toBe(1)
+})
+
 test('calls that wait behind answered calls are no outage', async ({
   rows,
   faults,

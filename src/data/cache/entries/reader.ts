@@ -107,6 +107,9 @@ export function createReader<Value>(
       if (!loads && isDecoding)
         observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
       else if (!loads && (signal?.aborted || !isMiss(error))) throw error
+      // Readers time out one after another, and an earlier one may have loaded the key.
+      const loaded = isBypassed || signal?.aborted ? undefined : near?.get(storedKey)
+      if (loaded) return loaded
     } finally {
       end?.()
     }
