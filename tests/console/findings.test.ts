@@ -2,6 +2,7 @@
  * What the overview says needs somebody: from views as the server sends them.
  */
 import { expect, it } from 'vitest'
+import { computeFigures, selectCaches } from '../../src/console/page/caches/cache-list.ts'
 import type { ConsoleView, ProcessView } from '../../src/console/page/data/view.ts'
 import { selectCluster } from '../../src/console/page/locks/lock-list.ts'
 import { collectFindings } from '../../src/console/page/overview/findings.ts'
@@ -273,4 +274,27 @@ it('the calls of a process with two services are drawn once, under its own name'
   const { incoming = [], calls } = services.find(({ service }) => service === 'payment') ?? {}
   expect(incoming.map(({ from }) => from).sort()).toEqual(['app', 'office', 'shop'])
   expect(calls).toBe(30)
+})
+
+it('reports a failing cache server, and adds up a cache beside a process of 0.5', () => {
+  const counts = { nearHits: 5, sharedHits: 3, staleHits: 0, misses: 2, loads: 2 }
+  const recent = { spanMs: 1_000, counts, loadTimes: { count: 2, totalMs: 30, longestMs: 20 } }
+  const servers = [
+    { server: 'a', state: 'closed' },
+    { server: 'b', state: 'open' },
+  ]
+  const now = view({
+    'web-1': { 'caches/prices': { ...counts, recent, servers } },
+    'web-2': { 'caches/prices': { ...counts, misses: 14 } },
+  })
+  expect(collectFindings(now)).toMatchObject([
+    { title: 'The cache prices cannot use 1 of its 2 servers', at: ['caches', 'prices'] },
+  ])
+  expect(computeFigures(selectCaches(now)[0].reports)).toMatchObject({
+    hitRatio: 0.8,
+    nearRatio: 0.5,
+    sharedRatio: 0.3,
+    loadMeanMs: 15,
+    lifetimeHitRatio: 0.5,
+  })
 })

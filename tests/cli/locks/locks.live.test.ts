@@ -47,6 +47,9 @@ test('lists a key as one line of text, whatever it contains', async () => {
   expect(JSON.parse(stdout)).toMatchObject({ key, holders: [{ token: String(held.token) }] })
   expect(stdout).not.toContain('\u009b')
   expect(stderr).toContain('there are more')
+  const evicted = await run('evict', 'order', key)
+  expect(evicted.stdout).toContain('evicted from')
+  expect(evicted.stdout + evicted.stderr).not.toMatch(/[^\P{Cc}\n]/u)
 })
 
 test('shows a long key, and evicts its holder only if the command is unambiguous', async () => {

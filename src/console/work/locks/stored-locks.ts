@@ -10,7 +10,7 @@ import {
 } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { ActionLog } from '../action-log.ts'
-import { lockMatcher } from './lease-names.ts'
+import { type LockName, lockMatcher } from './lease-names.ts'
 import { createNameScan } from './name-scan.ts'
 import { evictLease, readBusyLocks, readLock } from './reader.ts'
 import type { LockList, LockQuery, StoredLocks } from './types.ts'
@@ -26,11 +26,10 @@ export function createStoredLocks(node: HoldfastNode, log: ActionLog): StoredLoc
     const visible = withInternal ? matching : matching.filter(({ kind }) => kind !== 'internal')
     // Elections have a limit of their own, so that locks cannot crowd them out.
     const leases = [true, false].flatMap((isElection) =>
-      visible
-        .filter(({ kind }) => (kind === 'election') === isElection)
-        .map(({ lease }) => lease)
-        .sort()
-        .slice(0, limit),
+      firstLeases(
+        visible.filter(({ kind }) => (kind === 'election') === isElection),
+        limit,
+      ),
     )
     return {
       locks: await readBusyLocks(node, leases),
@@ -66,6 +65,18 @@ export function createStoredLocks(node: HoldfastNode, log: ActionLog): StoredLoc
       return wasHeld
     },
   }
+}
+
+/** Sorting all names would block the event loop of the application that serves the console. */
+function firstLeases(names: readonly LockName[], limit: number): string[] {
+  const first: string[] = []
+  for (const { lease } of names) {
+    const index = first.findLastIndex((other) => other < lease) + 1
+    if (index === limit) continue
+    first.splice(index, 0, lease)
+    if (first.length > limit) first.pop()
+  }
+  return first
 }
 
 export function unreadableList(error: unknown): LockList {

@@ -24,7 +24,10 @@ const rights = {
     'run: signal': (locks, key, limit) => locks.run(key, () => {}, limit),
     'run: waitMs': (locks, key, limit) => locks.run(key, () => {}, limit),
   },
-  reads: { list: (locks) => locks.list()[Symbol.asyncIterator]().next() },
+  reads: {
+    list: (locks) => locks.list()[Symbol.asyncIterator]().next(),
+    inspect: (locks) => locks.inspect('key'),
+  },
 } as const
 
 export const probes = [

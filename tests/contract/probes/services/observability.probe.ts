@@ -3,7 +3,7 @@ import { dashboard, inspectable } from '../../../../src/console/index.ts'
 import { lock } from '../../../../src/coordination/index.ts'
 import { holdfast } from '../../../../src/index.ts'
 import { alert, burnRate, profile } from '../../../../src/observability/index.ts'
-import { tcc } from '../../../../src/transactions/index.ts'
+import { saga } from '../../../../src/transactions/index.ts'
 import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { drivers } from '../../harness/servers.ts'
@@ -126,14 +126,12 @@ export const probes = [
         const peer = await startPeer(scene)
         await inspectable(peer).stop()
         let failures = 0
-        function confirm() {
+        function run() {
           failures += 1
           throw new Error('billing is down')
         }
-        await tcc(peer, 'checkout', { version: 1, ttlMs: 60_000 })
-          .step('pay', { try() {}, confirm, cancel() {} })
-          .begin({})
-        await eventually(() => failures > 1, 'confirm was not retried')
+        await saga(peer, 'checkout', { version: 1 }).step('pay', { run }).begin({})
+        await eventually(() => failures > 1, 'the step was not retried')
         const { feature } = await scene.start()
         const { statuses, names } = (await readJson(feature, 'work/names&kind=saga')).output
         const [{ counts, health }] = names
