@@ -6,7 +6,6 @@
  * for each number, and whoever appends a batch has first deleted the rows of the one before it.
  */
 import { textOf } from '../../primitives/join/runner.ts'
-import { joinByKey } from '../../runtime/text/mysql-key-join.ts'
 import type { Queries } from './tables.ts'
 
 /** A change with its key as text, or as a list of texts if `key` is a list. After `reset`, any row may have changed. */
@@ -41,6 +40,21 @@ const retainMs = 86_400_000
 const appliedRetainMs = 60_000
 const trimMax = 1_000
 
+// The statistics of Postgres usually say that these tables are empty. It would then read a whole backlog for `max()`, for a list
+// without a range, and for a constant LIMIT.
+export const lastSeqSql =
+  '(SELECT seq FROM holdfast_change WHERE feed = ? ORDER BY seq DESC LIMIT 1)'
+export const lastBatchSql =
+  '(SELECT batch FROM holdfast_change_log WHERE feed = ? ORDER BY batch DESC LIMIT 1)'
+const deleteListed = {
+  postgres:
+    "DELETE FROM holdfast_change WHERE seq = ANY (string_to_array(?, ',')::bigint[]) AND feed = ? AND seq BETWEEN ? AND ?",
+  // A scan would wait for the rows of open transactions.
+  mysql: `DELETE holdfast_change FROM JSON_TABLE(?, '$[*]' COLUMNS (wanted BIGINT PATH '$')) AS listed
+    STRAIGHT_JOIN holdfast_change FORCE INDEX (PRIMARY) ON seq = wanted AND feed = ?`,
+  sqlite: 'DELETE FROM holdfast_change WHERE seq IN (SELECT value FROM json_each(?)) AND feed = ?',
+}
+
 export async function recordReset({ write }: Queries, feed: string): Promise<void> {
   await write('INSERT INTO holdfast_change (feed) VALUES (?)', feed)
 }
@@ -73,17 +87,9 @@ export function createChangeLog(queries: Queries, feed: string, newId: () => str
     )
     if (row === undefined) return
     const list = textOf(row.seqs)
-    if (dialect === 'mysql') {
-      const seqs = list.split(',').map(Number)
-      const rows = joinByKey('holdfast_change', ['seq'], seqs.length, 'SIGNED')
-      await write(`DELETE holdfast_change FROM ${rows} WHERE feed = ?`, ...seqs, feed)
-      return
-    }
-    const isListed =
-      dialect === 'postgres'
-        ? "= ANY (string_to_array(?, ',')::bigint[])"
-        : "IN (SELECT value FROM json_each('[' || ? || ']'))"
-    await write(`DELETE FROM holdfast_change WHERE feed = ? AND seq ${isListed}`, feed, list)
+    const seqs = list.split(',')
+    const range = dialect === 'postgres' ? [Number(seqs[0]), Number(seqs.at(-1))] : []
+    await write(deleteListed[dialect], dialect === 'postgres' ? list : `[${list}]`, feed, ...range)
   }
 
   return {
@@ -93,8 +99,8 @@ export function createChangeLog(queries: Queries, feed: string, newId: () => str
       backlog = undefined
       await deleteRowsOf(head)
       const found = await read(
-        `SELECT seq, old_key AS old, new_key AS fresh, (SELECT max(seq) FROM holdfast_change WHERE feed = ?) AS newest
-        FROM holdfast_change WHERE feed = ? AND seq > ? ORDER BY seq LIMIT ${rowsMax}`,
+        `SELECT seq, old_key AS old, new_key AS fresh, ${lastSeqSql} AS newest
+        FROM holdfast_change WHERE feed = ? AND seq > ? ORDER BY seq LIMIT ${dialect === 'postgres' ? `(SELECT ${rowsMax})` : rowsMax}`,
         feed,
         feed,
         range?.after ?? 0,
@@ -128,7 +134,7 @@ export function createChangeLog(queries: Queries, feed: string, newId: () => str
     async trim() {
       const [row] = await read(
         `SELECT max(batch) AS batch FROM (SELECT batch, at FROM holdfast_change_log WHERE feed = ? ORDER BY batch LIMIT ${trimMax}) AS oldest
-        WHERE batch < (SELECT max(batch) FROM holdfast_change_log WHERE feed = ?)
+        WHERE batch < ${lastBatchSql}
           AND (at < ${time} OR at < ${time} AND batch <= (SELECT min(batch) FROM holdfast_change_follower WHERE feed = ?))`,
         feed,
         feed,

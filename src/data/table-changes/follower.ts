@@ -6,7 +6,7 @@
  */
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type Batch, createChangeLog } from './change-log.ts'
+import { type Batch, createChangeLog, lastBatchSql, lastSeqSql } from './change-log.ts'
 import type { FollowedTable } from './triggers/install.ts'
 
 export interface Follower {
@@ -91,8 +91,7 @@ export async function startFollower(
   /** Applies at most one batch. @returns whether more are waiting. */
   async function poll(): Promise<boolean> {
     const [row] = await read(
-      `SELECT batch, (SELECT max(batch) FROM holdfast_change_log WHERE feed = ?) AS head,
-        (SELECT max(seq) FROM holdfast_change WHERE feed = ?) AS waiting
+      `SELECT batch, ${lastBatchSql} AS head, ${lastSeqSql} AS waiting
       FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
       feed.id,
       feed.id,

@@ -112,9 +112,15 @@ export function serverCases(place: Place): void {
     const tx = await place.connect()
     await tx.query('BEGIN')
     await tx.query(`INSERT INTO ${table} VALUES (1, 1)`)
-    await prices.getAll([1, 2, 3])
-    for (const id of [2, 3]) {
-      await place.run(`INSERT INTO ${table} VALUES (${id}, 1)`)
+    await prices.getAll([1, 2, 3, 100])
+    for (const [id, count] of [
+      [2, 1],
+      [100, 300],
+      [3, 1],
+    ]) {
+      await place.run(
+        `INSERT INTO ${table} VALUES ${Array.from({ length: count }, (_, at) => `(${id + at}, 1)`)}`,
+      )
       await eventually(() => prices.get(id)).toBe(1)
     }
     await tx.query('COMMIT')

@@ -13,7 +13,7 @@ export interface Place {
 }
 
 export const eventually = (read: () => unknown) =>
-  expect.poll(read, { timeout: 40_000, interval: 20 })
+  expect.poll(read, { timeout: 90_000, interval: 20 })
 
 let count = 0
 
