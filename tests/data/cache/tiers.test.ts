@@ -33,7 +33,7 @@ const test = (name, body, { hasServers = false, lackedChanges = false } = {}) =>
         fill: (lease, ...more) => via('fill', lease.key, lease, ...more),
         put: (space, key, ...more) => via('put', key, space, key, ...more),
         drop: (space, keys) => via('drop', keys[0], space, keys),
-        changes: (...values) => via('changes', '', ...values),
+        changes: (...values) => via('changes', values[1], ...values),
         release: real.release,
         clear: real.clear,
       }
@@ -135,6 +135,23 @@ test('readers that time out one after another share the first load', async ({
   faults.before = hang
   await Promise.all(range(20).map((index) => pass(50 * index).then(() => one.get('a'))))
   expect(source.loads).toBe(1)
+})
+
+test('a watcher that cannot read its backlog starts again with an empty tier', async ({
+  rows,
+  faults,
+  source,
+  pass,
+  real,
+}) => {
+  const one = await rows({ near: lru({ entriesMax: 9, outageMs: 600_000 }) })
+  await one.get('a')
+  const { position } = await real.changes('rows', undefined)
+  faults.before = (method, after) => method === 'changes' && after === position && hang()
+  source.row = 2
+  await real.drop('rows', ['a'])
+  await pass(30_000)
+  expect(await one.get('a')).toBe(2)
 })
 
 test('calls that wait behind answered calls are no outage', async ({

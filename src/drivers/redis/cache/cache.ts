@@ -68,13 +68,13 @@ redis.call('DEL', KEYS[2])`
 
 /**
  * The change log is the last of KEYS. Its channel and the new entry are the last two of ARGV. Beyond its usual length, it keeps
- * the last five seconds and the entry before them, which is the position of a watcher that was idle.
+ * the last 30 seconds and the entry before them, which is the position of a watcher that was idle.
  */
 const appendChange = `
 local id = redis.call('XADD', KEYS[#KEYS], 'MAXLEN', '~', ${burstChangesMax}, '*', 'keys', ARGV[#ARGV])
 local surplus = (tonumber(redis.pcall('XLEN', KEYS[#KEYS])) or 0) - ${changesMax}
 if surplus > 0 and surplus % 100 == 0 then
-  local before = string.format('%.0f', string.match(id, '%d+') - 5000)
+  local before = string.format('%.0f', string.match(id, '%d+') - 30000)
   local old = redis.call('XREVRANGE', KEYS[#KEYS], before, '-', 'COUNT', 1)[1]
   if old then redis.call('XTRIM', KEYS[#KEYS], 'MINID', '~', old[1], 'LIMIT', surplus) end
 end

@@ -25,6 +25,8 @@ export const changesMax = 1_000
 /** How many recent changes a watcher can catch up with, on an engine that logs each write separately. */
 export const burstChangesMax = 50_000
 const responseTimeoutMs = 2_000
+/** After this many failed polls in a row a watcher starts again, because its backlog may be too large to read in time. */
+const failuresMax = 5
 /** The pause between polls, so that a busy writer does not cost each watcher a round trip per key. */
 const pollGapMs = 5
 
@@ -44,6 +46,7 @@ export function followChangeLog(
   const wakes = notifier(timers)
   const unlisten = log.listen?.(space, wakes.notify)
   let isStopped = false
+  let failures = 0
   let position: string | undefined
 
   function stop(): void {
@@ -60,11 +63,14 @@ export function followChangeLog(
         () => {},
       )
       position = changes.position
+      failures = 0
       outage.recovered()
       return changes.keys
     } catch (error) {
       if (isHoldfastError(error) && error.code === 'closed') stop()
       if (!isStopped) outage.failed(error)
+      failures += 1
+      if (failures >= failuresMax) position = undefined
       return polls ? undefined : 'all'
     }
   }
