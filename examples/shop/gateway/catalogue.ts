@@ -1,9 +1,9 @@
 /**
  * The catalogue as a cache before the inventory: customers look far more often than they buy, and may go on looking while
- * the inventory is away. Orders never ask it.
+ * the inventory is away. Orders never ask it. It follows the table `stock`, so a sale or an UPDATE by hand removes the entry.
  */
 import type { HoldfastNode } from 'holdfast'
-import { type Cache, cache, lru } from 'holdfast/data'
+import { type Cache, cache, lru, type TableChanges } from 'holdfast/data'
 import type { Client } from 'holdfast/services'
 import { priceCents } from '../shared/catalog.ts'
 import type { inventory } from '../shared/contracts.ts'
@@ -19,9 +19,11 @@ export type Catalogue = Cache<CatalogueEntry | null, never>
 export function catalogue(
   node: HoldfastNode,
   stock: Client<(typeof inventory)['procedures']>,
+  follows: readonly TableChanges[],
 ): Catalogue {
   return cache(node, 'catalogue', {
-    freshMs: 5_000,
+    freshMs: follows.length > 0 ? 600_000 : 5_000,
+    follows,
     staleMs: 60_000,
     near: lru({ entriesMax: 1_000 }),
     outbox: false,

@@ -13,6 +13,7 @@ import { releases } from './releases.ts'
 import { routes } from './routes.ts'
 import { simulatedCustomers } from './simulated-customers.ts'
 import { openGateway } from './start.ts'
+import { stockFile } from './stock-database.ts'
 import { addVisits } from './visits.ts'
 
 const hash = (text: string): string => createHash('sha256').update(text).digest('hex')
@@ -21,6 +22,7 @@ await serviceProcess(async (context) => {
   const here = await onThisMachine(context)
   const { node, api } = await openGateway({
     ...here,
+    drivers: { ...here.drivers, database: here.tablesDriver ?? stockFile(here.dataFolder) },
     hash,
     moreChecks: machineChecks(here.dataFolder),
   })

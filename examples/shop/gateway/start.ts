@@ -4,6 +4,7 @@
  */
 
 import type { HoldfastNode } from 'holdfast'
+import { tableChanges } from 'holdfast/data'
 import { limiter, tokenBucket } from 'holdfast/resilience'
 import { client, consistentHash } from 'holdfast/services'
 import { audit } from '../audit/audit.ts'
@@ -37,10 +38,14 @@ export async function openGateway(
   const books = await openBooks(node, context)
   const retention = retentionOf(context.environment)
   const stock = client(node, inventory, callOptions)
+  // The simulated shop gives the gateway no database.
+  const follows = context.drivers?.database
+    ? [tableChanges(node, 'stock', { table: 'stock', key: 'sku' })]
+    : []
   const api = apiOf({
     order: client(node, order, { ...callOptions, balancer: consistentHash() }),
     inventory: stock,
-    catalogue: catalogue(node, stock),
+    catalogue: catalogue(node, stock, follows),
     account: client(node, account, callOptions),
     giftCards: client(node, giftCards, { ...callOptions, timeoutMs: 10_000 }),
     refunds: client(node, refunds, callOptions),

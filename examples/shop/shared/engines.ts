@@ -14,6 +14,8 @@ const connectionsMax = 10
 
 export interface Engines extends Pick<DatabasePlace, 'openTables'> {
   readonly drivers: PortDrivers
+  /** The database of the shop's tables, if they are not in files. */
+  readonly tablesDriver?: PortDrivers['database']
 }
 
 /** Ports whose engine is `sqlite` are left to whoever makes the node: it knows the file. */
@@ -34,7 +36,8 @@ export async function enginesOf(context: Chosen): Promise<Engines> {
   drivers.logs = drivers.search
   drivers.jobs = drivers.search
   const { postgresTables } = await import('./postgres-tables.ts')
-  return { drivers, openTables: postgresTables(await poolOf(otherwise, context)) }
+  const tablesDriver = drivers.search as PortDrivers['database']
+  return { drivers, tablesDriver, openTables: postgresTables(await poolOf(otherwise, context)) }
 }
 
 async function driverOf(engine: string, context: Chosen) {

@@ -17,6 +17,8 @@ export interface ShopContext
   readonly allowOperator?: ServiceContext['allowOperator']
   /** Where the platform is kept, where it is not in the shop's own files. */
   readonly drivers?: PortDrivers
+  /** The database of the shop's tables, if they are not in files. */
+  readonly tablesDriver?: PortDrivers['database']
   /** How the services are served, if the registry asks for it. */
   readonly served?: ServeOptions
   readonly release?: string

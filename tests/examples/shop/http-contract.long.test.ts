@@ -110,6 +110,9 @@ describe('in good order', () => {
     await expect
       .poll(shown, { timeout: 60_000 })
       .toEqual({ sku: 'kelp', priceCents: 100, inStock: true })
+    // Only the table's triggers tell the cache about a sale.
+    await place('all-kelp', { userId: 'u41', items: [{ sku: 'kelp', quantity: 3 }] })
+    await expect.poll(shown, { timeout: 60_000 }).toMatchObject({ inStock: false })
   })
 
   it('takes an order, carries it out, and answers the same for the same key (IK-1)', async () => {
