@@ -30,6 +30,9 @@ function markStuck(tasks: readonly Task[]): void {
 
 function randomOrders(world: World): void {
   const tasks = new Map<string, Task>()
+  const finished = new Set<string>()
+  let phantom: string | undefined
+  world.invariant('phantom-deadlock', () => phantom ?? true)
 
   async function take(node: HoldfastNode, task: Task, depth: number): Promise<void> {
     const { random, timers } = node.runtime
@@ -57,7 +60,7 @@ function randomOrders(world: World): void {
     } catch (error) {
       task.wait = undefined
       if (!isHoldfastError(error) || error.outcome === 'invalid') throw error
-      if (error.code === 'deadlock' && !wait.wasStuck) throw new Error(`phantom ${error.message}`)
+      if (error.code === 'deadlock' && !wait.wasStuck) phantom = error.message
       world.reached(error.code)
       // The task keeps its keys for long enough that a stale record would be believed.
       if (error.code === 'cancelled') await sleep(timers, 6_000)
@@ -73,6 +76,8 @@ function randomOrders(world: World): void {
           return take(node, task, 1 + index)
         }),
       )
+      finished.add(name)
+      if (finished.size === 3) world.reached('all finished')
     })
   }
 }
@@ -85,17 +90,20 @@ it.each(['none', 'all'] as const)(
       randomOrders,
     )
     expectClean(report, seeds / 2)
+    expect(report.reached['all finished']).toBeGreaterThanOrEqual(seeds)
     expect(report.reached.deadlock).toBeGreaterThan(0)
     expect(report.reached.cancelled).toBeGreaterThan(0)
   },
 )
 
 it('the record of a cancelled wait is no deadlock, though its process is paused and cannot remove it', async () => {
-  const report = await simulate({ seeds: 1, faults: 'none', durationMs: 20_000 }, (world) => {
+  const report = await simulate({ seeds: 3, faults: 'none', durationMs: 20_000 }, (world) => {
     const paused = world.process('paused', (node) =>
       lock(node, 'x', options).run('key', async () => {
         await sleep(node.runtime.timers, 1_000)
         expect(await lock(node, 'y', options).tryAcquire('key', { waitMs: 3_000 })).toBeUndefined()
+        // A pause during the withdrawal would keep SQLite's write lock, and stop the other process too.
+        await sleep(node.runtime.timers, 50)
         paused.pause(12_000)
         await sleep(node.runtime.timers, 100)
       }),
@@ -103,10 +111,13 @@ it('the record of a cancelled wait is no deadlock, though its process is paused 
     world.process('waiter', (node) =>
       lock(node, 'y', options).run('key', async () => {
         await sleep(node.runtime.timers, 5_000)
-        await lock(node, 'x', options).run('key', () => world.reached('entered'))
+        await lock(node, 'x', options)
+          .run('key', () => world.reached('entered'))
+          // An error that escaped would only restart the process.
+          .catch(({ code }) => world.reached(code))
       }),
     )
   })
   expectClean(report, 0)
-  expect(report.reached.entered).toBe(1)
+  expect(report.reached.entered).toBe(3)
 })
