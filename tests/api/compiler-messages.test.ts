@@ -11,7 +11,11 @@ const correct = `
 
   // Leaving out an option with a default changes no type.
   same(lock(node, 'a'), lock(node, 'a', { ttlMs: 1 }))
-  same(lock(node, 'a', { fence: false }), semaphore(node, 'a', { permits: 1 }))
+  let unfenced = lock(node, 'a', { fence: false })
+  same(unfenced, lock(node, 'a', { fence: false, ttlMs: 1 }))
+  let slots = semaphore(node, 'a', { permits: 1 })
+  unfenced = slots
+  slots = unfenced
   same(saga<Dated>(node, 'a'), saga<Dated>(node, 'a', { version: 1 }))
   same(tcc<Dated>(node, 'a'), tcc<Dated>(node, 'a', { version: 1 }))
   same(tcc(node, 'a', { input: converting }), tcc(node, 'a', { version: 1, input: converting }))
