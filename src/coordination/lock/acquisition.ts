@@ -13,18 +13,20 @@ import { type Acquire, createLeaseSource, type Grant, type LeaseSource } from '.
 import { type LeaseDefinition, requireCapabilities } from './options.ts'
 import type { Entry } from './reentrancy/entry.ts'
 import { withNestedCalls } from './reentrancy/nested-calls.ts'
-import { runInFrame } from './reentrancy/task-entries.ts'
+import { runInFrames } from './reentrancy/task-entries.ts'
 import { withCount } from './several-leases.ts'
 
 export interface Acquisition extends LeaseSource {
   readonly node: HoldfastNode
-  /** Runs `work` so that its calls find the grant. Absent if calls cannot be nested. */
+  /** Runs `work` so that its calls find the grants. Absent if calls cannot be nested. */
   readonly within:
-    | (<Result>(grant: Grant, work: () => Result | Promise<Result>) => Promise<Result>)
+    | (<Result>(grants: readonly Grant[], work: () => Result | Promise<Result>) => Promise<Result>)
     | undefined
 }
 
 const holdersShownMax = 5
+/** It is short, because a crashed waiter blocks other large requests for this long. A lost gate only restarts the wait. */
+const gateTtlMs = 3_000
 
 /** @param prefix of the definition's lease names. */
 export function createAcquisition(
@@ -70,7 +72,7 @@ export function createAcquisition(
 
   if (capacity > 1) {
     const gates = createLeaseSource(node, subject, ({ capabilities }) => ({
-      ttlMs,
+      ttlMs: Math.max(gateTtlMs, capabilities.ttlMinMs),
       fair: capabilities.line !== 'none',
     }))
     sources.push(gates)
@@ -92,7 +94,11 @@ export function createAcquisition(
       ? withNestedCalls({ node, isReader, isReentrant, waitsLong }, acquire)
       : acquire,
     within: canNest
-      ? (grant, work) => runInFrame({ node, entry: grant as Entry, isReentrant }, work)
+      ? (grants, work) =>
+          runInFrames(
+            grants.map((grant) => ({ node, entry: grant as Entry, isReentrant })),
+            work,
+          )
       : undefined,
     async close(reason: ClosedError) {
       await Promise.all(sources.map((one) => one.close(reason)))

@@ -25,14 +25,24 @@ import { countNames, type LeaseDefinition, tryNames } from './options.ts'
 import { acquireInOrder } from './several-leases.ts'
 import type { Permit, PermitOptions, Rights, WaitMs } from './types.ts'
 
+interface AcquiredKeys<Right> {
+  /** One for each distinct key, in sorted order. */
+  readonly rights: readonly Right[]
+  /** Runs `work` as the owner of these keys. */
+  asOwner<Result>(work: () => Result | Promise<Result>): Result | Promise<Result>
+}
+
 export interface KeyedLeases<Right extends Permit> {
   readonly rights: Rights<Right, PermitOptions>
-  /** @returns the distinct keys, in sorted order. */
-  acquireAll(keys: readonly LockKey[], options: WaitMs | undefined): Promise<Right[]>
+  acquireAll(
+    method: 'acquireAll' | 'runAll',
+    keys: readonly LockKey[],
+    options: WaitMs | undefined,
+  ): Promise<AcquiredKeys<Right>>
   /** Runs user code, for which a stop waits, and releases the permit. */
-  runUnder<Result>(
-    permit: Right,
-    work: (permit: Right) => Result | Promise<Result>,
+  runUnder<Result, Held extends Permit = Right>(
+    permit: Held,
+    work: (permit: Held) => Result | Promise<Result>,
     signal?: AbortSignal,
   ): Promise<Result>
   /** Admits no further holder, and waits for the current ones. */
@@ -57,6 +67,7 @@ export function createKeyedLeases<Right extends Permit>(
   const subjects = {
     acquire: `acquire() of ${subject}`,
     tryAcquire: `tryAcquire() of ${subject}`,
+    runAll: `runAll() of ${subject}`,
     run: `run() of ${subject}`,
     acquireAll: `acquireAll() of ${subject}`,
   }
@@ -146,18 +157,19 @@ export function createKeyedLeases<Right extends Permit>(
     throw escapedError(new LeaseLostError(message, { cause: signal.reason, details }))
   }
 
-  const acquireAll: KeyedLeases<Right>['acquireAll'] = async (given, waitOptions) => {
-    const wait = toWait('acquireAll', waitOptions)
-    if (Array.isArray(given) && given.length === 0) return []
+  const acquireAll: KeyedLeases<Right>['acquireAll'] = async (method, given, waitOptions) => {
+    const wait = toWait(method, waitOptions)
+    if (Array.isArray(given) && given.length === 0) return { rights: [], asOwner: (work) => work() }
     requireList(`keys of "${name}"`, given, 100)
     const keys = Array.from(given, (key) => toKeyText(name, key))
     const sorted = Array.from(new Set(keys)).sort()
     const grants = await acquireInOrder(acquisition, sorted.map(leaseName), wait)
     if (grants === undefined)
-      throw new StoreBusyError(`the keys of ${subjects.acquireAll} were not all free within waitMs`)
+      throw new StoreBusyError(`the keys of ${subjects[method]} were not all free within waitMs`)
     try {
       // Until now the caller only waited, and did not delay a stop.
-      return grants.map((grant, index) => wrapLease(String(sorted[index]), keep(grant)))
+      const rights = grants.map((grant, index) => wrapLease(String(sorted[index]), keep(grant)))
+      return { rights, asOwner: (work) => (within ? within(grants, work) : work()) }
     } catch (error) {
       for (const grant of grants) void grant[Symbol.asyncDispose]()
       throw error
@@ -181,7 +193,7 @@ export function createKeyedLeases<Right extends Permit>(
       if (within === undefined) return await runUnder(permit, work, wait?.signal)
       // Nested calls can outlast this one.
       keep(grant)
-      return await runUnder(permit, () => within(grant, () => work(permit)), wait?.signal)
+      return await runUnder(permit, () => within([grant], () => work(permit)), wait?.signal)
     },
     list: () => listHolders(node, subject, prefix),
     async inspect(key) {

@@ -32,7 +32,7 @@ export interface Wait extends TryAcquireOptions {
   /** The number of permits. */
   readonly count?: number | undefined
   /** What the same call has already acquired, and keeps while it waits. */
-  readonly holding?: readonly Grant[] | undefined
+  readonly holding?: ReadonlySet<Grant> | undefined
 }
 
 export const triesOnce = ({ waitMs, isTry = false }: Wait): boolean =>

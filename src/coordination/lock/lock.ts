@@ -8,6 +8,7 @@
  */
 
 import type { ClosedError } from '../../errors.ts'
+import { requireFunction } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { withDefault } from '../../ports/options/defaults.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -32,6 +33,12 @@ export interface Lock extends Rights<Held> {
    * @throws `busy` if they were not all free within `waitMs`.
    */
   acquireAll(keys: readonly LockKey[], options?: WaitMs): Promise<HeldTogether>
+  /** Like `run`, for several keys, which it takes as `acquireAll` does. With `reentrant`, nested calls can enter each of them. */
+  runAll<Result>(
+    keys: readonly LockKey[],
+    work: (held: HeldTogether) => Result | Promise<Result>,
+    options?: WaitMs,
+  ): Promise<Result>
 }
 
 /**
@@ -77,7 +84,17 @@ export function lock(
     const leases = createKeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
     return {
       ...leases.rights,
-      acquireAll: async (keys, wait) => combineLocks(await leases.acquireAll(keys, wait)),
+      acquireAll: async (keys, wait) =>
+        combineLocks((await leases.acquireAll('acquireAll', keys, wait)).rights),
+      async runAll(keys, work, wait) {
+        requireFunction(`work under the lock "${name}"`, work)
+        const { rights, asOwner } = await leases.acquireAll('runAll', keys, wait)
+        return leases.runUnder(
+          combineLocks(rights),
+          (held) => asOwner(() => work(held)),
+          wait?.signal,
+        )
+      },
       ...createLeasePart(`lock "${name}"`, [leases]),
     }
   })

@@ -8,6 +8,7 @@ import { LeaseLostError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { isTransient } from '../../primitives/lease/lease-attempt.ts'
 import { responseGraceMs } from '../../primitives/lease/wait-queue.ts'
+import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { combineLifetimes } from './held-together.ts'
 import {
@@ -18,6 +19,7 @@ import {
   triesOnce,
   type Wait,
 } from './lease-source.ts'
+import { Entry } from './reentrancy/entry.ts'
 import { startWait } from './wait-limit.ts'
 
 interface Source extends Pick<LeaseSource, 'acquire' | 'openFor'> {
@@ -29,8 +31,18 @@ interface Steps {
   readonly held: ReadonlySet<Grant>
   tryTogether(paths: readonly string[]): Promise<(Grant | undefined)[]>
   waitFor(path: string, acquire?: Acquire): Promise<Grant | undefined>
+  /**
+   * Queues for `count` leases at once, so that they are adjacent in the wait queue, until `interrupted` aborts.
+   * @returns `false` if the time is over.
+   */
+  waitTogether(path: string, count: number, interrupted: AbortSignal): Promise<boolean>
+  /** Finds out whether the leases that have waited for others are still held, and restarts their `holdMaxMs`. */
+  confirm(): Promise<void>
   release(grants: readonly (Grant | undefined)[]): Promise<void>
 }
+
+/** A lease below this age needs no confirmation. */
+const recentMs = 100
 
 /** Releases whatever `plan` has acquired and does not return. */
 async function acquireInSteps(
@@ -38,6 +50,7 @@ async function acquireInSteps(
   wait: Wait,
   plan: (steps: Steps) => Promise<Grant[] | undefined>,
 ): Promise<Grant[] | undefined> {
+  const { clock, leaseClock = clock, timers } = source.node.runtime
   const remaining = startWait(source.node, wait)
   const next = (): Wait => ({ ...remaining(), isTry: wait.isTry })
   const held = new Set<Grant>()
@@ -60,14 +73,35 @@ async function acquireInSteps(
       })
     },
     waitFor: (path, acquire = source.acquire) =>
-      acquire(path, { ...next(), holding: [...held] }).then(add),
+      acquire(path, { ...next(), holding: held }).then(add),
+    async waitTogether(path, count, interrupted) {
+      const failed = new AbortController()
+      const signal = anySignal([failed.signal, interrupted, ...(wait.signal ? [wait.signal] : [])])
+      const each = { ...next(), signal, holding: held }
+      const waits = Array.from({ length: count }, () => source.acquire(path, each).then(add))
+      try {
+        return !(await Promise.all(waits)).includes(undefined)
+      } catch (error) {
+        failed.abort()
+        await Promise.allSettled(waits)
+        if (!interrupted.aborted) throw error
+        return true
+      }
+    },
+    async confirm() {
+      const renewals = [...held]
+        .filter((grant) => !(grant instanceof Entry && grant.parent))
+        .flatMap(leasesOf)
+        .filter(({ acquiredAtMs }) => leaseClock.monotonicMs() - acquiredAtMs > recentMs)
+        .map((lease) => lease.restart())
+      if (renewals.length > 0) await settledWithin(timers, responseGraceMs, Promise.all(renewals))
+    },
     async release(grants) {
       const releases = grants.flatMap((grant) =>
         grant && held.delete(grant) ? [grant[Symbol.asyncDispose]()] : [],
       )
       // In an outage, they continue without the caller.
-      if (releases.length > 0)
-        await settledWithin(source.node.runtime.timers, responseGraceMs, Promise.all(releases))
+      if (releases.length > 0) await settledWithin(timers, responseGraceMs, Promise.all(releases))
     },
   }
   const opening = source.openFor(wait)
@@ -87,7 +121,7 @@ export function acquireInOrder(
   paths: readonly string[],
   wait: Wait,
 ): Promise<Grant[] | undefined> {
-  return acquireInSteps(source, wait, async (steps) => {
+  async function take(steps: Steps): Promise<Grant[] | undefined> {
     const tried = await steps.tryTogether(paths)
     const conflict = tried.indexOf(undefined)
     if (conflict >= 0) await steps.release(tried.slice(conflict))
@@ -97,10 +131,15 @@ export function acquireInOrder(
       if (grant === undefined) return undefined
       grants.push(grant)
     }
+    if (conflict >= 0) await steps.confirm()
     const lost = grants.find((grant) => !grant.isHeld())
     if (lost === undefined) return grants
-    throw new LeaseLostError(`the lock on "${lost.name}" expired before all keys were acquired`)
-  })
+    if (conflict < 0)
+      throw new LeaseLostError(`the lock on "${lost.name}" expired before all keys were acquired`)
+    await steps.release(grants)
+    return take(steps)
+  }
+  return acquireInSteps(source, wait, take)
 }
 
 /**
@@ -115,17 +154,13 @@ export function withCount(source: Source, acquireGate: Acquire): Acquire {
     const gate = await steps.waitFor(path, acquireGate)
     if (gate === undefined) return undefined
     const permits = (): Grant[] => [...steps.held].filter((grant) => grant !== gate)
-    // Batches double while they succeed, so that many freed permits take few round trips.
-    for (let size = 1; permits().length < count; ) {
+    while (permits().length < count) {
       if (!gate.isHeld()) {
         await steps.release([...steps.held])
         return gather(steps, path, count)
       }
-      if (size > 1) {
-        const batch = Array(Math.min(size, count - permits().length)).fill(path)
-        size = (await steps.tryTogether(batch)).includes(undefined) ? 1 : size * 2
-      } else if (await steps.waitFor(path)) size = 2
-      else return undefined
+      if (!(await steps.waitTogether(path, count - permits().length, gate.signal))) return undefined
+      await steps.confirm()
       await steps.release(permits().filter((permit) => !permit.isHeld()))
     }
     return permits()

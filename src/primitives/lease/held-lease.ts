@@ -31,7 +31,7 @@ export class ManagedLease implements RenewableLease {
   after: RenewableLease | undefined
   onEnd: (() => void) | undefined
   private readonly queue: Grantor
-  readonly acquiredAtMs: number
+  acquiredAtMs: number
   /** The fields of events, errors and snapshots. */
   private readonly fields: Pick<HeldLeaseView, 'name' | 'token' | 'holder'>
   private lease: Lease
@@ -102,12 +102,19 @@ export class ManagedLease implements RenewableLease {
   renewIfDue(nowMs: number): number {
     if (!this.checkHeld(nowMs)) return Number.POSITIVE_INFINITY
     // A little early, so that leases taken together are renewed together.
-    if (nowMs >= this.renewAtMs - this.context.ttlMs / 16) this.renew(nowMs)
+    if (nowMs >= this.renewAtMs - this.context.ttlMs / 16) void this.renew(nowMs)
     return this.nextCheckMs()
   }
 
   recheck(): void {
-    this.renew(this.context.runtime.clock.monotonicMs())
+    void this.renew(this.context.runtime.clock.monotonicMs())
+  }
+
+  async restart(): Promise<void> {
+    const nowMs = this.context.runtime.clock.monotonicMs()
+    if (!this.checkHeld(nowMs)) return
+    this.acquiredAtMs = nowMs
+    await this.renew(nowMs)
   }
 
   view(nowMs: number, wallMs: number): HeldLeaseView {
@@ -147,12 +154,12 @@ export class ManagedLease implements RenewableLease {
     return false
   }
 
-  private renew(nowMs: number): void {
+  private renew(nowMs: number): Promise<void> {
     const { store, renewals, observer, outage, runtime, ttlMs } = this.context
     const { clock, random } = runtime
     // If this renewal hangs, the next one starts anyway. Renewing twice does no harm.
     this.renewAtMs = nowMs + ttlMs / 4
-    outage.watch(store.renew(this.lease, ttlMs)).then(
+    return outage.watch(store.renew(this.lease, ttlMs)).then(
       (renewed) => {
         outage.recovered()
         observer.measure('leaseRenewalMs', clock.monotonicMs() - nowMs)

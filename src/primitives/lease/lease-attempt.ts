@@ -79,15 +79,26 @@ async function repeatUntilExpiry(
   }
 }
 
-/** Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter, and then in the background. */
-export async function releaseLease(context: HolderContext, lease: Lease): Promise<boolean> {
+/**
+ * Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter, and then in the background.
+ * @param mayBeReleased an earlier release has an unknown outcome.
+ */
+export async function releaseLease(
+  context: HolderContext,
+  lease: Lease,
+  mayBeReleased = false,
+): Promise<boolean> {
   const { store, ttlMs } = context
   const { clock, timers, random, tasks } = context.runtime
-  const endMs = clock.monotonicMs() + Math.min(ttlMs, releaseMsMax)
+  const beganMs = clock.monotonicMs()
+  const endMs = beganMs + Math.min(ttlMs, releaseMsMax)
+  let isRepeat = mayBeReleased
   for (let failures = 1; ; failures += 1) {
     try {
-      return (await store.release(lease)).held
+      // A repeat cannot tell its own release from a loss, so the local deadline decides.
+      return (await store.release(lease)).held || (isRepeat && beganMs < lease.validUntilMs)
     } catch (error) {
+      isRepeat ||= outcomeOf(error) === 'unknown'
       const pauseMs = backoffMs(releaseBackoff, random, 'lease-release', failures)
       const retryAtMs = clock.monotonicMs() + pauseMs
       if (!isTransient(error) || retryAtMs >= context.retriesEndMs) throw error

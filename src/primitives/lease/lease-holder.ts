@@ -194,7 +194,7 @@ export function leaseHolder(
       const lease = await enqueue(name, waitMs, signal, true)
       if (lease !== undefined || clock.monotonicMs() >= endMs) return lease
     } catch (error) {
-      if (waitMs !== noLimit || !isTransient(error)) throw error
+      if (clock.monotonicMs() >= endMs || !isTransient(error)) throw error
     }
     return enqueue(name, Math.max(1, endMs - clock.monotonicMs()), signal, false)
   }

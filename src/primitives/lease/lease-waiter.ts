@@ -3,6 +3,7 @@
  * A class, because ten thousand of them may wait.
  */
 import type { Timer } from '../../runtime/index.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import type { HeldLease } from './types.ts'
 
 export class LeaseWaiter {
@@ -20,9 +21,8 @@ export class LeaseWaiter {
     this.reject = reject
   }
 
-  listen(signal: AbortSignal, onAbort: () => void): void {
-    signal.addEventListener('abort', onAbort, { once: true })
-    this.stopListening = () => signal.removeEventListener('abort', onAbort)
+  listen(signal: AbortSignal, listener: () => void): void {
+    this.stopListening = onAbort(signal, listener)
   }
 
   /** @param lease is `undefined` if the name stayed taken. */

@@ -87,6 +87,8 @@ export interface RenewableLease extends HeldLease {
   renewIfDue(nowMs: number): number
   /** Renews at once, to find out whether the lease was evicted. */
   recheck(): void
+  /** Like `recheck`, and `holdMaxMs` counts from now. It is for a lease that waited for others. Never rejects. */
+  restart(): Promise<void>
   view(nowMs: number, wallMs: number): HeldLeaseView
 }
 

@@ -144,7 +144,7 @@ export class LeaseWaitQueue {
     )
     return response.then(
       ({ held }) => held,
-      () => releaseLease(this.context, lease),
+      (error: unknown) => releaseLease(this.context, lease, outcomeOf(error) === 'unknown'),
     )
   }
 
@@ -223,7 +223,10 @@ export class LeaseWaitQueue {
       // The lease expired before the response arrived. Withdraw it, and continue with a new attempt.
       attempt.needsWithdrawal = true
       attempt.abandon(this.context, this.name)
-      this.settle(isTimedOut, refuse)
+      const message = `the lease store granted "${this.name}" only after its ttlMs had passed`
+      this.settle(isTimedOut, (waiter) =>
+        waiter.fail(new DeadlineExceededError('not-applied', message)),
+      )
     } else {
       this.held += 1
       this.waiters.shift()?.complete(new ManagedLease(this.context, this, lease, nowMs))

@@ -119,3 +119,75 @@ it(
     await Promise.all(small)
   }),
 )
+
+it(
+  'a large request queues once behind the small ones of its process',
+  withNode(async ({ node }) => {
+    const slots = semaphore(node, 'slots', { permits: 10 })
+    let [served, isOver] = [0, false]
+    const small = Array.from({ length: 40 }, async (_, index) => {
+      while (!isOver) await slots.run('a', () => pass(node, 200 + 7 * index).then(() => served++))
+    })
+    await pass(node, 500)
+    const before = served
+    const passedOver = await slots.run('a', () => served - before, { count: 8 })
+    isOver = true
+    await Promise.all(small)
+    expect(passedOver).toBeLessThan(80)
+  }),
+)
+
+it(
+  'replaces the permits that were evicted while it waited',
+  withNode(async ({ node, another }) => {
+    const [slots, others] = [node, another()].map((one) => semaphore(one, 'slots', { permits: 3 }))
+    await others.acquire('a')
+    const waiting = slots.run('a', () => holdersOf(node, 'semaphore/slots/a'), { count: 3 })
+    await pass(node, 1_000)
+    await others.evict('a')
+    expect(await waiting).toBe(3)
+  }),
+)
+
+it.each([1_500, 3_000])('holdMaxMs starts after acquireAll has waited for %i ms', (waitedMs) =>
+  withNode(async ({ node, another }) => {
+    const last = await lock(another(), 'seat').acquire('b')
+    const waiting = lock(node, 'seat', { holdMaxMs: 2_000 }).acquireAll(['a', 'b'])
+    await pass(node, waitedMs)
+    await last.release()
+    const all = await waiting
+    await pass(node, 1_500)
+    expect(await all.release()).toBe(true)
+  })(),
+)
+
+it(
+  'runAll owns its keys, and frees them if the work throws',
+  withNode(async ({ node }) => {
+    const accounts = lock(node, 'account', { reentrant: true })
+    const tokenOf = (key) => accounts.run(key, ({ token }) => token, { waitMs: 0 })
+    async function transfer({ held }) {
+      for (const [key, { token }] of held) expect(await tokenOf(key)).toBe(token)
+      throw new Error('overdrawn')
+    }
+    await expect(accounts.run(1, () => accounts.runAll([1, 2], transfer))).rejects.toThrow(
+      'overdrawn',
+    )
+    expect(await accounts.runAll([2, 1], ({ key }) => key, { waitMs: 0 })).toBe('1, 2')
+    expect(await accounts.runAll([], () => 'done')).toBe('done')
+  }),
+)
+
+it(
+  'a large request that crashes while it waits delays the others for seconds, not for ttlMs',
+  withNode(async ({ node }) => {
+    const slots = semaphore(node, 'slots', { permits: 2, ttlMs: 600_000 })
+    const both = await slots.acquire('a', { count: 2 })
+    const waiting = slots.run('a', () => {}, { count: 2 })
+    await pass(node, 10_000)
+    const [gate] = await (await node.port('leases')).read('semaphore-gate/slots/a')
+    expect(gate.remainingMs).toBeLessThanOrEqual(3_100)
+    await both.release()
+    await waiting
+  }),
+)

@@ -70,8 +70,8 @@ async function watch(
   target: WatchedWait['target'],
 ): Promise<Grant | undefined> {
   const { signal, holding = [] } = wait
-  const grants = [...entries, ...holding]
-  if (grants.length === 0 || triesOnce(wait) || signal?.aborted) return begin(wait)
+  const grants = (): Grant[] => [...entries, ...holding]
+  if (grants().length === 0 || triesOnce(wait) || signal?.aborted) return begin(wait)
   const detector = detectors.get(node) ?? createDetector(node)
   detectors.set(node, detector)
   const controller = new AbortController()
@@ -79,7 +79,7 @@ async function watch(
   const unsubscribe = signal && onAbort(signal, () => controller.abort(signal.reason))
   const unwatch = detector({
     target,
-    holds: () => holdsOf(node, grants),
+    holds: () => holdsOf(node, grants()),
     fail(error) {
       deadlock = error
       controller.abort(error)

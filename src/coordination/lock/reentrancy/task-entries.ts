@@ -23,11 +23,11 @@ const openFrames = (): Frame[] => context.getStore()?.filter(({ entry }) => entr
 export const currentFrames = (node: HoldfastNode): Frame[] =>
   openFrames().filter((frame) => frame.node === node)
 
-export async function runInFrame<Result>(
-  frame: Frame,
+export async function runInFrames<Result>(
+  added: readonly Frame[],
   work: () => Result | Promise<Result>,
 ): Promise<Result> {
-  const frames = [...openFrames(), frame]
+  const frames = [...openFrames(), ...added]
   running += 1
   try {
     // A lazy thenable, such as a query builder, starts when it is awaited. That must also happen inside.
