@@ -1,7 +1,7 @@
 /**
  * The table of caches, for `public-api.ts`.
  */
-import { cache, lfu, lru } from '../../src/data/index.ts'
+import { cache, lfu, lru, tableChanges } from '../../src/data/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import { any, notYet, only, optional, options, signal, text, waiting } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
@@ -35,7 +35,13 @@ export function ofCaches(node: HoldfastNode, tx: object): Pick<Made, 'calls' | '
         outbox: optional(only(false)),
       }),
     ]),
-    lru: row(lru, () => [options({ entriesMax: only(5) })]),
+    tableChanges: row(
+      (...values: Parameters<typeof tableChanges>) => tableChanges(...values).stop(),
+      () => [only(node), name(), options({ table: text(), key: text(), everyMs: number })],
+    ),
+    lru: row(lru, () => [
+      options({ entriesMax: only(5), bytesMax: optional(only(undefined)), outageMs: number }),
+    ]),
     lfu: row(lfu, () => [options({ entriesMax: only(5) })]),
     'cache().get': row(rows.get, () => [key, waiting]),
     'cache().getAll': row(rows.getAll, () => [list, waiting]),

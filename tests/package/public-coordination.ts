@@ -8,6 +8,8 @@ import { type Call, type Made, name, row, work } from './public-api.ts'
 import { ofConsensus } from './public-consensus.ts'
 
 const ttlMs = 1_000
+const key = { good: 'a', legal: [...text().legal, '-1'] }
+const keys = { good: ['a', 'b'], legal: ['a list'] }
 
 /** What all leases have in common. */
 function ofLeaseMethods(
@@ -15,13 +17,14 @@ function ofLeaseMethods(
   leases: coordination.Rights<coordination.Permit>,
 ): Readonly<Record<string, Call>> {
   return {
-    [`${title}.acquire`]: row(leases.acquire, () => [text(), waiting]),
+    [`${title}.acquire`]: row(leases.acquire, () => [key, waiting]),
     [`${title}.tryAcquire`]: row(leases.tryAcquire, () => [
-      text(),
+      key,
       options({ signal, waitMs: optional(only(5)) }),
     ]),
-    [`${title}.run`]: row(leases.run, () => [text(), only(work), waiting]),
-    [`${title}.evict`]: row(leases.evict, () => [text()]),
+    [`${title}.run`]: row(leases.run, () => [key, only(work), waiting]),
+    [`${title}.evict`]: row(leases.evict, () => [key]),
+    [`${title}.inspect`]: row(leases.inspect, () => [key]),
   }
 }
 
@@ -41,6 +44,8 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
     ttlMs: optional(only(ttlMs)),
     holdMaxMs: optional(only(5_000)),
     fair: optional(only(true)),
+    reentrant: optional(only(true)),
+    throwIfLost: optional(only(true)),
   }
   const fenced = { ...fair, fence: optional(only(true)) }
   const calls = {
@@ -74,7 +79,7 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
       options({ ttlMs: optional(only(ttlMs)) }),
     ]),
     'httpFence().handle': row(reports.handle, () => [
-      text(),
+      key,
       only({ headers: { 'fencing-token': '1' } }),
       only(work),
     ]),
@@ -88,7 +93,8 @@ export function ofCoordination(node: HoldfastNode, db: object): Pick<Made, 'call
         restore: optional(only(work)),
       }),
     ]),
-    'lock().acquireAll': row(locks.acquireAll, () => [only(['a', 'b']), waiting]),
+    'lock().acquireAll': row(locks.acquireAll, () => [keys, waiting]),
+    'lock().runAll': row(locks.runAll, () => [keys, only(work), waiting]),
     'election().lead': row(
       (...values: Parameters<typeof billing.lead>) => billing.lead(...values).stop(),
       () => [only(work)],

@@ -28,6 +28,7 @@ import type { Permit, PermitOptions, Rights, WaitMs } from './types.ts'
 interface AcquiredKeys<Right> {
   /** One for each distinct key, in sorted order. */
   readonly rights: readonly Right[]
+  readonly grants: readonly Grant[]
   /** Runs `work` as the owner of these keys. */
   asOwner<Result>(work: () => Result | Promise<Result>): Result | Promise<Result>
 }
@@ -44,6 +45,7 @@ export interface KeyedLeases<Right extends Permit> {
     permit: Held,
     work: (permit: Held) => Result | Promise<Result>,
     signal?: AbortSignal,
+    grants?: readonly Grant[],
   ): Promise<Result>
   /** Admits no further holder, and waits for the current ones. */
   drain(drainMs: number, reason: ClosedError): Promise<void>
@@ -122,7 +124,7 @@ export function createKeyedLeases<Right extends Permit>(
     if (signal.aborted) await settledWithin(node.runtime.timers, responseGraceMs, released)
   }
 
-  const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work, signal) => {
+  const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work, signal, grants) => {
     const end = admit(permit)
     let result: Awaited<ReturnType<typeof work>>
     let isLost = false
@@ -135,7 +137,8 @@ export function createKeyedLeases<Right extends Permit>(
       const wasHeld = permit.isHeld()
       const released = permit.release().then(
         (inTime) => {
-          isLost ||= !inTime
+          isLost ||=
+            !inTime && (grants?.flatMap(leasesOf).some((lease) => lease.isKnownLost) ?? true)
         },
         // It has been reported as `leaseReleaseFailed`.
         () => {},
@@ -159,7 +162,8 @@ export function createKeyedLeases<Right extends Permit>(
 
   const acquireAll: KeyedLeases<Right>['acquireAll'] = async (method, given, waitOptions) => {
     const wait = toWait(method, waitOptions)
-    if (Array.isArray(given) && given.length === 0) return { rights: [], asOwner: (work) => work() }
+    if (Array.isArray(given) && given.length === 0)
+      return { rights: [], grants: [], asOwner: (work) => work() }
     requireList(`keys of "${name}"`, given, 100)
     const keys = Array.from(given, (key) => toKeyText(name, key))
     const sorted = Array.from(new Set(keys)).sort()
@@ -169,7 +173,7 @@ export function createKeyedLeases<Right extends Permit>(
     try {
       // Until now the caller only waited, and did not delay a stop.
       const rights = grants.map((grant, index) => wrapLease(String(sorted[index]), keep(grant)))
-      return { rights, asOwner: (work) => (within ? within(grants, work) : work()) }
+      return { rights, grants, asOwner: (work) => (within ? within(grants, work) : work()) }
     } catch (error) {
       for (const grant of grants) void grant[Symbol.asyncDispose]()
       throw error
@@ -190,10 +194,12 @@ export function createKeyedLeases<Right extends Permit>(
       requireFunction(workSubject, work)
       const grant = (await acquire(leaseName(key), toWait('run', wait))) ?? throwBusy(key)
       const permit = wrapLease(String(key), grant)
-      if (within === undefined) return await runUnder(permit, work, wait?.signal)
+      if (within === undefined) return await runUnder(permit, work, wait?.signal, [grant])
       // Nested calls can outlast this one.
       keep(grant)
-      return await runUnder(permit, () => within([grant], () => work(permit)), wait?.signal)
+      return await runUnder(permit, () => within([grant], () => work(permit)), wait?.signal, [
+        grant,
+      ])
     },
     list: () => listHolders(node, subject, prefix),
     async inspect(key) {

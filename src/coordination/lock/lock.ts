@@ -88,11 +88,12 @@ export function lock(
         combineLocks((await leases.acquireAll('acquireAll', keys, wait)).rights),
       async runAll(keys, work, wait) {
         requireFunction(`work under the lock "${name}"`, work)
-        const { rights, asOwner } = await leases.acquireAll('runAll', keys, wait)
+        const { rights, grants, asOwner } = await leases.acquireAll('runAll', keys, wait)
         return leases.runUnder(
           combineLocks(rights),
           (held) => asOwner(() => work(held)),
           wait?.signal,
+          grants,
         )
       },
       ...createLeasePart(`lock "${name}"`, [leases]),

@@ -177,7 +177,7 @@ function createKeyspacePart<Value>(
   node: HoldfastNode,
   subject: string,
   options: KeyspaceOptions<Value>,
-  { call, position, ...part }: ReplicatedStore,
+  { call, position, shardOf: _shardOf, ...part }: ReplicatedStore,
 ): Keyspace<Value> & Part {
   const valueSubject = `a value of ${subject}`
   const callSubject = `a call of ${subject}`

@@ -110,7 +110,7 @@ export const caches: Section = {
     '{name}: the triggers or partitions of {table} have changed, so its caches and groups get a reset',
   ),
   tableUnfollowed: warn(
-    '{name}: nobody has followed the table {table} for an hour, and its changes pile up; start a follower, or run: {removal}',
+    '{name}: no process has followed the table {table} for an hour, and its changes pile up; start a follower, or run: {removal}',
   ),
   cacheFollowsFailed: error(
     '{cache}: a function in follows failed[: {error}]; the whole cache is cleared instead',

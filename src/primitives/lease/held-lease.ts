@@ -22,7 +22,7 @@ const timerSlackMs = 2
 /** The wait queue that granted the lease. */
 interface Grantor {
   onLeaseLost(): void
-  release(lease: Lease): Promise<boolean>
+  release(lease: Lease): Promise<boolean | undefined>
 }
 
 export class ManagedLease implements RenewableLease {
@@ -30,6 +30,7 @@ export class ManagedLease implements RenewableLease {
   before: RenewableLease | undefined
   after: RenewableLease | undefined
   onEnd: (() => void) | undefined
+  isKnownLost = false
   private readonly queue: Grantor
   acquiredAtMs: number
   /** The fields of events, errors and snapshots. */
@@ -189,6 +190,7 @@ export class ManagedLease implements RenewableLease {
       cause,
       details: this.fields,
     })
+    this.isKnownLost = true
     this.end(reason)
     this.context.renewals.remove(this)
     observer.event('leaseLost', {
@@ -223,11 +225,12 @@ export class ManagedLease implements RenewableLease {
       : releaseLease(this.context, this.lease)
     return released.then(
       (wasStored) => {
-        const inTime = wasStored && !this.isGivenUp
+        this.isKnownLost ||= wasStored === false
+        const inTime = wasStored === true && !this.isGivenUp
         renewals.remove(this)
         observer.event('leaseReleased', { name, token, holder, inTime })
         // The lease was evicted or lost in a failover, and the work ended before that was noticed.
-        if (wasHeld && !inTime) observer.count('leasesLost')
+        if (wasHeld && this.isKnownLost) observer.count('leasesLost')
         return inTime
       },
       (error: unknown) => {

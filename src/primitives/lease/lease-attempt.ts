@@ -82,21 +82,20 @@ async function repeatUntilExpiry(
 /**
  * Retries until the store responds, for at most `ttlMs` or `releaseMsMax`, whichever is shorter, and then in the background.
  * @param mayBeReleased an earlier release has an unknown outcome.
+ * @returns whether the lease was still held, or `undefined` if a repeat cannot tell its own release from a loss.
  */
 export async function releaseLease(
   context: HolderContext,
   lease: Lease,
   mayBeReleased = false,
-): Promise<boolean> {
+): Promise<boolean | undefined> {
   const { store, ttlMs } = context
   const { clock, timers, random, tasks } = context.runtime
-  const beganMs = clock.monotonicMs()
-  const endMs = beganMs + Math.min(ttlMs, releaseMsMax)
+  const endMs = clock.monotonicMs() + Math.min(ttlMs, releaseMsMax)
   let isRepeat = mayBeReleased
   for (let failures = 1; ; failures += 1) {
     try {
-      // A repeat cannot tell its own release from a loss, so the local deadline decides.
-      return (await store.release(lease)).held || (isRepeat && beganMs < lease.validUntilMs)
+      return (await store.release(lease)).held || (isRepeat ? undefined : false)
     } catch (error) {
       isRepeat ||= outcomeOf(error) === 'unknown'
       const pauseMs = backoffMs(releaseBackoff, random, 'lease-release', failures)

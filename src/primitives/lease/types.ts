@@ -78,6 +78,8 @@ export interface RenewableLease extends HeldLease {
   readonly context: HolderContext
   /** On the monotonic clock. */
   readonly acquiredAtMs: number
+  /** Unlike `false` from `release`, it is never caused by a lost response. */
+  readonly isKnownLost: boolean
   /** Neighbours in the list of `LeaseRenewals`. */
   before: RenewableLease | undefined
   after: RenewableLease | undefined

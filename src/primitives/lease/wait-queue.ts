@@ -117,9 +117,9 @@ export class LeaseWaitQueue {
 
   /**
    * Frees the name, or hands it to the next local waiter.
-   * @returns `false` if the lease was already gone.
+   * @returns `false` if the lease was already gone, and `undefined` if that is unknown.
    */
-  release(lease: Lease): Promise<boolean> {
+  release(lease: Lease): Promise<boolean | undefined> {
     const { runtime, store } = this.context
     this.held -= 1
     if (this.waiters.length === 0 || this.attempt !== undefined) {

@@ -77,23 +77,12 @@ it(
   }),
 )
 
-it.each([0, 1])('a lost answer to a release is no lost lease, with %i local waiters', (waiters) =>
+it.each([0, 1])('a lost answer to a release proves no loss, with %i local waiters', (waiters) =>
   withLeases(async ({ holder, connection }) => {
     const lease = await holder.acquire(name)
     const next = waiters > 0 ? holder.acquire(name) : undefined
     connection.lost.release = 1
-    expect(await lease.release()).toBe(true)
+    expect([await lease.release(), lease.isKnownLost]).toEqual([false, false])
     await (await next)?.release()
   })(),
-)
-
-it(
-  'does not call a free name taken because its grant came too late',
-  withLeases(async ({ take, connection, passMs }) => {
-    connection.held.acquire = passMs(4_000)
-    await expect(take()).rejects.toMatchObject({
-      code: 'deadline-exceeded',
-      outcome: 'not-applied',
-    })
-  }),
 )

@@ -70,7 +70,10 @@ describe('taking', () => {
     'LK-3: a lease that ran out before its answer came is not handed out',
     withLeases(async ({ take, connection, passMs }) => {
       connection.held.acquire = passMs(2 * ttlMs)
-      expect(await take()).toBeUndefined()
+      await expect(take()).rejects.toMatchObject({
+        code: 'deadline-exceeded',
+        outcome: 'not-applied',
+      })
       connection.held.acquire = passMs(2 * ttlMs)
       const lease = await taken(take({ waitMs: 3 * ttlMs }))
       expect(lease.isHeld()).toBe(true)
