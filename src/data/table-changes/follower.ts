@@ -50,6 +50,8 @@ export async function startFollower(
   })
   const due = { renewal: 0, poll: 0, trim: 0 }
   let isHolder = false
+  /** The cursor at which this process failed. Standing by is no recovery until another has moved it. */
+  let stuckAt: number | undefined
 
   const update = (assignments: string, condition: string, ...values: (string | number)[]) =>
     write(
@@ -72,11 +74,12 @@ export async function startFollower(
     const values = [holder, ago(claimMs), ago(-claimMs)]
     if (!isHolder) {
       const [row] = await read(
-        `SELECT CASE WHEN ${isFree} THEN 1 ELSE 0 END AS free FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
+        `SELECT batch, CASE WHEN ${isFree} THEN 1 ELSE 0 END AS free FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
         ...values,
         feed.id,
         name,
       )
+      if (Number(row?.batch) !== stuckAt) stuckAt = undefined
       if (row === undefined) await register(beforeLog)
       else if (!Number(row.free)) return false
     }
@@ -100,6 +103,7 @@ export async function startFollower(
     )
     if (row === undefined) return false
     const [applied, head] = [Number(row.batch), Number(row.head)]
+    stuckAt = undefined
     if (applied === head && row.waiting === null) return false
     const batch: Batch | undefined =
       applied === head
@@ -111,7 +115,9 @@ export async function startFollower(
           })
     // Another follower may just have appended those rows.
     if (batch === undefined) return row.waiting !== null
+    stuckAt = applied
     await apply(batch)
+    stuckAt = undefined
     await update('batch = ?', 'batch = ?', batch.number, applied)
     return applied !== head || log.hasBacklog()
   }
@@ -131,9 +137,18 @@ export async function startFollower(
     }
     return Math.ceil(Math.min(due.poll, due.renewal) - clock.monotonicMs())
   }
-  // After a failure, a process that can reach the follower's engine gets its turn.
-  const tryStep = (): Promise<number> =>
-    outage.track(step()).catch(() => release().then(() => renewMs))
+  async function tryStep(): Promise<number> {
+    try {
+      const pauseMs = await outage.watch(step())
+      if (stuckAt === undefined) outage.recovered()
+      return pauseMs
+    } catch (error) {
+      outage.failed(error)
+      // A process that can reach the follower's engine gets its turn.
+      await release()
+      return renewMs
+    }
+  }
 
   async function run(firstPauseMs: number): Promise<void> {
     for (let pauseMs = firstPauseMs; ; pauseMs = await tryStep()) {

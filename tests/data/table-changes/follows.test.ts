@@ -152,3 +152,25 @@ it(
     await expect(start()).rejects.toThrow('it is sharded')
   }),
 )
+
+it(
+  'reports a recovery only when some process has applied the batch',
+  inShop(async ({ db, start, pass, events }) => {
+    let isDown = false
+    const engines = () => ({
+      cache: changed(sqlite('/cache.db'), 'cache', (store) => ({
+        drop: (...call) => (isDown ? pass(900).then(down) : store.drop(...call)),
+      })),
+    })
+    await start({ engines: engines() })
+    await start({ engines: engines() })
+    const count = (name) => events.filter((event) => event === name).length
+    isDown = true
+    db.exec('UPDATE products SET cents = 2')
+    await pass(20_000)
+    expect([count('backgroundFailed'), count('backgroundRecovered')]).toEqual([2, 0])
+    isDown = false
+    await pass(5_000)
+    expect(count('backgroundRecovered')).toBe(2)
+  }),
+)

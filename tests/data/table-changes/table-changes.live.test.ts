@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DatabaseSync } from '@photostructure/sqlite'
 import pg from 'pg'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
@@ -92,6 +92,29 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'on Postgres', () =>
     await place.run(`TRUNCATE ${table}`)
     await eventually(() => seen[1]).toEqual({ kind: 'reset' })
   })
+
+  it.each([false, true])(
+    'lets open sessions write after the key is widened (restored: %s)',
+    async (isRestored) => {
+      const table = await createTable(place, 'id INT PRIMARY KEY, cents INT')
+      const { prices } = await startPrices(place, table)
+      if (isRestored) {
+        // A restore keeps the text of the function, and gives the table another oid.
+        const [{ text }] = await place.run(
+          `SELECT replace(pg_get_functiondef(tgfoid), quote_literal(tgrelid), '''1''') AS text FROM pg_trigger WHERE tgrelid = '${table}'::regclass`,
+        )
+        await place.run(text)
+        await startPrices(place, table)
+      }
+      const writer = await place.connect()
+      onTestFinished(() => writer.release())
+      await writer.query(`INSERT INTO ${table} VALUES (1, 1)`)
+      await prices.get(1)
+      await place.run(`ALTER TABLE ${table} ALTER id TYPE BIGINT`)
+      await writer.query(`UPDATE ${table} SET cents = 2`)
+      await eventually(() => prices.get(1)).toBe(2)
+    },
+  )
 
   it('follows partitions, and notices afterwards what fired no trigger', async () => {
     await createTable(place)

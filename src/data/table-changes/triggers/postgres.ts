@@ -19,6 +19,16 @@ const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
 const treeOf = (table: string): string => `(WITH RECURSIVE tree (relid) AS (SELECT ${table}::oid
     UNION ALL SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = relid) SELECT relid FROM tree)`
 
+/**
+ * A session keeps the function's plan, which fails once the type of a key column has changed. A constant with the table's oid makes
+ * Postgres plan it again after each ALTER TABLE. Unlike a name, it does no harm after a rename or a restore.
+ */
+const withPlanDependency = (value: string): string =>
+  `CASE WHEN '0'::regclass IS NOT NULL THEN ${value} END`
+const oidConstant = (table: string): string => `quote_literal(${table}::oid) || '::regclass'`
+const hasPlanDependency = (table: string): string =>
+  `bool_and(strpos(pg_get_functiondef(tgfoid), ${oidConstant(table)}) > 0)`
+
 function create(feed: Feed): readonly string[] {
   const name = prefixOf(feed)
   const table = tableOf('postgres', feed)
@@ -33,16 +43,17 @@ END IF;
 ALTER TABLE ${table} ENABLE ALWAYS TRIGGER ${name}_${suffix};`
   // OLD is null in an INSERT and NEW in a DELETE, and a key with a null gives no change.
   return [
-    lockedBlock(`IF (SELECT count(DISTINCT tgname) = 2 AND bool_and(tgenabled = 'A') FROM pg_trigger
+    lockedBlock(`IF (SELECT count(DISTINCT tgname) = 2 AND bool_and(tgenabled = 'A') AND ${hasPlanDependency(oid)} FROM pg_trigger
   WHERE starts_with(tgname, '${name}') AND tgrelid IN ${treeOf(oid)}) THEN RETURN; END IF;
 ${checkInsertPrivilege};
 ${cancelAutovacuum(table)}PERFORM ${keyOf('followed')} FROM ${table} AS followed WHERE false;
 CREATE OR REPLACE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $holdfast_body$ BEGIN
   IF TG_OP = 'TRUNCATE' THEN INSERT INTO holdfast_change (feed) VALUES ('${feed.id}');
-  ELSE ${recordChange(feed, 'update', keyOf)};
+  ELSE ${recordChange(feed, 'update', (row) => withPlanDependency(keyOf(row)))};
   END IF;
   RETURN NULL;
 END $holdfast_body$;
+EXECUTE replace(pg_get_functiondef(to_regproc('${name}')), ${oidConstant('0')}, ${oidConstant(oid)});
 EXECUTE format('ALTER FUNCTION %s() SET search_path = pg_catalog, %s, pg_temp', to_regproc('${name}'),
   (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = 'holdfast_change'::regclass));
 IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = ${oid} AND attname IN (${feed.columns.map(literal).join(', ')})
@@ -72,9 +83,10 @@ export const postgresTriggers: TriggerEngine = {
     if (columns.length === 0) return undefined
     // Disabling a trigger changes its xmin. Each partition has a copy of the row trigger, and a new file after a TRUNCATE.
     const triggers = await read(
-      `SELECT tgname::text AS name, tgenabled::text AS state,
+      `SELECT tgname::text AS name, tgenabled::text AS state, ${hasPlanDependency('to_regclass(?)')}::int AS replans,
         md5(string_agg(concat_ws(' ', t.oid, t.xmin, CASE WHEN relispartition THEN relfilenode END), ',' ORDER BY t.oid)) AS version
       FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid WHERE tgrelid IN ${treeOf('to_regclass(?)')} GROUP BY 1, 2 ORDER BY 1, 2`,
+      table,
       table,
     )
     const own = triggers.filter(({ name }) => String(name).startsWith(prefixOf(feed)))
@@ -89,7 +101,7 @@ export const postgresTriggers: TriggerEngine = {
         : undefined,
       fingerprint: allAre('AO') ? own.map(({ version }) => version).join() : undefined,
       missedWrites: allAre('A') ? undefined : 'writes with session_replication_role = replica',
-      repairs: allAre('A') ? [] : create(feed),
+      repairs: allAre('A') && own.every(({ replans }) => Number(replans)) ? [] : create(feed),
     }
   },
 }
