@@ -32,6 +32,7 @@ import { createPending } from './invalidation/pending.ts'
 import { createRemoval } from './invalidation/removal.ts'
 import { type CacheSelection, resolveSelection } from './invalidation/selection.ts'
 import { createInvalidations, type Invalidations } from './invalidations.ts'
+import { isLoadOfFollower } from './load-slots.ts'
 import { createLoader } from './loader.ts'
 import { batchKeysMax } from './loads/batches.ts'
 import { createCoherentStore } from './mesi/coherent-store.ts'
@@ -215,7 +216,7 @@ function createCachePart<Value>(
   settings: Settings<Value>,
 ): Cache<Value, undefined> & Part & WithHotKeys {
   const { runtime, observer } = node
-  const { name, timeoutMs, concurrency } = settings
+  const { name, timeoutMs, concurrency, mappings } = settings
   const subject = `the cache "${name}"`
   const calls = trackCalls(node, subject)
   let drainEndMs = 0
@@ -274,7 +275,7 @@ function createCachePart<Value>(
     invalidateLocally,
   })
   const remove = createRemoval(tags, drop)
-  const followers = createFollowers(context, settings.mappings, {
+  const followers = createFollowers(context, mappings, {
     shared,
     stopping: lifecycle.stopping,
     remove,
@@ -316,6 +317,7 @@ function createCachePart<Value>(
       checkSignalOption(node, getSubject, options)
       if (options?.signal?.aborted) throw abortedWaitError(options.signal)
       const key = typeof given === 'string' ? given : keyText(given)
+      if (isLoadOfFollower(mappings)) return getAll([key], options).then(([value]) => value)
       const mayBePlain = key.length <= 512 && key[0] !== reservedPrefix[0]
       const hit = mayBePlain ? near?.get(key) : undefined
       if (hit) return hit

@@ -10,6 +10,7 @@ import {
   createDeadlines,
   type Deadlines,
 } from '../../runtime/lifecycle/deadlines.ts'
+import type { Mapping } from './invalidation/follow-option.ts'
 
 export interface SlotRequest {
   readonly keys: readonly string[]
@@ -58,7 +59,18 @@ interface QueuedLoad {
 const current = asyncContext<Load>()
 let loadsRunning = 0
 
+/**
+ * Whether the caller is the load of a cache that follows one of these tables. Caches remove a changed row at different times, so
+ * that load could otherwise store a value built from an entry that is about to be removed.
+ */
+export function isLoadOfFollower(mappings: readonly Mapping[]): boolean {
+  const caller = mappings.length > 0 && loadsRunning > 0 ? current.getStore() : undefined
+  if (caller === undefined || caller.isEnded) return false
+  return caller.slots.mappings.some(({ source }) => mappings.some((own) => own.source === source))
+}
+
 class Slots implements LoadSlots {
+  readonly mappings: readonly Mapping[]
   readonly #name: string
   readonly #concurrency: number
   readonly #node: HoldfastNode
@@ -76,7 +88,8 @@ class Slots implements LoadSlots {
   /** Those of `#taken` that wait for another load. */
   #blocked = 0
 
-  constructor(node: HoldfastNode, { name, concurrency, timeoutMs }: SlotOptions) {
+  constructor(node: HoldfastNode, { name, concurrency, timeoutMs, mappings = [] }: SlotOptions) {
+    this.mappings = mappings
     this.#name = name
     this.#concurrency = concurrency
     this.#node = node
@@ -246,6 +259,7 @@ class Slots implements LoadSlots {
 }
 
 interface SlotOptions {
+  readonly mappings?: readonly Mapping[]
   readonly name: string
   readonly concurrency: number
   readonly timeoutMs: number

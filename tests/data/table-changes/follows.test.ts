@@ -174,3 +174,25 @@ it(
     expect(count('backgroundRecovered')).toBe(2)
   }),
 )
+
+it.for(['get', 'getAll'])(
+  'does not rebuild an entry from a slower follower of its table, by %s',
+  (method) =>
+    inShop(async ({ db, start, pass }) => {
+      const slowForPrices = changed(sqlite('/cache.db'), 'cache', (store) => ({
+        drop: (space, ...rest) =>
+          pass(space === 'prices' ? 1_500 : 0).then(() => store.drop(space, ...rest)),
+      }))
+      const { node, changes, prices } = await start({ engines: { cache: slowForPrices } })
+      const pages = cache(node, 'pages', {
+        freshMs: 3_600_000,
+        follows: [changes],
+        load: async (sku) => `costs ${await prices[method](method === 'get' ? sku : [sku])}`,
+      })
+      await node.start()
+      expect(await pages.get('a')).toBe('costs 1')
+      db.exec('UPDATE products SET cents = 2')
+      await pass(700)
+      expect([await prices.get('a'), await pages.get('a')]).toEqual([1, 'costs 2'])
+    })(),
+)

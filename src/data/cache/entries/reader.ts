@@ -8,6 +8,7 @@ import { abortedWaitError, untilAborted } from '../../../runtime/lifecycle/until
 import type { CacheContext } from '../context.ts'
 import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
 import type { Pending } from '../invalidation/pending.ts'
+import { isLoadOfFollower } from '../load-slots.ts'
 import type { Loader } from '../loader.ts'
 import type { LoadResult } from '../loads/fills.ts'
 import type { NearTier } from '../near-tier.ts'
@@ -42,7 +43,7 @@ const ageSampling = 64
 
 export function createReader<Value>(
   { node, name, stopped, calls, counters, tick }: CacheContext,
-  { concurrency, loadAll, coherence, version = 1 }: Settings<Value>,
+  { concurrency, loadAll, coherence, mappings, version = 1 }: Settings<Value>,
   { shared, entries, tags, near, loads, pending }: ReaderParts<Value>,
 ): Reader<Value> {
   const { runtime, observer } = node
@@ -142,7 +143,20 @@ export function createReader<Value>(
     return { find: inTurn(loader.find), bypass: inTurn(loader.bypass) }
   }
 
+  const readSource: Reader<Value>['readAll'] = (keys, signal) => {
+    const since = tick()
+    const finder = loads && findInTurns(loads, signal)
+    return Promise.all(
+      keys.map(async ([key, storedKey]) => {
+        counters.forRead(storedKey).misses += 1
+        const found = await finder?.bypass(key, storedKey, since, signal)
+        return found && (await entries.decode(found.text)).value
+      }),
+    )
+  }
+
   const readPage: Reader<Value>['readAll'] = (keys, signal) => {
+    if (isLoadOfFollower(mappings)) return readSource(keys, signal)
     const hits = keys.map(([, storedKey]) => near?.get(storedKey))
     const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
     if (missing.length === 0) return Promise.all(hits)
