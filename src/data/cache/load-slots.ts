@@ -32,6 +32,8 @@ export interface LoadSlots {
    * @throws {InvalidArgumentError} the caller is a load, and the load of this key waits for it.
    */
   waitFor<Result>(key: string, wait: () => Promise<Result>): Promise<Result>
+  /** @returns `undefined` if a slot is free now. */
+  whenFree(): Promise<void> | undefined
   close(): void
 }
 
@@ -52,6 +54,7 @@ interface Wait {
 
 interface QueuedLoad {
   readonly keys: readonly string[]
+  readonly lateAtMs: number
   admit(): void
 }
 
@@ -77,12 +80,17 @@ class Slots implements LoadSlots {
   readonly #deadlines: Deadlines
   readonly #holdMs: number
   readonly #cycleMs: number
+  readonly #lateMs: number
   /** A key has several loads if it was changed during one. */
   readonly #running = new Map<string, Set<Load>>()
   readonly #queued = new Set<QueuedLoad>()
+  /** Loads with less than half their time left go last. In a lasting overload, every load would otherwise start too late. */
+  readonly #queuedLate = new Set<QueuedLoad>()
   readonly #queuedRefreshes = new Set<QueuedLoad>()
   /** For each key, the number of loads that wait for it. */
   readonly #awaited = new Map<string, number>()
+  #free: Promise<void> | undefined
+  #onFree: (() => void) | undefined
   #taken = 0
   #refreshing = 0
   /** Those of `#taken` that wait for another load. */
@@ -94,6 +102,7 @@ class Slots implements LoadSlots {
     this.#concurrency = concurrency
     this.#node = node
     this.#cycleMs = Math.min(500, timeoutMs / 4)
+    this.#lateMs = timeoutMs / 2
     this.#holdMs = 1.5 * timeoutMs
     this.#deadlines = createDeadlines(node.runtime.clock, node.runtime.timers, { areFixed: true })
   }
@@ -137,6 +146,14 @@ class Slots implements LoadSlots {
     this.#taken -= 1
     if (load.isRefresh) this.#refreshing -= 1
     this.#admit()
+  }
+
+  whenFree(): Promise<void> | undefined {
+    if (this.#taken - this.#blocked < this.#concurrency) return undefined
+    this.#free ??= new Promise((resolve) => {
+      this.#onFree = resolve
+    })
+    return this.#free
   }
 
   close(): void {
@@ -222,10 +239,20 @@ class Slots implements LoadSlots {
 
   #admit(): void {
     for (const queued of this.#queued) {
-      if (this.#taken - this.#blocked >= this.#concurrency) return
-      if (this.#hasFreeSlot(queued.keys)) queued.admit()
-      else if (this.#awaited.size === 0) return
+      if (this.#node.runtime.clock.monotonicMs() < queued.lateAtMs) break
+      this.#queued.delete(queued)
+      this.#queuedLate.add(queued)
     }
+    for (const queue of [this.#queued, this.#queuedLate]) {
+      for (const queued of queue) {
+        if (this.#taken - this.#blocked >= this.#concurrency) return
+        if (this.#hasFreeSlot(queued.keys)) queued.admit()
+        else if (this.#awaited.size === 0) return
+      }
+    }
+    if (this.#taken - this.#blocked >= this.#concurrency) return
+    this.#onFree?.()
+    this.#free = undefined
     for (const queued of this.#queuedRefreshes) {
       if (!this.#hasSlotForRefresh()) return
       queued.admit()
@@ -235,13 +262,17 @@ class Slots implements LoadSlots {
   #queue(request: SlotRequest): Promise<void> {
     const signal = request.signal?.()
     return new Promise((resolve, reject) => {
-      const leave = () => this.#queued.delete(queued) || this.#queuedRefreshes.delete(queued)
+      const leave = () =>
+        this.#queued.delete(queued) ||
+        this.#queuedLate.delete(queued) ||
+        this.#queuedRefreshes.delete(queued)
       const abort = (): void => {
         leave()
         reject(new CancelledError('aborted before the load began', { cause: signal?.reason }))
       }
       const queued: QueuedLoad = {
         keys: request.keys,
+        lateAtMs: this.#node.runtime.clock.monotonicMs() + this.#lateMs,
         admit: () => {
           if (request.isAborted()) return abort()
           leave()

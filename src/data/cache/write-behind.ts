@@ -158,11 +158,14 @@ export function createJournal(
       },
     )
     if ((await records.put({ space, key, expected: marked, ...next })) !== undefined) return
-    // It was set meanwhile. If this conflicts too, it is due when the hold ends.
-    const newer = await records.get(space, key)
-    if (newer === undefined) return
-    const value = JSON.stringify({ ...parseEntry(newer), followsSave: undefined })
-    await records.put({ space, key, value, expected: newer.version, dueInMs: saveEveryMs })
+    // It was set meanwhile. If all these attempts conflict too, it is due when the hold ends.
+    for (let conflicts = 0; conflicts < attemptsMax; conflicts += 1) {
+      const newer = await records.get(space, key)
+      if (newer === undefined) return
+      const value = JSON.stringify({ ...parseEntry(newer), followsSave: undefined })
+      const write = { space, key, value, expected: newer.version, dueInMs: saveEveryMs }
+      if ((await records.put(write)) !== undefined) return
+    }
   }
 
   /** Each save frees its own slot, so one that hangs delays no other key. */

@@ -173,16 +173,20 @@ export function createReader<Value>(
     return untilAborted(Promise.all(values), signal)
   }
 
+  const readPages: Reader<Value>['readAll'] = async (keys, signal) => {
+    const values: (Value | undefined)[] = []
+    for (let from = 0; from < keys.length; from += readsMax) {
+      if (signal?.aborted) throw abortedWaitError(signal)
+      values.push(...(await readPage(keys.slice(from, from + readsMax), signal)))
+    }
+    return values
+  }
+
   return {
     read,
-    async readAll(keys, signal) {
-      const values: (Value | undefined)[] = []
-      for (let from = 0; from < keys.length; from += readsMax) {
-        if (signal?.aborted) throw abortedWaitError(signal)
-        values.push(...(await readPage(keys.slice(from, from + readsMax), signal)))
-      }
-      return values
-    },
+    // A stop must not come between two pages.
+    readAll: (keys, signal) =>
+      keys.length > readsMax ? calls.run(() => readPages(keys, signal)) : readPages(keys, signal),
     async isLive(answer) {
       const [{ value, leftMs }] = (await tags.filter([select(answer)])) as [CacheAnswer]
       return value !== undefined && leftMs >= entries.expiredMsOf(value)

@@ -15,9 +15,11 @@ export interface Batches<Request, Result> {
 export const batchKeysMax = 1_000
 const claimsWaitMs = 50
 
+/** @param linger keeps a batch open for more keys while it could not start anyway. */
 export function createBatches<Request, Result>(
   timers: Timers,
   send: (requests: ReadonlyMap<string, Request>) => Promise<Result>,
+  linger: () => Promise<void> | undefined,
 ): Batches<Request, Result> {
   const claims = new Set<Promise<unknown>>()
   let open:
@@ -26,6 +28,7 @@ export function createBatches<Request, Result>(
 
   async function collect(requests: ReadonlyMap<string, Request>): Promise<Result> {
     if (claims.size > 0) await settledWithin(timers, claimsWaitMs, Promise.allSettled(claims))
+    await linger()
     await new Promise<void>((resolve) => timers.defer(resolve))
     if (open?.requests === requests) open = undefined
     return send(requests)

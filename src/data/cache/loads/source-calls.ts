@@ -8,6 +8,7 @@ import { isAborted } from '../../../resilience/attempt-scope.ts'
 import type { ExecuteOptions } from '../../../resilience/executor.ts'
 import { timeoutExecutor } from '../../../resilience/timeout.ts'
 import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
 import type { CacheContext } from '../context.ts'
 import { type CacheKey, toKeyText, toTagKeys } from '../entries/keys.ts'
 import type { LoadSlots } from '../load-slots.ts'
@@ -116,13 +117,19 @@ export function createSourceCalls<Value>(
     // Its callers were admitted, so it may use the node while that stops.
     return runtime.callGate ? runtime.callGate.within(run) : run()
   }
-  const batches = createBatches(runtime.timers, loadBatch)
+  const batches = createBatches(runtime.timers, loadBatch, () => {
+    const free = slots.whenFree()
+    return free && settledWithin(runtime.timers, timeoutMs / 10, free)
+  })
+  async function loadInBatch(request: LoadRequest): Promise<unknown> {
+    const values = await batches.add(request.key, request)
+    return values ? throwIfRefusal(values.get(request.key)) : loadOne(request)
+  }
   return {
     expect: batches.expect,
-    async load(request) {
-      const values = await batches.add(request.key, request)
-      return values ? throwIfRefusal(values.get(request.key)) : loadOne(request)
-    },
+    // The time for which a batch lingers counts towards the limit.
+    load: (request) =>
+      slots.whenFree() ? timed.execute(() => loadInBatch(request)) : loadInBatch(request),
   }
 }
 
