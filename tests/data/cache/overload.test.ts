@@ -75,3 +75,14 @@ it(
     }
   }),
 )
+
+it(
+  'finishes all turns of a getAll during a stop',
+  withNode(async ({ node }) => {
+    const load = (id) => pass(node, 200).then(() => id)
+    const reading = cache(node, 'products', { ...options, load }).getAll([...Array(20).keys()])
+    await pass(node, 100)
+    const [values] = await Promise.all([reading, node.stop()])
+    expect(values.at(-1)).toBe('19')
+  }),
+)

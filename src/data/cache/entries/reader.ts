@@ -184,9 +184,11 @@ export function createReader<Value>(
 
   return {
     read,
-    // A stop must not come between two pages.
+    // A stop must not come between two pages, or two turns of loads.
     readAll: (keys, signal) =>
-      keys.length > readsMax ? calls.run(() => readPages(keys, signal)) : readPages(keys, signal),
+      keys.length > Math.min(readsMax, concurrency)
+        ? calls.run(() => readPages(keys, signal))
+        : readPages(keys, signal),
     async isLive(answer) {
       const [{ value, leftMs }] = (await tags.filter([select(answer)])) as [CacheAnswer]
       return value !== undefined && leftMs >= entries.expiredMsOf(value)
