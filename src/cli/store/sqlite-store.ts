@@ -67,7 +67,7 @@ export function chooseNamespace(
   if (requested === undefined && only !== undefined && available.length === 1) return only
   if (only === undefined) {
     throw new InvalidArgumentError(
-      'no namespace was found in the store; check its address and --schema, or give --namespace',
+      'no namespace was found in the store; check its address and --schema, or give --namespace, because released locks may leave no trace of it',
     )
   }
   const problem =

@@ -85,7 +85,12 @@ export const workCommands: readonly Command[] = [
     name: 'work show',
     about: 'Shows all work that has an id, with its input, result, steps and stack traces.',
     notes: storeNotes,
-    operands: [{ name: 'ID', about: 'the id of a job, run, message, saga or webhook' }],
+    operands: [
+      {
+        name: 'ID',
+        about: 'the id of a job, run, message, saga or webhook, or the key of a schedule',
+      },
+    ],
     options: common,
     run: async (values, [id = '']) => (await load()).show(values, id),
   }),

@@ -36,7 +36,7 @@ export interface Rate {
 }
 
 /**
- * A token bucket for `limiter`. It refills steadily and holds up to `burst` tokens (1 to 1_000_000, default `count`).
+ * A token bucket for `limiter`. It refills steadily and holds up to `burst` tokens (1 to 1_000_000, by default `count`).
  * In any interval `t` it allows at most `burst + count · t / everyMs`.
  */
 export function tokenBucket(options: RateOptions & { readonly burst?: number }): Rate {
