@@ -1,6 +1,6 @@
 /**
  * The catalogue as a cache before the inventory: customers look far more often than they buy, and may go on looking while
- * the inventory is away. Orders never ask it. It follows the table `stock`, so a sale or an UPDATE by hand removes the entry.
+ * the inventory is unavailable. Orders never read it. It follows the table `stock`, so a sale or an UPDATE by hand removes the entry.
  */
 import type { HoldfastNode } from 'holdfast'
 import { type Cache, cache, lru, type TableChanges } from 'holdfast/data'

@@ -1,5 +1,5 @@
 /**
- * Finds tables whose triggers record changes that nobody reads.
+ * Finds tables whose triggers record changes that no process reads.
  */
 import { accessSync, constants } from 'node:fs'
 import { findUnfollowed } from '../../data/table-changes/feeds.ts'

@@ -3,7 +3,7 @@
  *
  * Transactions commit out of the order of `seq`, so a cursor over those rows would skip late commits. Instead, committed rows are
  * copied into the next batch of the log and then deleted. Any process may do that without a lock: the primary key admits one batch
- * for each number, and whoever appends a batch has first deleted the rows of the one before it.
+ * for each number, and a process that appends a batch has first deleted the rows of the one before it.
  */
 import { textOf } from '../../primitives/join/runner.ts'
 import type { Queries } from './tables.ts'

@@ -1,5 +1,5 @@
 /**
- * Change data capture by triggers: which keys of a table have changed, whoever wrote them.
+ * Change data capture by triggers: which keys of a table have changed, whichever program wrote them.
  *
  *   triggers → holdfast_change → holdfast_change_log → caches
  *                                                    → a topic → consumer groups
