@@ -8,6 +8,7 @@ export const features = [
   'coordination',
   'messaging',
   'services',
+  'sharding',
   'data',
   'transactions',
   'jobs',
@@ -82,6 +83,11 @@ export const areas = {
     layer: 'mechanisms',
     imports: foundation,
   },
+  'primitives/sql-server': {
+    about: 'calls to one SQL server',
+    layer: 'mechanisms',
+    imports: [...foundation, 'resilience'],
+  },
   drivers: {
     about: 'ports on engines',
     layer: 'engines',
@@ -105,7 +111,8 @@ export const areas = {
           'locks, elections',
           'queues, topics',
           'RPC, gateway',
-          'caches, shards',
+          'shards, replicas',
+          'caches, search',
           'sagas, commits',
           'jobs, workflows',
           'schedules, MapReduce',
@@ -114,10 +121,11 @@ export const areas = {
         imports: [
           ...underFeatures,
           ...features.slice(0, index),
+          ...(name === 'sharding' || name === 'data' ? ['primitives/sql-server'] : []),
           // docs/internals/design/data.md, "Replicated sessions and caches"
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
           // Spark's executors start a program of the package, and `pool()` loads its client synchronously.
-          ...(name === 'compute' || name === 'data' ? ['runtime/nodejs/package-files'] : []),
+          ...(name === 'compute' || name === 'sharding' ? ['runtime/nodejs/package-files'] : []),
           ...(name === 'jobs' ? ['drivers/shared/batcher', 'compat/workflows'] : []),
           // The output of an input schema is stored in the lossless encoding.
           ...(name === 'transactions' || name === 'jobs' ? ['codecs'] : []),
@@ -241,7 +249,7 @@ export const machineFolders = [
   'src/cli/',
   'src/adapters/',
   'src/console/server/',
-  'src/data/sql/pool/facades/',
+  'src/sharding/sql/pool/facades/',
   'src/compute/duckdb/',
   'src/compute/spark/',
 ]
@@ -279,12 +287,12 @@ export const packagesOf = {
   'src/services/api-endpoints/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/services/gateway/': /^@noble\/hashes\//,
   'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
-  'src/data/sql/pool/pool.ts': /^(pg|mysql2\/promise)$/, // types only
+  'src/sharding/sql/pool/pool.ts': /^(pg|mysql2\/promise)$/, // types only
   'src/data/cache/': /^lru-cache$/,
-  'src/data/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
+  'src/sharding/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
   'src/data/search/': /^(porter2$|@orama\/stemmers\/)/, // docs/internals/design/data.md
-  'src/data/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
-  'src/data/sharding/merge/': /^kysely$/, // only the types of its nodes
+  'src/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
+  'src/sharding/merge/': /^kysely$/, // only the types of its nodes
   'src/services/access/': /^jose$/,
   'src/compute/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
   'src/primitives/cron/': /^croner$/,

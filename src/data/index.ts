@@ -1,3 +1,36 @@
+export type { ShardedTableOptions } from '../sharding/definition.ts'
+export {
+  byHash,
+  byList,
+  byPrefix,
+  byRange,
+  byRing,
+  composite,
+  type ShardPlacement,
+} from '../sharding/map/placement.ts'
+export type { ShardKey } from '../sharding/map/shard-key.ts'
+export type { TableShardsOptions } from '../sharding/map/table-shards.ts'
+export type {
+  EachDatabase,
+  ShardMigrationOptions,
+  ShardMigrations,
+} from '../sharding/migrate/types.ts'
+export type { ShardPoolOptions } from '../sharding/pool/pool.ts'
+export {
+  type ReadWriteSplit,
+  type ReadWriteSplitOptions,
+  readWriteSplit,
+  type SplitPoolOptions,
+} from '../sharding/read-write-split/read-write-split.ts'
+export type { Resharding, ReshardingInput } from '../sharding/resharding/resharding.ts'
+export {
+  type ShardDatabase,
+  type ShardedSelect,
+  type ShardedTables,
+  type Shards,
+  type ShardsOptions,
+  shards,
+} from '../sharding/shards.ts'
 export {
   type AuditEntry,
   type AuditLog,
@@ -46,15 +79,8 @@ export {
   type KeyspaceOptions,
   keyspace,
 } from './keyspace/keyspace.ts'
-export {
-  type ReadWriteSplit,
-  type ReadWriteSplitOptions,
-  readWriteSplit,
-  type SplitPoolOptions,
-} from './read-write-split/read-write-split.ts'
 export type { Replication } from './replication/replicated-database.ts'
 export { type ReplicationOptions, replication } from './replication/replication.ts'
-export type { Resharding, ReshardingInput } from './resharding/resharding.ts'
 export type { HighlightPart } from './search/analysis.ts'
 export type { FieldKind } from './search/fields.ts'
 export type { SearchLanguage } from './search/languages.ts'
@@ -83,32 +109,6 @@ export {
   type SealedCookieOptions,
   sealedCookie,
 } from './sessions/token-stores.ts'
-export type { ShardedTableOptions } from './sharding/definition.ts'
-export type {
-  EachDatabase,
-  ShardMigrationOptions,
-  ShardMigrations,
-} from './sharding/migrate/types.ts'
-export {
-  byHash,
-  byList,
-  byPrefix,
-  byRange,
-  byRing,
-  composite,
-  type ShardPlacement,
-} from './sharding/placement.ts'
-export type { ShardPoolOptions } from './sharding/pool/pool.ts'
-export type { ShardKey } from './sharding/shard-key.ts'
-export {
-  type ShardDatabase,
-  type ShardedSelect,
-  type ShardedTables,
-  type Shards,
-  type ShardsOptions,
-  shards,
-} from './sharding/shards.ts'
-export type { TableShardsOptions } from './sharding/table-shards.ts'
 export { store } from './store/store.ts'
 export type { Store, StoreListOptions, StoreOptions, StoreWriteOptions } from './store/types.ts'
 export type { TableChange } from './table-changes/change-log.ts'

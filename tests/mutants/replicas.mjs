@@ -1,10 +1,10 @@
 /** Bugs in failover and in read-write splitting. */
 const before =
-  (scenario) =>
+  (scenario, area = 'data') =>
   ([id, file, from, to, breaks]) => ({
     id,
     scenario,
-    file: `src/data/${file}.ts`,
+    file: `src/${area}/${file}.ts`,
     from,
     to,
     breaks,
@@ -72,7 +72,10 @@ export const onReplicas = [
   ],
 ].map(before('splitBrain'))
 onReplicas.push(
-  before('splitting')([
+  before(
+    'splitting',
+    'sharding',
+  )([
     'position-is-ignored',
     'read-write-split/reads',
     'if (\n        atLeast &&',

@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'resharding',
-  file: `src/data/${file}`,
+  file: `src/sharding/${file}`,
   from,
   to,
   breaks,
@@ -11,28 +11,28 @@ const mutant = (id, file, from, to, breaks) => ({
 export const shards = [
   mutant(
     'shard-takes-old-map',
-    'sharding/fenced-transaction.ts',
+    'database/fenced-transaction.ts',
     "state !== 'owned'",
     "state === 'frozen'",
     'a database takes writes for a bucket that has left',
   ),
   mutant(
     'shard-writes-while-frozen',
-    'sharding/fenced-transaction.ts',
+    'database/fenced-transaction.ts',
     "state === 'leaving'",
     "state === 'leaving' || state === 'frozen'",
     'a write after the last copy is lost',
   ),
   mutant(
     'shard-read-unconfirmed',
-    'sharding/reads/read-shards.ts',
+    'reads/read-shards.ts',
     'confirmed === true || (await confirmed)',
     'true',
     'a query reads where the rows no longer are',
   ),
   mutant(
     'shard-copies-counted',
-    'sharding/query/scatter-gather.ts',
+    'query/scatter-gather.ts',
     'view.isMoving && route',
     'false && route',
     'a query finds a moving row in both databases',

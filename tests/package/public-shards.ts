@@ -2,10 +2,10 @@
  * The table of shards, for `public-api.ts`.
  */
 import * as data from '../../src/data/index.ts'
-import { loadBuilder } from '../../src/data/sharding/query/builder.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
+import { loadBuilder } from '../../src/sharding/query/builder.ts'
 import { userDatabase } from '../scenarios/user-database.sim.ts'
 import { notYet, only, optional, options, signal, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'

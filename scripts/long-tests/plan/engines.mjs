@@ -7,7 +7,7 @@ import { baseEngines, extraEngines } from '../../tests/ci-engines.mjs'
 const rarerEngines = {
   redis8: ['drivers/redis'],
   valkey: ['drivers/redis'],
-  postgres18: ['drivers/postgres', 'data/sharding/pool'],
+  postgres18: ['drivers/postgres', 'sharding/pool'],
   mysql9: ['drivers/mysql', 'drivers/mysql-family'],
   etcd: ['drivers/etcd'],
   'etcd3.6': ['drivers/etcd'],

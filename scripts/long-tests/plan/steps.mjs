@@ -40,10 +40,10 @@ const disturbances = longTests(
 const soaks = longTests(
   'jobs/disturbances/soak',
   'transactions/disturbances/soak',
-  'data/disturbances/soak',
+  'sharding/disturbances/soak',
   'drivers/cluster/namespaces/faults',
 )
-const [generatedSql] = longTests('data/sharding/pool/generated')
+const [generatedSql] = longTests('sharding/pool/generated')
 
 /** These test nothing but volume. Other files have cases of volume behind `HOLDFAST_VOLUME`. */
 const onlyVolume = longTests('data/store/expired', 'jobs/workflow/scale', 'move/jobs/million')

@@ -12,9 +12,9 @@ import {
   isolations,
 } from '../../ports/transaction.ts'
 import { observedPart } from '../../primitives/registration/observed-part.ts'
+import { createDrainingCalls } from '../../primitives/sql-server/in-flight.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { switchOver } from './election.ts'
-import { createDrainingCalls } from './in-flight.ts'
 import { PrimaryMonitor } from './primary-monitor.ts'
 import type { ServerGroup } from './server.ts'
 

@@ -18,10 +18,10 @@ import {
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Database } from '../../ports/transaction.ts'
+import { requireServer } from '../../primitives/sql-server/reserved-connection.ts'
 import { createPostgresMember } from './postgres/member.ts'
 import { createPostgresRejoin } from './postgres/rewind.ts'
 import { createReplicatedDatabase, type Replication } from './replicated-database.ts'
-import { requireServer } from './reserved-connection.ts'
 import type { RejoinRequest, ReplicatedServer } from './server.ts'
 
 export interface ReplicationOptions<Tx> {

@@ -4,9 +4,9 @@
  */
 import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { DatabaseTransactionOptions } from '../../ports/transaction.ts'
+import { trackInFlight } from '../../primitives/sql-server/in-flight.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { createCommitConfirmer } from './confirmations.ts'
-import { trackInFlight } from './in-flight.ts'
 import type { ServerGroup } from './server.ts'
 
 export interface Route<Tx> {

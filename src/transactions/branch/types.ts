@@ -2,13 +2,13 @@
  * A branch as its author writes it.
  */
 
-import type { ShardKey } from '../../data/sharding/shard-key.ts'
 import type { Refusal } from '../../errors.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { Database, Isolation } from '../../ports/transaction.ts'
 import type { BranchResponse, RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
+import type { ShardKey } from '../../sharding/map/shard-key.ts'
 import type { ParticipantOptions } from '../participant/node-participant.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
 import type { BranchCall } from '../remote/wire.ts'

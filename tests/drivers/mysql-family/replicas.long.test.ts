@@ -4,7 +4,7 @@ import { describe, it } from 'vitest'
 import { mariadb } from '../../../src/drivers/mariadb/index.ts'
 import { holdfast } from '../../../src/index.ts'
 import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { expectSplitting } from '../../data/read-write-split/split-cases.ts'
+import { expectSplitting } from '../../sharding/read-write-split/split-cases.ts'
 import { replicating } from './replicating.ts'
 
 for (const [engine, { start, follow }] of Object.entries(replicating)) {

@@ -12,7 +12,7 @@ import {
   postgresServer,
 } from 'holdfast/testing/engines'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { connect, sql } from '../../data/sharding/connect.mjs'
+import { connect, sql } from '../../sharding/connect.mjs'
 
 const engineSuite = engineSuiteWith(describe)
 const starts = {

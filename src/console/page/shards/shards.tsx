@@ -2,7 +2,7 @@
  * Shards: the buckets of each database, their sizes, and a running resharding.
  */
 import type { JSX } from 'preact'
-import type { DatabaseStatus, ShardsStatus } from '../../../data/sharding/status/types.ts'
+import type { DatabaseStatus, ShardsStatus } from '../../../sharding/status/types.ts'
 import { findOffers, useCommand } from '../data/commands.ts'
 import { groupBy, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'

@@ -6,9 +6,12 @@
  */
 import { LeaseLostError } from '../../../errors.ts'
 import type { Database, PartAnswer } from '../../../ports/transaction.ts'
+import {
+  type RunQuery,
+  reserveConnection,
+} from '../../../primitives/sql-server/reserved-connection.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { type RunQuery, reserveConnection } from '../reserved-connection.ts'
 import type { ReplicatedServer } from '../server.ts'
 import { conninfoTo, literal } from './rewind.ts'
 import {

@@ -4,8 +4,11 @@
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { Database } from '../../../ports/transaction.ts'
+import {
+  type RunQuery,
+  reserveConnection,
+} from '../../../primitives/sql-server/reserved-connection.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
-import { type RunQuery, reserveConnection } from '../reserved-connection.ts'
 import type { RejoinRequest } from '../server.ts'
 import { standbyName } from './status.ts'
 

@@ -3,7 +3,7 @@
  * the setting `holdfast.term`, the table `holdfast_replication`, and the `application_name` of standbys.
  */
 import { ConfigurationError } from '../../../errors.ts'
-import type { RunQuery } from '../reserved-connection.ts'
+import type { RunQuery } from '../../../primitives/sql-server/reserved-connection.ts'
 import type { ServerGroup, ServerStatus } from '../server.ts'
 
 export interface MemberSettings extends Pick<ServerGroup, 'names' | 'confirmedBy' | 'ttlMs'> {

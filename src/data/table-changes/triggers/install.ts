@@ -14,7 +14,7 @@ import {
   isContention,
   withMysqlLock,
 } from '../../../runtime/migrations/sql-target.ts'
-import { isShardedTable } from '../../sharding/guard/sharded-tables.ts'
+import { isShardedTable } from '../../../sharding/guard/sharded-tables.ts'
 import type { Feed, TableChangesOptions } from '../options.ts'
 import { changeSchema, createQueries, type Queries } from '../tables.ts'
 import { type Inspection, type TriggerEngine, tableOf } from './engine.ts'

@@ -1,0 +1,133 @@
+/**
+ * What the guard checks for each row of a table, as SQL conditions over `OLD` and `NEW`.
+ */
+
+import type { Dialect } from '../database/dialects.ts'
+import { type KeyKind, keySeparator } from '../map/shard-key.ts'
+import type { ShardMap, ShardSet } from '../map/shard-map.ts'
+import type { LooseKey } from '../resharding/rows/references.ts'
+import type { Violation } from './errors.ts'
+import { guardTag, listSeparator, readVariable } from './settings.ts'
+import { tableCheckOf } from './transaction.ts'
+
+export const events = ['INSERT', 'UPDATE', 'DELETE'] as const
+export type TriggerEvent = (typeof events)[number]
+
+export interface Refusal {
+  readonly when: string
+  readonly violation: Violation
+  /** The user may drop this foreign key, its columns or its parent at any time. */
+  readonly foreignKey?: LooseKey
+}
+
+export interface Rules {
+  readonly refusals: readonly Refusal[]
+  /** A table key to append to the variable `recent`. */
+  readonly record?: { readonly when: string; readonly entry: string }
+}
+
+export interface RuleContext {
+  readonly set: ShardSet
+  readonly map: ShardMap
+  readonly dialect: Dialect
+  readonly foreignKeys: readonly LooseKey[]
+  readonly isFull: boolean
+}
+
+const concat = ({ name }: Dialect, parts: readonly string[]): string =>
+  name === 'mysql' ? `CONCAT(${parts})` : `(${parts.join(' || ')})`
+
+const lacks = ({ name }: Dialect, list: string, item: string): string =>
+  `coalesce(${name === 'postgres' ? 'strpos' : 'instr'}(${list}, ${item}), 0) = 0`
+
+/** The canonical text of a key, whatever the session's settings are. It is NULL if a part is. */
+function keySql(
+  dialect: Dialect,
+  row: string,
+  columns: readonly string[],
+  kinds: readonly KeyKind[],
+): string {
+  const parts = columns.map((name, at) => {
+    const column = `${row}.${dialect.quote(name)}`
+    if (dialect.name === 'mysql') return `CAST(CONVERT(${column} USING utf8mb4) AS BINARY)`
+    if (dialect.name === 'sqlite') return `CAST(${column} AS TEXT)`
+    return kinds[at] === 'date' ? `to_char(${column}, 'YYYY-MM-DD')` : `${column}::text COLLATE "C"`
+  })
+  return concat(dialect, parts.flatMap((part) => [`'${keySeparator}'`, part]).slice(1))
+}
+
+export const hasKeysSql = ({ set, dialect }: RuleContext): string =>
+  `${readVariable(dialect, 'keys')} <> '${guardTag(set)}${listSeparator}'`
+
+export function rulesOf(context: RuleContext, table: string, event: TriggerEvent): Rules {
+  const { set, map, dialect } = context
+  const columns = set.tables.get(table)
+  // In a broadcast, cascades may update and delete sharded rows of any key.
+  const hasKeys = hasKeysSql(context)
+  if (columns === undefined)
+    return { refusals: [{ when: hasKeys, violation: 'a write outside broadcast()' }] }
+  const keyOf = (row: string): string => keySql(dialect, row, columns, map.kinds)
+  const edge = `'${listSeparator}'`
+  const listed = concat(dialect, [edge, keyOf(event === 'INSERT' ? 'NEW' : 'OLD'), edge])
+  const refusals: Refusal[] = [
+    {
+      when: `${hasKeys} AND ${lacks(dialect, readVariable(dialect, 'keys'), listed)}`,
+      violation: 'a row of another shard key',
+    },
+  ]
+  if (event === 'DELETE') return { refusals }
+  if (event === 'INSERT')
+    refusals.push({ when: `NOT (${hasKeys})`, violation: 'an insert by broadcast()' })
+  else {
+    const when = `coalesce(${keyOf('NEW')}, '') <> ${keyOf('OLD')}`
+    refusals.push({ when, violation: 'a changed shard key' })
+  }
+  const placement = tableRules(context, table)
+  const references = context.foreignKeys
+    .filter(({ childTable }) => childTable === table)
+    .map((key) => referenceRule(context, key, keyOf('NEW'), event))
+  return { ...placement, refusals: [...refusals, ...placement.refusals, ...references] }
+}
+
+function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
+  const shards = [...set.tableShards.values()].find(({ names }) => names.includes(table))
+  if (shards === undefined) return { refusals: [] }
+  const { kinds = [] } = map.tableShards?.find((stored) => stored.table === shards.table) ?? {}
+  const refuse = (when: string): Rules => ({
+    refusals: [{ when, violation: 'a row of another table shard' }],
+  })
+  const tables = readVariable(dialect, 'tables')
+  const isUnchecked = `${tables} <> '*'`
+  const check = tableCheckOf(shards, kinds)
+  if (check === 'implied')
+    return refuse(`${isUnchecked} AND ${lacks(dialect, tables, `',${table},'`)}`)
+  if (check === 'computed') {
+    const [column, count] = [dialect.quote(shards.keys[0] ?? ''), shards.names.length]
+    const index = `(NEW.${column} % ${count} + ${count}) % ${count}`
+    return refuse(`coalesce(${index}, -1) <> ${shards.names.indexOf(table)}`)
+  }
+  const key = keySql(dialect, 'NEW', shards.keys, kinds)
+  const entry = concat(dialect, [`'${table}${keySeparator}'`, key, `'${listSeparator}'`])
+  return { ...refuse(`${key} IS NULL`), record: { when: isUnchecked, entry } }
+}
+
+function referenceRule(
+  { set, map, dialect }: RuleContext,
+  foreignKey: LooseKey,
+  ownKey: string,
+  event: TriggerEvent,
+): Refusal {
+  const { parent, parentTable, parentColumns } = foreignKey
+  const columns = foreignKey.columns.map(dialect.quote)
+  const parentKey = keySql(dialect, 'referred', set.tables.get(parentTable) ?? [], map.kinds)
+  const joined = parentColumns.map(
+    (name, at) => `referred.${dialect.quote(name)} = NEW.${columns[at]}`,
+  )
+  const same = columns.map((column) => `NEW.${column} = OLD.${column}`).join(' AND ')
+  const isNew = event === 'UPDATE' ? `(${same}) IS NOT TRUE AND ` : ''
+  return {
+    when: `${isNew}EXISTS (SELECT 1 FROM ${parent} referred WHERE ${joined.join(' AND ')} AND ${parentKey} <> ${ownKey})`,
+    violation: 'a reference to another shard key',
+    foreignKey,
+  }
+}

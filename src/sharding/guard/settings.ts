@@ -1,0 +1,123 @@
+/**
+ * The variables with which a fence tells the guard's triggers what a transaction may write.
+ *
+ *   keys     the tag of the shards, then the keys: none in a broadcast. Without it the triggers do nothing.
+ *   tables   the table shards that the keys imply, or `*` if the caller has checked the table keys.
+ *   recent   table keys whose table only JavaScript can compute. The triggers append to it, and move it to `earlier` when it
+ *            grows long, so that a bulk insert does not copy the whole list for each row.
+ */
+import { textHash } from '../../services/hashing/half-sip-hash.ts'
+import type { Dialect } from '../database/dialects.ts'
+import { type CanonicalKey, keySeparator, keyText } from '../map/shard-key.ts'
+import type { ShardSet } from '../map/shard-map.ts'
+import { tableIndex } from '../map/table-shards.ts'
+import { textLiteral } from '../resharding/rows/row-sql.ts'
+
+export type Variable = 'keys' | 'tables' | 'recent' | 'earlier'
+
+/** No key contains this, because its parts are not empty. */
+export const listSeparator: string = keySeparator.repeat(2)
+
+/** An assignment for `SET` on MySQL, where variables outlast the transaction. The driver's own transactions end with it. */
+export const clearGuardOnMysql = '@holdfast_guard_keys = NULL'
+
+export const clearGuardSql = ({ name }: Dialect): string =>
+  name === 'mysql'
+    ? `SET ${clearGuardOnMysql}`
+    : "SELECT set_config('holdfast.guard_keys', '', true)"
+
+/** SQLite has no variables, so the connection keeps them in a temporary table. */
+export const createSqliteVariables =
+  'CREATE TEMP TABLE IF NOT EXISTS holdfast_guard (name TEXT, value TEXT, PRIMARY KEY (name, value)) WITHOUT ROWID'
+
+const hash = textHash()
+
+export const digestOf = (text: string): string => hash(text).high.toString(16).padStart(8, '0')
+
+/** Tells apart sets of shards in one database. */
+export const guardTag = ({ name }: ShardSet): string => digestOf(name)
+
+/** A value of `keys` for a migration's writes to other tables. Only the triggers of broadcast tables run, and they refuse every row. */
+export const readOnlyCopies = (set: ShardSet): string => `-${guardTag(set)}`
+
+/** Triggers fire in the order of their names. The capital puts ours before "RI_…", which would report a missing parent. */
+export const postgresTriggerName = (set: ShardSet): string => `Holdfast_guard_${guardTag(set)}`
+
+/**
+ * `changed_values` are those of unique columns to which a foreign key refers. `unenforced` rows changed with foreign keys off.
+ * `written` is a list of hashes of primary keys.
+ */
+export type RowCounter =
+  | 'inserted'
+  | 'deleted'
+  | 'changed_keys'
+  | 'changed_values'
+  | 'unenforced'
+  | 'unenforced_deleted'
+  | 'written'
+
+/** The triggers of a broadcast table count in these variables. */
+export const counterVariable = (
+  { name }: Dialect,
+  set: ShardSet,
+  table: string,
+  counter: RowCounter,
+): string =>
+  `${name === 'mysql' ? '@holdfast_' : 'holdfast.'}${counter}_${guardTag(set)}_${digestOf(table)}`
+
+export function readVariable({ name: dialect }: Dialect, name: Variable): string {
+  if (dialect === 'postgres') return `current_setting('holdfast.guard_${name}', true)`
+  if (dialect === 'mysql') return `CAST(@holdfast_guard_${name} AS BINARY)`
+  return `(SELECT group_concat(value, '') FROM holdfast_guard WHERE name = '${name}')`
+}
+
+function impliedTables({ tableShards }: ShardSet, key: CanonicalKey): string[] {
+  return [...tableShards.values()].flatMap((shards) => {
+    const tableKey = shards.inShardKey?.map((at) => key[at] ?? '')
+    try {
+      return tableKey ? (shards.names[tableIndex(shards, tableKey)] ?? []) : []
+    } catch {
+      return [] // a key that the rule rejects may still write other tables
+    }
+  })
+}
+
+/**
+ * Returns expressions for the select list of a fence, or none if the guard is off. They contain no `?`. A later fence of the
+ * transaction replaces the keys, so pass all of them. On SQLite they are rows for the table of variables.
+ * @param areTablesChecked whether the caller puts each row into its physical table, as the pool does.
+ */
+export function guardSettings(
+  set: ShardSet,
+  dialect: Dialect,
+  keys: readonly CanonicalKey[],
+  areTablesChecked: boolean,
+): string[] {
+  return guardValues(set, keys, areTablesChecked).map(([name, value]) =>
+    guardSetting(dialect, name, value),
+  )
+}
+
+export function guardSetting(dialect: Dialect, name: Variable, value: string): string {
+  const literal = textLiteral(dialect, value)
+  if (dialect.name === 'sqlite') return `('${name}', ${literal})`
+  if (dialect.name === 'mysql') return `(@holdfast_guard_${name} := ${literal}) AS guard_${name}`
+  return `set_config('holdfast.guard_${name}', ${literal.replaceAll('?', '\\077')}, true) AS guard_${name}`
+}
+
+export function guardValues(
+  set: ShardSet,
+  keys: readonly CanonicalKey[],
+  areTablesChecked: boolean,
+): [Variable, string][] {
+  if (set.guard === false) return []
+  const values: [Variable, string][] = [
+    ['keys', [guardTag(set), ...keys.map(keyText), ''].join(listSeparator)],
+  ]
+  if (set.tableShards.size > 0 && areTablesChecked) values.push(['tables', '*'])
+  else if (set.tableShards.size > 0) {
+    const tables = keys.flatMap((key) => impliedTables(set, key))
+    values.push(['tables', `,${tables},`], ['recent', ''], ['earlier', ''])
+  }
+  return values
+}

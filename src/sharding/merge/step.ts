@@ -1,0 +1,209 @@
+/**
+ * One step of a plan: splits its SELECT, gathers the partial rows, and returns the final query over them.
+ */
+import type { SelectQueryNode } from 'kysely'
+import type { QueryResult } from '../database/dialects.ts'
+import type { Caller } from '../database/mariadb-literals.ts'
+import type { ShardView } from '../map/router.ts'
+import type { ReadRoute, ReadTarget, ShardAccess } from '../pool/types.ts'
+import { gather, isBeyondMerge, type Scatter } from '../query/merging/gather.ts'
+import type { FinalQuery } from '../query/merging/select.ts'
+import { type Split, splitQuery } from '../query/merging/split.ts'
+import { planUnmatched, type UnmatchedPlan } from '../query/merging/unmatched.ts'
+import { joinNodes } from '../query/physical.ts'
+import { type Node, raw } from '../query/tree.ts'
+import type { SqlRequest } from '../sql/pool/types.ts'
+import type { Edit, Query, Select, TableReference } from '../sql/syntax/tree.ts'
+import { descendants } from '../sql/syntax/walk.ts'
+import type { Clauses } from './clauses.ts'
+import { anchorOf, findObstacle, keepsRowsApart, windowsOf } from './locality.ts'
+import { byTable, isPartitioned, locates, type Partitions, tablesIn } from './partitions.ts'
+import { leftmost, refusal, type Step, tableBehind } from './plan.ts'
+import { print, type Source, spanNode } from './printer.ts'
+import { isInside, relationsOf } from './scopes.ts'
+
+export interface Run extends Source {
+  readonly access: ShardAccess
+  readonly request: SqlRequest
+  readonly route: ReadRoute
+  readonly targets: readonly ReadTarget[]
+  /** Runs the final queries. */
+  readonly merger: ReadTarget
+  readonly partitions: Partitions
+}
+
+export interface Gathered {
+  readonly split: Split
+  readonly results: readonly QueryResult[]
+  readonly final: FinalQuery
+}
+
+type Choice = ReadonlyMap<TableReference, string>
+
+export const callerOf = ({ request, replacements }: Run): Caller => ({
+  options: request.options,
+  isPrepared: request.isPrepared,
+  isOneOff: replacements.length > 0,
+})
+
+/** Any one physical table gives the types. */
+export const shapeEdits = ({ route, merger }: Run): readonly Edit[] =>
+  route.edits(
+    merger.view,
+    new Map([...route.tables].map(([table, { names }]) => [table, names[0] ?? ''])),
+  )
+
+interface Branches {
+  readonly partitions: Partitions
+  readonly choices: readonly Choice[]
+}
+
+/** A union turns an ENUM into text. Routing refuses the orders that this does not restore. */
+function withEnumPositions({ route }: Run, clauses: Clauses): Clauses {
+  const order = clauses.order.map((item) => {
+    let column = clauses.bindingOf(item.orderBy)
+    while (column?.source) column = column.source
+    const table = column?.relation.item as TableReference
+    const labels = /^enum\('(.*)'\)$/.exec(column?.type ?? '')?.[1]?.split("','")
+    if (!labels || !route.tables.get(table)?.names[1]) return item
+    const values = labels.map((value) => ({ kind: 'ValueNode', value }) as const)
+    return { ...item, orderBy: raw`field(lower(${item.orderBy}), ${joinNodes(values, ', ')})` }
+  })
+  return { ...clauses, order }
+}
+
+/** MySQL materializes a union and changes its types, so each physical table gets a query of its own where that is proved right. */
+export function planBranches(run: Run, { select, outerJoin }: Step): Branches | undefined {
+  const {
+    route,
+    access: { router },
+  } = run
+  if (run.dialect.name !== 'mysql' || outerJoin) return undefined
+  const partitions = { ...run.partitions, ...byTable(router, route) }
+  const anchor = anchorOf(partitions, select)
+  if (!anchor || findObstacle(partitions, select, [anchor])) return undefined
+  if (windowsOf(select)[0] && !keepsRowsApart(partitions, select)) return undefined
+  const tables = tablesIn(partitions, select)
+  const namesOf = ({ name }: TableReference) => router.set.tableShards.get(name.name)?.names ?? []
+  const indexes = tablesIn(partitions, anchor.item).flatMap(
+    (table) => route.tables.get(table)?.names.map((name) => namesOf(table).indexOf(name)) ?? [],
+  )
+  const choices = [...new Set(indexes)].map(
+    (at): Choice => new Map(tables.map((table) => [table, namesOf(table)[at] ?? ''])),
+  )
+  return { partitions, choices }
+}
+
+/** The WITH clause that the SELECT needs when it runs alone. */
+function withOf({ statement, partitions }: Run, select: Select): Query['with'] {
+  const outside = descendants(select)
+    .flatMap((node) => partitions.scopes.relations.get(node)?.body ?? [])
+    .filter((body) => !isInside(body, select))
+  if (outside.length === 0) return select.with
+  const top = (statement.tree as Query).with
+  const earlier =
+    top?.tables.filter(({ body }) => body.end < select.start).map(({ body }) => body) ?? []
+  if (!top || select.with || !outside.every((body) => earlier.includes(body)))
+    throw refusal(
+      'a subquery to merge that uses a nested WITH',
+      'Move the WITH to the start of the statement',
+    )
+  const own = top.tables[earlier.length]
+  return own ? { ...top, end: statement.text.lastIndexOf(')', own.name.start) + 1 } : top
+}
+
+export function standalone(run: Run, select: Select): Node {
+  const common = withOf(run, select)
+  return raw`${common && !select.with ? spanNode(common) : ''} ${spanNode(select)}`
+}
+
+export function splitStep(run: Run, step: Step, clauses: Clauses, tables?: Partitions): Split {
+  const { select, page, goal } = step
+  const { from, where, distinct } = select
+  const common = withOf(run, select)
+  const query = {
+    with: common && spanNode(common),
+    distinctOn: clauses.distinctOn,
+    frontModifiers: distinct === true ? [{ modifier: 'Distinct' }] : undefined,
+    from: from && { froms: [spanNode(from)] },
+    where: where && { where: spanNode(where) },
+  }
+  return splitQuery(query as unknown as SelectQueryNode, clauses, {
+    dialect: run.dialect.name,
+    page,
+    rowsMax: run.access.router.set.rowsMax,
+    isJoined: relationsOf(run.partitions.scopes, select).length > 1,
+    isSubquery: goal !== 'result',
+    isLocal: (nodes, ignoresNulls) =>
+      [run.partitions, ...(tables ? [tables] : [])].every((level) =>
+        locates(level, nodes.map(clauses.bindingOf), ignoresNulls),
+      ),
+  })
+}
+
+function planOuterJoin(run: Run, { select, outerJoin }: Step): UnmatchedPlan | undefined {
+  if (!outerJoin?.on || !select.from) return undefined
+  const { scopes } = run.partitions
+  const { logicalTables, rowsMax } = run.access.router.set
+  const sources = relationsOf(scopes, select).map((relation) => ({
+    ...relation,
+    table: tableBehind(scopes, relation),
+    keys: logicalTables.get(relation.table) ?? [],
+  }))
+  const anchor = sources.find(
+    ({ item }) => item === leftmost(outerJoin.right),
+  ) as (typeof sources)[number]
+  const { probe, assign } = planUnmatched(sources, anchor, scopes.catalog, {
+    dialect: run.dialect,
+    rowsMax,
+  })
+  const from = {
+    kind: 'FromNode',
+    froms: [spanNode({ start: select.from.start, end: outerJoin.on.end })],
+  } as const
+  return {
+    assign,
+    probe: (query) => Object.assign(probe({ ...query, from }), { with: query.with }),
+  }
+}
+
+export async function gatherStep(run: Run, step: Step, clauses: Clauses): Promise<Gathered> {
+  const { route, merger } = run
+  const edited = (view: ShardView, choice: Choice) => (query: SelectQueryNode) => ({
+    ...query,
+    edits: route.edits(view, choice),
+  })
+
+  async function attempt(branches?: Branches): Promise<Gathered> {
+    const split = splitStep(
+      run,
+      step,
+      branches ? clauses : withEnumPositions(run, clauses),
+      branches?.partitions,
+    )
+    const scatter: Scatter = {
+      set: run.access.router.set,
+      targets: isPartitioned(run.partitions, step.select) ? run.targets : [merger],
+      branchesOf: (view) =>
+        branches?.choices.map((choice) => edited(view, choice)) ?? [(query) => query],
+      compile: (query, view) => ({
+        ...print(run, query, branches ? [] : route.edits(view)),
+        caller: callerOf(run),
+      }),
+    }
+    const results = await gather(scatter, split, planOuterJoin(run, step))
+    return {
+      split,
+      results,
+      final: split.final(results, (query) => ({ ...query, edits: shapeEdits(run) })),
+    }
+  }
+
+  const branches = planBranches(run, step)
+  try {
+    if (branches) return await attempt(branches)
+  } catch (error) {
+    if (!isBeyondMerge(error)) throw error
+  }
+  return attempt()
+}

@@ -1,0 +1,228 @@
+/**
+ * Reads in a transaction. Its snapshots can be older than the router's views, so once a view has changed, the transaction reads
+ * the holdings in its own snapshots. Exactly one of them must hold each bucket.
+ */
+
+import { createPause } from '../../database/fenced-transaction.ts'
+import { isHeld, readHoldings, selectHead } from '../../database/ownership.ts'
+import type { Shard } from '../../database/shard.ts'
+import type { Router, ShardView } from '../../map/router.ts'
+import { noSettings } from '../../sql/pool/settings.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
+import { readBeside, routerIn } from '../deadlocks.ts'
+import { movedError } from '../errors.ts'
+import type { LocalTransaction } from '../local-transaction.ts'
+import type { PoolTransaction } from '../transaction.ts'
+import type { ReadScope, ReadShards, ReadTarget } from '../types.ts'
+import { describeKey, findClosed, keptMovingError, lockBucketsSql } from './fence.ts'
+
+type Work<Result> = (targets: readonly ReadTarget[]) => Promise<Result>
+/** `undefined` asks for another attempt. */
+type Attempt<Result> = Promise<{ readonly result: Result } | undefined>
+
+const holds = ({ view }: LocalTransaction, bucket: number) => isHeld(view?.buckets.get(bucket))
+const targetOf = (local: LocalTransaction, view = local.view as ShardView): ReadTarget => ({
+  view,
+  use: (work) => local.use(work),
+  useAsOwner: (work) => local.useAsOwner(work),
+})
+const confirmAll = async (router: Router, views: readonly ShardView[]) =>
+  (await Promise.all(views.map((view) => router.confirm(view)))).every(Boolean)
+
+async function withViews<Result>(
+  router: Router,
+  scope: Exclude<ReadScope, 'any'>,
+  attempt: (views: readonly ShardView[], buckets: readonly number[]) => Attempt<Result>,
+): Promise<Result> {
+  for (let pause = createPause(router), isFirst = true; !pause.isOver(); isFirst = false) {
+    const buckets = scope === 'all' ? router.allBuckets() : scope.map(router.bucketOf)
+    const views =
+      (isFirst && router.cachedViews(buckets)) ||
+      (await router.locate(buckets).catch(async (error: unknown) => {
+        if (!(await router.reload(error))) throw error
+      }))
+    const done = views && (await attempt(views, buckets))
+    if (done) return done.result
+  }
+  throw keptMovingError(router)
+}
+
+/** The part in which broadcast tables are read, and queries without tables run. */
+export async function anyLocal(
+  transaction: PoolTransaction,
+  isForBroadcast = false,
+): Promise<LocalTransaction> {
+  const { context, progress, locals } = transaction
+  const owners = isForBroadcast ? context.open.current?.owners : undefined
+  const [writer] = progress.writers
+  if (writer && (progress.broadcast || !isForBroadcast)) return writer
+  let failure: unknown
+  for (const shard of new Set([...locals.keys(), context.home, ...context.set.shards.values()])) {
+    try {
+      if (owners?.includes(shard.name) !== false) return await transaction.localOf(shard)
+    } catch (error) {
+      failure ??= error
+    }
+  }
+  throw failure
+}
+
+export function readInTransaction(transaction: PoolTransaction, shared: Router): ReadShards {
+  const router = routerIn(transaction, shared)
+  return async (scope, work) => {
+    if (scope === 'any' || scope.length === 0) {
+      const local = await anyLocal(transaction, true)
+      return work([targetOf(local, local.view ?? (await viewInSnapshot(local, [])))])
+    }
+    let isFirst = transaction.locals.size === 0
+    return withViews(router, scope, async (views, buckets) => {
+      if (isFirst && !(await holdBuckets(transaction, router, views, buckets))) return undefined
+      isFirst = false
+      const shards = views.map(({ shard }) => shard)
+      const isCurrent = () =>
+        [...transaction.locals.values()].every((local) =>
+          shards.includes(local.shard)
+            ? views.includes(local.view as ShardView)
+            : !buckets.some((bucket) => holds(local, bucket)),
+        )
+      const locals: LocalTransaction[] = []
+      if (isCurrent()) for (const shard of shards) locals.push(await transaction.localOf(shard))
+      await requireSerializable(transaction, scope)
+      if (!isCurrent()) return readInSnapshots(transaction, views, buckets, work)
+      for (const local of locals) local.hasReadShards = true
+      const result = await work(locals.map((local) => targetOf(local)))
+      return (await confirmAll(router, views)) ? { result } : undefined
+    })
+  }
+}
+
+async function requireSerializable(
+  transaction: PoolTransaction,
+  scope: Exclude<ReadScope, 'any'>,
+): Promise<void> {
+  if ((await transaction.isolation()) !== 'serializable') return
+  if (scope !== 'all') return transaction.bind(scope.map(describeKey))
+  throw unsupportedSql(
+    'A SERIALIZABLE transaction cannot read all shards, because no database would see all its conflicts',
+    'Name the shard key in each statement, or use a lower isolation level',
+  )
+}
+
+/**
+ * REPEATABLE READ is the default on MySQL, where programs expect no serialization failure. So during a resharding, the first read
+ * of a transaction keeps its buckets in place, as a write does.
+ */
+async function holdBuckets(
+  transaction: PoolTransaction,
+  router: Router,
+  views: readonly ShardView[],
+  buckets: readonly number[],
+): Promise<boolean> {
+  if (transaction.context.engine !== 'mysql' || transaction.characteristics.readOnly) return true
+  if (!(await confirmAll(router, views))) return false
+  for (const { shard, buckets: held } of views.filter(({ isMoving }) => isMoving)) {
+    const local = await transaction.localOf(shard)
+    if (!(await transaction.keepsSnapshot())) break
+    const own = buckets.filter((bucket) => isHeld(held.get(bucket)))
+    const closed = findClosed(own, await local.run(lockBucketsSql(shard, own)))
+    for (const bucket of own) local.lockedBuckets.add(bucket)
+    if (closed === undefined) continue
+    for (const begun of [...transaction.locals.values()]) await transaction.discard(begun)
+    await createPause(router).whileFrozen(shard, closed)
+    return false
+  }
+  return true
+}
+
+function viewInSnapshot(local: LocalTransaction, known: readonly ShardView[]): Promise<ShardView> {
+  const { shard } = local
+  const run: Shard['run'] = (statement) => local.use((tx) => shard.dialect.run(tx, statement))
+  return local.asOwner(async () => {
+    const version = Number((await run(selectHead(shard))).rows[0]?.version)
+    local.view = [...known, local.view].find(
+      (view) => view?.shard === shard && view.version === version,
+    ) ?? {
+      ...(await readHoldings({ ...shard, run })),
+      shard,
+      validUntilMs: Number.NEGATIVE_INFINITY,
+    }
+    return local.view
+  })
+}
+
+async function readInSnapshots<Result>(
+  transaction: PoolTransaction,
+  views: readonly ShardView[],
+  buckets: readonly number[],
+  work: Work<Result>,
+): Attempt<Result> {
+  const isNeeded = (local: LocalTransaction) =>
+    local.view !== undefined || views.some(({ shard }) => shard === local.shard)
+  const locals = [...transaction.locals.values()].filter(isNeeded)
+  const holdersOf = (bucket: number) => locals.filter((local) => holds(local, bucket))
+  for (const local of locals) await viewInSnapshot(local, views)
+  for (const view of views) {
+    const isMissing = (bucket: number) =>
+      isHeld(view.buckets.get(bucket)) && holdersOf(bucket).length === 0
+    if (transaction.locals.has(view.shard) || !buckets.some(isMissing)) continue
+    const local = await transaction.localOf(view.shard)
+    await viewInSnapshot(local, views)
+    locals.push(local)
+  }
+  const holders = buckets.map(holdersOf)
+  if (holders.some(({ length }) => length !== 1)) {
+    if (await transaction.keepsSnapshot()) throw movedError(transaction.context)
+    return undefined
+  }
+  const chosen = [...new Set(holders.flat())]
+  const result = await work(chosen.map((local) => targetOf(local)))
+  for (const local of chosen) {
+    local.hasReadShards = true
+    if (local.view !== (await viewInSnapshot(local, []))) return undefined
+  }
+  return { result }
+}
+
+/**
+ * A write of MySQL sees the newest rows, and a read in its transaction does not. So this reads on other connections, except
+ * where the transaction has written.
+ * @param purpose `keys` reads both ways there, so a row can appear twice. `unique` reads like this on Postgres too if the
+ * transaction keeps a snapshot, and so adds no database to it.
+ */
+export function readNewest(
+  transaction: PoolTransaction,
+  router: Router,
+  purpose: 'primary' | 'keys' | 'unique',
+): ReadShards {
+  const { context, locals } = transaction
+  const isPostgres = context.engine === 'postgres'
+  const isBeside = async () =>
+    purpose === 'unique'
+      ? transaction.keepsSnapshot()
+      : !isPostgres && (await transaction.isolation()) === 'repeatable read'
+  const outside = (view: ShardView): ReadTarget => ({
+    view,
+    use: (work) => readBeside(transaction, view.shard, work),
+    useAsOwner: (work) => readBeside(transaction, view.shard, work, noSettings),
+  })
+  return async (scope, work) => {
+    if (scope === 'any' || scope.length === 0 || !(await isBeside()))
+      return readInTransaction(transaction, router)(scope, work)
+    return withViews(router, scope, async (views) => {
+      const own = views.flatMap((view) => {
+        const local = locals.get(view.shard)
+        return local && (isPostgres || transaction.progress.writers.has(local))
+          ? [targetOf(local, view)]
+          : []
+      })
+      const others = views.filter(
+        (view) => purpose === 'keys' || !own.some((target) => target.view === view),
+      )
+      const isStale = own.some(({ view }) => locals.get(view.shard)?.view !== view)
+      if (isStale && purpose === 'primary')
+        return { result: await readInTransaction(transaction, router)(scope, work) }
+      const result = await work([...others.map(outside), ...own])
+      return (await confirmAll(router, views)) ? { result } : undefined
+    })
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * What routing and merging need to know of one database, in one statement. Each row is a JSON array, so that the parts of the
+ * union need no common types or collations.
+ */
+import { textOf } from '../../primitives/join/runner.ts'
+import type { Row, Statement } from '../database/dialects.ts'
+import type { Shard } from '../database/shard.ts'
+import { sequencesSql } from '../guard/uniqueness.ts'
+
+/**
+ * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. An
+ * index is a unique one with a condition or expression, or an exclusion constraint. `unique` gives a key's name as errors have it,
+ * and `clock` is a table whose defaults may read the time. The detail of a counter is its increment, and that of an `exclusion` its
+ * `Exclusion` as JSON.
+ */
+export type Fact = readonly [
+  kind:
+    | 'column'
+    | 'key'
+    | 'index'
+    | 'unique'
+    | 'exclusion'
+    | 'clock'
+    | 'counter'
+    | 'schema'
+    | 'mode'
+    | 'trigger'
+    | 'view'
+    | 'aggregate'
+    | 'set'
+    | 'function',
+  name: string,
+  column: string,
+  position: number,
+  ...details: (string | number | boolean | null)[],
+]
+
+/** On Postgres, the partitions and inheriting tables of these tables, each with its `root`. */
+export const partitionsSql = (names: string): string => `WITH RECURSIVE below (id, root) AS (
+    SELECT oid, relname FROM pg_class WHERE relname IN (${names}) AND relhassubclass AND pg_table_is_visible(oid)
+    UNION SELECT inhrelid, root FROM below JOIN pg_inherits ON inhparent = id)
+  SELECT relname, root FROM below JOIN pg_class ON oid = id WHERE relname <> root`
+
+/** Describes the constraint `x`, which can also be a key WITHOUT OVERLAPS. Only a constant counts as a known default. */
+const exclusionSql = `json_build_object(
+  'elements', (SELECT json_agg(json_build_object('sql', pg_get_indexdef(conindid, place::int, true),
+      'operator', format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname),
+      'equalColumn', (SELECT attname FROM pg_attribute WHERE attrelid = conrelid AND attnum = conkey[place] AND oprname = '=')) ORDER BY place)
+    FROM unnest(conexclop) WITH ORDINALITY AS k (id, place) JOIN pg_operator o ON o.oid = id),
+  'condition', (SELECT coalesce(pg_get_expr(indpred, indrelid), 'true') FROM pg_index WHERE indexrelid = conindid),
+  'inputs', (SELECT coalesce(json_agg(json_build_object('name', attname, 'fallback', CASE WHEN attidentity = '' AND NOT atthasdef THEN 'NULL'
+      ELSE substring(pg_get_expr(adbin, adrelid) FROM '^(?:true|false|[0-9.]+|''[^'']*''::[^()]+)$') END) ORDER BY attname), '[]')
+    FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+    WHERE attrelid = conrelid AND (attnum = ANY (conkey) OR attnum IN (
+      SELECT refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = conindid AND refobjid = conrelid))))::text`
+
+function postgresFacts(names: string): string[] {
+  const isOurs = `t.relname IN (${names}) AND pg_table_is_visible(t.oid)`
+  // Lower numbers are built in.
+  const isUsers = (catalog: string) => `t.oid >= 16384 AND NOT EXISTS (
+    SELECT FROM pg_depend WHERE classid = '${catalog}'::regclass AND objid = t.oid AND deptype = 'e')`
+  const fact = (items: string) => `SELECT json_build_array(${items})::text AS fact`
+  return [
+    `${fact(`'column', relname, attname, attnum, format_type(atttypid, atttypmod), collname, NOT attnotnull, attgenerated <> '', false`)}
+     FROM pg_class t JOIN pg_attribute ON attrelid = t.oid LEFT JOIN pg_collation c ON c.oid = attcollation
+     WHERE ${isOurs} AND attnum > 0 AND NOT attisdropped`,
+    `${fact(`'key', relname, attname, place, CASE WHEN indisprimary THEN 'PRIMARY' ELSE indexrelid::text END`)}
+     FROM pg_class t JOIN pg_index ON indrelid = t.oid, unnest(indkey) WITH ORDINALITY AS k (own, place), pg_attribute
+     WHERE ${isOurs} AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND place <= indnkeyatts
+       AND attrelid = t.oid AND attnum = own`,
+    `${fact(`'index', relname, attname, place, indexrelid::text`)}
+     FROM pg_class t JOIN pg_index ON indrelid = t.oid CROSS JOIN unnest(indkey) WITH ORDINALITY AS k (own, place)
+       LEFT JOIN pg_attribute ON attrelid = t.oid AND attnum = own AND (indisunique OR EXISTS (
+         SELECT FROM pg_constraint JOIN pg_operator o ON o.oid = conexclop[place] WHERE conindid = indexrelid AND oprname = '='))
+     WHERE ${isOurs} AND (indisexclusion OR indisunique AND (indpred IS NOT NULL OR indexprs IS NOT NULL)) AND place <= indnkeyatts`,
+    `${fact(`'key', t.relname, a.attname, place, conname, p.relname, b.attname`)}
+     FROM pg_class t JOIN pg_constraint ON conrelid = t.oid JOIN pg_class p ON p.oid = confrelid,
+       unnest(conkey, confkey) WITH ORDINALITY AS k (own, other, place), pg_attribute a, pg_attribute b
+     WHERE ${isOurs} AND convalidated AND pg_table_is_visible(p.oid)
+       AND a.attrelid = t.oid AND a.attnum = own AND b.attrelid = p.oid AND b.attnum = other`,
+    `${fact(`'unique', t.relname, i.relname, 0, indexrelid::text`)}
+     FROM pg_class t JOIN pg_index ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
+     WHERE ${isOurs} AND indisunique AND indimmediate AND NOT indisprimary AND NOT indisexclusion`,
+    `${fact(`'exclusion', relname, conname, 0, ${exclusionSql}`)}
+     FROM pg_class t JOIN pg_constraint x ON conrelid = t.oid WHERE ${isOurs} AND conexclop IS NOT NULL AND NOT condeferrable`,
+    `${fact(`'clock', relname`)} FROM pg_class t JOIN pg_attribute ON attrelid = t.oid
+     WHERE ${isOurs} AND atthasdef AND format_type(atttypid, NULL) ~ '^(time|date)'`,
+    `${fact(`'counter', name, attname, 0, seqincrement::text`)} FROM ${sequencesSql(names)}`,
+    `${fact(`'schema', nspname`)} FROM pg_namespace WHERE oid IN (SELECT relnamespace FROM pg_class t WHERE ${isOurs})`,
+    `${fact(`'view', relname`)} FROM pg_class t WHERE relkind IN ('v', 'm') AND ${isUsers('pg_class')}`,
+    `${fact(`'view', relname`)} FROM (${partitionsSql(names)}) AS partitions`,
+    `${fact(`CASE WHEN proretset THEN 'set' ELSE 'aggregate' END, lower(proname)`)}
+     FROM pg_proc WHERE prokind = 'a' OR proretset GROUP BY proretset, proname`,
+    `${fact(`'function', lower(proname)`)} FROM pg_proc t WHERE provolatile <> 'i' AND ${isUsers('pg_proc')}`,
+  ]
+}
+
+function mysqlFacts(names: string): string[] {
+  const isOurs = `table_schema = DATABASE() AND table_name IN (${names})`
+  const fact = (items: string) =>
+    `SELECT CONVERT(JSON_ARRAY(${items}) USING utf8mb4) COLLATE utf8mb4_bin AS fact`
+  return [
+    `${fact(`'column', table_name, column_name, ordinal_position, column_type, collation_name, is_nullable = 'YES', generation_expression <> '', extra LIKE '%INVISIBLE%'`)}
+     FROM information_schema.columns WHERE ${isOurs}`,
+    `${fact(`'key', table_name, column_name, seq_in_index, index_name`)}
+     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
+    `${fact(`'key', table_name, column_name, ordinal_position, constraint_name, referenced_table_name, referenced_column_name`)}
+     FROM information_schema.key_column_usage WHERE ${isOurs} AND referenced_table_schema = DATABASE()`,
+    `${fact(`'unique', table_name, CONCAT(/*!80019 table_name, '.', */ index_name), 0, index_name`)}
+     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0 AND seq_in_index = 1 AND index_name <> 'PRIMARY'`,
+    `${fact(`'clock', table_name`)} FROM information_schema.columns
+     WHERE ${isOurs} AND (LOWER(column_default) LIKE '%timestamp%' OR column_default LIKE '%now(%' OR extra LIKE '%on update%')`,
+    `${fact(`'counter', table_name, column_name, 0, @@auto_increment_increment`)}
+     FROM information_schema.columns WHERE ${isOurs} AND extra LIKE '%auto_increment%'`,
+    fact(`'schema', DATABASE()`),
+    ...['ANSI_QUOTES', 'NO_BACKSLASH_ESCAPES'].map(
+      (mode) => `${fact(`'mode', '${mode}'`)} FROM DUAL WHERE @@sql_mode LIKE '%${mode}%'`,
+    ),
+    `${fact(`'trigger', event_object_table`)} FROM information_schema.triggers
+     WHERE event_object_schema = DATABASE() AND event_manipulation = 'INSERT' AND trigger_name NOT LIKE 'holdfast%'`,
+    `${fact(`'view', table_name`)} FROM information_schema.views WHERE table_schema = DATABASE()`,
+    `${fact(`'function', lower(routine_name)`)} FROM information_schema.routines
+     WHERE routine_schema = DATABASE() AND routine_type = 'FUNCTION'`,
+  ]
+}
+
+function sqliteFacts(names: string): string[] {
+  const from = (pragma: string) => `FROM json_each(json_array(${names})) t, ${pragma}(t.value) c`
+  return [
+    `SELECT json_array('column', t.value, c.name, cid, c.type, '', NOT "notnull", hidden, 0) AS fact ${from('pragma_table_xinfo')}`,
+    `SELECT json_array('key', t.value, c.name, pk, 'PRIMARY') ${from('pragma_table_info')} WHERE pk > 0`,
+    `SELECT json_array('key', t.value, "from", seq, c.id, "table",
+       coalesce("to", (SELECT name FROM pragma_table_info(c."table") WHERE pk = c.seq + 1)))
+     ${from('pragma_foreign_key_list')} WHERE (SELECT foreign_keys FROM pragma_foreign_keys)`,
+    `SELECT DISTINCT json_array('aggregate', lower(name)) FROM pragma_function_list WHERE type <> 's'`,
+  ]
+}
+
+/** No catalog of MySQL or MariaDB lists them. */
+export const mysqlAggregates: readonly string[] =
+  `avg bit_and bit_or bit_xor count group_concat grouping json_arrayagg json_objectagg max min st_collect
+   std stddev stddev_pop stddev_samp sum var_pop var_samp variance`.split(/\s+/)
+
+/** @param tables their names have only word characters. */
+export function selectFacts({ dialect }: Shard, tables: readonly string[]): Statement {
+  const parts = { postgres: postgresFacts, mysql: mysqlFacts, sqlite: sqliteFacts }[dialect.name]
+  return { text: parts(tables.map((name) => `'${name}'`).join()).join(' UNION ALL '), values: [] }
+}
+
+/** A JSON array of facts, which is equal for equal catalogs. */
+export const factsText = (rows: readonly Row[]): string =>
+  `[${rows.map(({ fact }) => textOf(fact)).sort()}]`

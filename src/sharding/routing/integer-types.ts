@@ -1,0 +1,114 @@
+/**
+ * On MySQL, a union of table shards drops the length of a TINYINT(1), and a merged subquery turns integers into BIGINTs. Clients
+ * convert values by these types, so the declared ones are restored.
+ */
+
+import type { TypeCast } from '../database/mariadb-literals.ts'
+import { scopesOf } from '../merge/execute.ts'
+import { fieldsOf } from '../merge/result.ts'
+import { type Binding, isQuery, type Scopes } from '../merge/scopes.ts'
+import type { SqlResult } from '../sql/pool/types.ts'
+import type { Expression, Query } from '../sql/syntax/tree.ts'
+import type { RoutedCall } from './call.ts'
+import { hasUnion, namesOf } from './physical.ts'
+import type { Plan } from './plan.ts'
+import { shardKeysOf } from './values.ts'
+
+type Integer = readonly [declared: RegExp, type: string, columnType: number, length?: number]
+
+const integers: readonly Integer[] = [
+  [/^tinyint\(1\)/, 'TINY', 1, 1],
+  [/^tinyint/, 'TINY', 1],
+  [/^smallint/, 'SHORT', 2],
+  [/^mediumint/, 'INT24', 9],
+  [/^int/, 'LONG', 3],
+]
+
+function typeOfOutput(scopes: Scopes, query: Query, at: number): string | undefined {
+  const computed = (type: string | undefined) => type?.replace(/\(\d+\)/, '')
+  function typeOfColumn({ relation: { body, columns = [] }, name, type }: Binding) {
+    return body
+      ? typeOfOutput(
+          scopes,
+          body,
+          columns.findIndex((one) => one.name === name),
+        )
+      : type
+  }
+  function typeOf(node: Expression | undefined): string | undefined {
+    if (node?.kind === 'subquery') return computed(typeOfOutput(scopes, node.query, 0))
+    if (node?.kind === 'call' && /^(min|max)$/.test(node.name) && !node.window)
+      return computed(typeOf(node.arguments[0]?.expression))
+    const column = node && scopes.bindings.get(node)
+    return column && typeOfColumn(column)
+  }
+  if (query.kind === 'set operation') {
+    const [left, right] = [query.left, query.right].map((side) => typeOfOutput(scopes, side, at))
+    return left === right ? computed(left) : undefined
+  }
+  const { binding, item } = scopes.results.get(query)?.[at] ?? {}
+  return binding ? typeOfColumn(binding) : typeOf(item?.expression)
+}
+
+const declaredTypes = new WeakMap<Plan, ReadonlyMap<string, Integer>>()
+
+/** By the name of the output, which is all that `typeCast` knows of it. */
+function findDeclared({ statement: { tree }, schema, results }: Plan): Map<string, Integer> {
+  if (!isQuery(tree) || schema.catalog.retyped.size > 0) return new Map()
+  const scopes = scopesOf(tree, schema.catalog, false)
+  const outputs = (scopes.results.get(tree) ?? []).map(({ name }, at) => {
+    const type = typeOfOutput(scopes, tree, at) ?? ''
+    return { name, integer: integers.find(([declared]) => declared.test(type)) }
+  })
+  return new Map(
+    outputs.flatMap(({ name, integer }) => {
+      const canChange = integer && (integer === integers[0] || results.size > 1)
+      const isAmbiguous = outputs.some((other) => other.name === name && other.integer !== integer)
+      return canChange && !isAmbiguous ? [[name, integer]] : []
+    }),
+  )
+}
+
+export function withIntegerTypes(
+  call: RoutedCall,
+  execute: (call: RoutedCall) => Promise<SqlResult>,
+): Promise<SqlResult> {
+  const { access, plan, request } = call
+  if (plan.schema.isPostgres) return execute(call)
+  if (!declaredTypes.has(plan)) declaredTypes.set(plan, findDeclared(plan))
+  const declared = declaredTypes.get(plan)
+  if (!declared?.size) return execute(call)
+  const hasSubqueries = plan.results.size > 1
+  const mayMerge =
+    hasSubqueries && shardKeysOf(plan.schema, plan.sharded, request.values)?.length !== 1
+  if (!mayMerge && !hasUnion(namesOf(plan, request.values))) return execute(call)
+
+  const [shard] = access.router.set.shards.values()
+  const defaults = Object(shard?.database.underlyingClient?.()).pool?.config?.connectionConfig
+  const given = request.options?.typeCast
+  // As in mysql2, only a function overrides a function of the pool.
+  const userCast = [given, defaults?.typeCast].find((cast) => typeof cast === 'function')
+  const typeCast: TypeCast = (field, next) => {
+    const [, type, , length = field.length] = declared.get(field.name) ?? []
+    // The catalog can be older than a change of the column's type.
+    if (type === undefined || !/^(TINY|LONGLONG)$/.test(field.type))
+      return userCast ? userCast(field, next) : next()
+    function read(): unknown {
+      const value = next()
+      return value !== null && Number.isSafeInteger(Number(value)) ? Number(value) : value
+    }
+    return userCast ? userCast({ ...field, type, length }, read) : read()
+  }
+  const needsCast = given !== false && (userCast || hasSubqueries)
+  const options = needsCast ? { ...request.options, typeCast } : request.options
+  return execute({ ...call, request: { ...request, options } }).then((result) => [
+    access.client.rowsOf(result),
+    // mysql2 keeps the fields of a prepared statement, and parses its next result by them.
+    fieldsOf(result).map((field) => {
+      const [, , columnType, columnLength] = declared.get(field.name) ?? []
+      if (columnType === undefined || ![1, 8].includes(field.columnType ?? 0)) return field
+      const changes = { columnType, type: columnType, ...(columnLength && { columnLength }) }
+      return Object.assign(Object.create(Object.getPrototypeOf(field)), field, changes)
+    }),
+  ])
+}

@@ -1,0 +1,161 @@
+/**
+ * A write or locking read must fence its shard keys. If it does not name them, the shards are asked for the keys of its rows.
+ * The statement is then confined to these, so a row that begins to match meanwhile counts as written later.
+ */
+
+import type { ShardView } from '../../map/router.ts'
+import { canonicalKey, keySeparator } from '../../map/shard-key.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
+import type { Edit, Select, UpdateOrDelete, Write } from '../../sql/syntax/tree.ts'
+import { joinedItems } from '../../sql/syntax/walk.ts'
+import { hasVolatile } from '../../sql/volatile.ts'
+import { compose, type Parts, queryPrimaries, type RoutedCall, textRows } from '../call.ts'
+import { lookupOf, repeatedKeyRefusal } from '../lookup.ts'
+import { columnsSql, insertAt, type Naming, namesOf, tableEdits, wholeSpan } from '../physical.ts'
+import { followsKey, type Plan, type TableUse } from '../plan.ts'
+import { amongSql } from '../schema.ts'
+import { distinctKeys, type Keys, keysMax, shardKeysOf } from '../values.ts'
+
+type Filtered = Select | UpdateOrDelete
+
+export const targetOf = ({ sharded, targets }: Plan, write: Write): TableUse =>
+  sharded.find(({ source }) => source === targets.get(write)) as TableUse
+
+export const otherKeysRefusal = ({ schema }: Plan, { table }: TableUse): Error =>
+  unsupportedSql(
+    `The statement writes or locks rows, and its use of ${table} is not confined to their shard key`,
+    `Add a condition on ${table}.${schema.shardKey(table)}, or read those rows in a separate statement`,
+  )
+
+/** The parts of a split statement would each compute their own random value, where one database computes it once. */
+export function requireRepeatable(
+  { results }: Plan,
+  { with: common, ...tree }: Filtered | Write,
+  isProbed = false,
+): void {
+  const filter = isProbed && 'where' in tree ? tree.where?.expression : undefined
+  const bodies = common?.tables.map(({ body }) => body) ?? []
+  // Each subquery in the values of an INSERT belongs to one row.
+  const subqueries =
+    tree.kind === 'insert' ? [] : [...results.keys()].filter(({ start }) => start > tree.start)
+  if (hasVolatile([filter, ...bodies, ...subqueries]))
+    throw unsupportedSql(
+      'The statement runs in several parts, which would each compute other random values',
+      'Select those values or rows first, or name one shard key and table key',
+    )
+}
+
+/** FROM and WHERE of a query for the statement's rows. */
+export function rowsOf(tree: Filtered): Parts {
+  const { from, where } = tree
+  const filter = where ? [' WHERE ', where] : []
+  if (tree.kind === 'select' || from?.items.flatMap(joinedItems).includes(tree.table))
+    return [' FROM ', from ?? '', ...filter]
+  return [' FROM ', wholeSpan(tree.table), ...(from ? [', ', from] : []), ...filter]
+}
+
+interface FoundKeys {
+  readonly keys: Keys
+  /** Whether MySQL's `sql_safe_updates` is on, for a write that names no keys. */
+  readonly isSafeMode?: boolean
+}
+
+export async function findKeys(
+  call: RoutedCall,
+  tree: Filtered,
+  leader: TableUse,
+): Promise<FoundKeys> {
+  const { access, plan } = call
+  const { values } = call.request
+  const stray = plan.sharded.find((use) => !followsKey(plan, use, leader))
+  if (stray) throw otherKeysRefusal(plan, stray)
+  const named = shardKeysOf(plan.schema, [leader], values)
+  if (named) return { keys: named }
+  requireRepeatable(plan, tree, true)
+  const naming: Naming = { names: namesOf(plan, values), values, probe: 'plain' }
+  const columns = columnsSql(plan, leader.reference, plan.schema.shardKey(leader.table), naming)
+  // One more, for the null of an outer join.
+  const limit = (access.isAtomic ? keysMax : 1) + 2
+  const asksMode = !plan.schema.isPostgres && tree.kind !== 'select'
+  const found = await queryPrimaries(
+    access,
+    'all',
+    (view) =>
+      compose(
+        call,
+        [
+          asksMode ? 'SELECT *, NULL FROM (' : '',
+          `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
+          ...rowsOf(tree),
+          ` LIMIT ${limit}`,
+          asksMode
+            ? ") AS found UNION ALL SELECT NULL, 'on' FROM DUAL WHERE @@sql_safe_updates"
+            : '',
+        ],
+        tableEdits(plan, { ...naming, view }),
+      ),
+    access.readKeys,
+  )
+  const rows = textRows(access, found)
+  const keys = rows.flatMap(([text]) =>
+    text ? [canonicalKey(text.split(keySeparator), access.router.kinds)] : [],
+  )
+  if (keys.length <= keysMax)
+    return { keys: distinctKeys(keys), isSafeMode: rows.some(([, mode]) => mode) }
+  throw unsupportedSql(
+    `The statement matches rows of more than ${keysMax} shard keys`,
+    'Narrow it, or run it with each()',
+  )
+}
+
+/** A statement that lists primary keys must not change or lock two rows for one. */
+export async function requireDistinctIds(
+  call: RoutedCall,
+  tree: Filtered,
+  use: TableUse,
+  naming: Naming,
+): Promise<void> {
+  const { access, plan } = call
+  const { schema } = plan
+  const { keys = [], names } = naming
+  const isAlone = tree.kind === 'select' ? plan.sources.length === 1 : !tree.from
+  const isSplit = names.get(use.reference)?.length !== 1
+  const lookup = isAlone && (keys[1] || isSplit) && tree.where && lookupOf(plan, use, tree.where)
+  if (!lookup) return
+  const lacks = (key: readonly string[]) => key.some((name) => !lookup.primaryKey.includes(name))
+  const spansShards = keys.length > 1 && lacks(schema.shardKey(use.table))
+  if (!spansShards && !(isSplit && lacks(schema.tableKey(use.table)))) return
+  const probe: Naming = { ...naming, probe: 'plain' }
+  const columns = columnsSql(plan, use.reference, lookup.primaryKey, probe)
+  const id = schema.isPostgres
+    ? `ROW(${columns})::text`
+    : `CONCAT_WS(',', ${columns.map((column) => `HEX(WEIGHT_STRING(CONCAT(${column})))`)})`
+  const select = (view: ShardView) =>
+    compose(call, [`SELECT ${id}`, ...rowsOf(tree)], tableEdits(plan, { ...probe, view }))
+  const ids = textRows(access, await queryPrimaries(access, keys, select, access.readUnique)).flat()
+  if (ids.length > (lookup.isList ? new Set(ids).size : 1)) throw repeatedKeyRefusal(plan, lookup)
+}
+
+export function andWhere(tree: Filtered, condition: string): Edit[] {
+  const { where, from } = tree
+  if (where) return [insertAt(where.start, ' ('), insertAt(where.end, `) AND ${condition} `)]
+  const before =
+    tree.kind === 'select' ? [] : [wholeSpan(tree.table), tree.assignments.at(-1)?.value]
+  return [
+    insertAt(Math.max(...[from, ...before].map((span) => span?.end ?? 0)), ` WHERE ${condition} `),
+  ]
+}
+
+/** @param isSafeMode hides the added keys from the optimizer, so that the server judges the statement by its own conditions. */
+export function confine(
+  plan: Plan,
+  tree: Filtered,
+  { reference, table }: TableUse,
+  naming: Naming,
+  isSafeMode = false,
+): Edit[] {
+  const columns = columnsSql(plan, reference, plan.schema.shardKey(table), naming)
+  const condition = amongSql(plan.schema, columns, naming.keys ?? [])
+  if (!isSafeMode) return andWhere(tree, condition)
+  return andWhere(tree, naming.keys?.[0] ? `(${condition}) + 0` : `LENGTH(${columns[0]}) < 0`)
+}

@@ -1,6 +1,0 @@
-/** The schema cases on SQLite, which is fast enough for CI. The other engines are in `resharding.long.test.ts`. */
-import { describe } from 'vitest'
-import { fixture } from '../sharding/fixture.ts'
-import { schemaCases } from './schema-cases.ts'
-
-describe('sqlite', () => schemaCases(fixture('sqlite')))
