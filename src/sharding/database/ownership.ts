@@ -9,16 +9,19 @@
  */
 
 import { errorText } from '../../errors/describe-error.ts'
-import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+import { ConfigurationError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { PartTables } from '../../ports/transaction.ts'
-import type { MigrationContext } from '../../runtime/migrations/migrator.ts'
+import { type MigrationContext, runMigrations } from '../../runtime/migrations/migrator.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { ensureSchema, sqlTarget } from '../../runtime/migrations/sql-target.ts'
 import { joinByKey } from '../../runtime/text/mysql-key-join.ts'
 import type { Row, Statement } from './dialects.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
+import { statements as mysqlRowLog } from './migrations/002-row-log.mysql.sql'
+import { statements as postgresRowLog } from './migrations/002-row-log.postgres.sql'
+import { statements as sqliteRowLog } from './migrations/002-row-log.sqlite.sql'
 import { resetAdvice, type Shard, type Steps } from './shard.ts'
 
 export interface Bucket {
@@ -47,17 +50,33 @@ export const shardTables: PartTables = {
   sqlite: sqliteBaseline,
 }
 
-export const shardSchema: SqlSchema = { name: 'shards', baseline: shardTables, migrations: [] }
+export const shardSchema: SqlSchema = {
+  name: 'shards',
+  baseline: shardTables,
+  migrations: [
+    {
+      name: 'row-log',
+      isOptional: true,
+      postgres: postgresRowLog,
+      mysql: mysqlRowLog,
+      sqlite: sqliteRowLog,
+    },
+  ],
+}
 
+/** Also creates the row log, if this user may. Those who need it ask `findRowLog`, and report that it is missing. */
 export async function ensureShardTables(
   context: MigrationContext,
   { database, run }: Shard,
 ): Promise<void> {
   const { dialect, migrate, schema } = database
-  await ensureSchema(
-    context,
-    { dialect, migrate, schema, run, session: () => database.session() },
-    shardSchema,
+  const migrated = { dialect, migrate, schema, run, session: () => database.session() }
+  await ensureSchema(context, migrated, shardSchema)
+  if (migrate === false) return
+  await runMigrations(sqlTarget(context, migrated, shardSchema), context).catch(
+    (error: unknown) => {
+      if (outcomeOf(error) !== 'invalid') throw error
+    },
   )
 }
 

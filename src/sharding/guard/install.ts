@@ -4,10 +4,12 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, StoreBusyError } from '../../errors.ts'
+import { ensureShardTables } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
 import { openMap, type ShardMap, type ShardSet } from '../map/shard-map.ts'
 import { findLooseKeys } from '../resharding/rows/references.ts'
 import { engines } from '../resharding/schema/schema.ts'
+import { findRowLog } from '../row-log/log.ts'
 import { guardTag } from './settings.ts'
 import { planTriggers } from './triggers.ts'
 
@@ -72,6 +74,9 @@ export async function installGuardIn(
     return yield* planTriggers[dialect.name](shard, { set, map, dialect, foreignKeys, isFull })
   }
   try {
+    // Shards of earlier releases lack the row log.
+    if (map.owners.includes(shard.name) && !(await shard.read(findRowLog(shard), signal)))
+      await ensureShardTables(set.node, shard)
     const plan = await shard.read(readPlan(await isGuardFull(set, map, shard)), signal)
     if (plan.size === 0) return
     if (shard.database.migrate === false)
