@@ -73,6 +73,10 @@ export interface DurableView<End> {
     readonly startedAtMs?: number
     /** When its last attempt or its compensation ended. */
     readonly endedAtMs?: number
+    /** For a resharding: the rows written to their new databases. A row that changes during the move counts again. */
+    readonly rowsCopied?: number
+    /** For a resharding: the shard key whose rows are being copied. */
+    readonly keyInProgress?: string
     /** The last failure. */
     readonly error?: string
     /** The stack traces of that failure and its causes. */

@@ -79,6 +79,9 @@ export const node: Section = {
   shardReadRepeated: debug('{name}: a read runs again: {error}'),
   shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
+  reshardingStalled: warn(
+    '{name}: the resharding "{id}" has made no progress for {stalledMs} ms: {reason}',
+  ),
   reshardingUnclaimed: warn(
     '{name}: no process has taken the resharding "{id}"; call node.start() in one that has all its databases and tables',
   ),

@@ -22,9 +22,10 @@ import { type MoveResult, moveBuckets } from './mover.ts'
 import { fenceShards, PauseExceededError } from './mover-fence.ts'
 import { openMoverShard, requireSameDatabase } from './mover-shards.ts'
 import { preflight } from './preflight.ts'
+import { type RowProgress, trackProgress, watchShard } from './progress.ts'
 import { addChildBuckets, retireParents } from './range-split.ts'
 
-export interface ReshardingState {
+export interface ReshardingState extends RowProgress {
   readonly format: 1
   readonly databases: readonly string[]
   /** The placement that the caller passed. */
@@ -80,6 +81,10 @@ export async function controlResharding(
     failedEvent: 'reshardingInterrupted',
     signal,
   })
+  const id = ownership.key.slice(`resharding/${set.name}/`.length)
+  const progress = trackProgress(set.node, { name: set.name, id }, ownership.state, (rows) =>
+    ownership.save({ ...ownership.state, ...rows }),
+  )
   let overruns = 0
   let failures = 0
 
@@ -87,8 +92,9 @@ export async function controlResharding(
     let map = claimed
     const names = new Set([...map.owners, ...goalOf(ownership.state)])
     for (const name of names) await requireSameDatabase(set, name)
+    const opened = await Promise.all([...names].map((name) => openMoverShard(set, name)))
     const shards = await fenceShards(
-      await Promise.all([...names].map((name) => openMoverShard(set, name))),
+      opened.map((shard) => watchShard(progress, shard)),
       () => ownership.save(nextAttempt(ownership.state)),
       signal,
     )
@@ -109,6 +115,7 @@ export async function controlResharding(
       goal,
       isRollback,
       signal,
+      progress,
       kinds: map.kinds,
       pauseMaxMs,
       ignoreUnknownStandbys,
@@ -119,12 +126,13 @@ export async function controlResharding(
         overruns = 0
         failures = 0
         outage.recovered()
+        progress.onMoved()
         observer.count('bucketsMoved', { name: set.name }, buckets)
         const bucketsMoved = Math.max(
           0,
           ownership.state.bucketsMoved + (ownership.outcome ? -buckets : buckets),
         )
-        await ownership.save({ ...ownership.state, bucketsMoved })
+        await ownership.save({ ...ownership.state, ...progress.rows, bucketsMoved })
       },
     })
   }
@@ -132,6 +140,7 @@ export async function controlResharding(
   async function onFailure(cause: unknown): Promise<void> {
     const error = errorMessage(cause).slice(0, 500)
     outage.failed(cause)
+    progress.onFailed(error, cause instanceof PauseExceededError)
     if (cause instanceof PauseExceededError) overruns += 1
     const state = { ...ownership.state, error }
     if (outcomeOf(cause) !== 'invalid' && overruns < overrunsMax) return ownership.save(state)
@@ -141,23 +150,27 @@ export async function controlResharding(
     else await ownership.save({ ...state, stuck: state.stuck ?? error })
   }
 
-  while (!signal.aborted) {
-    try {
-      await untilAborted(recoverAbandoned(set, signal), signal)
-      if (ownership.outcome === undefined) {
-        await move(await claimMap(set, ownership, signal), goalOf(ownership.state))
-        await ownership.resolve(committed, ownership.state)
+  async function attemptUntilEnded(): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await untilAborted(recoverAbandoned(set, signal), signal)
+        if (ownership.outcome === undefined) {
+          await move(await claimMap(set, ownership, signal), goalOf(ownership.state))
+          await ownership.resolve(committed, ownership.state)
+        }
+        await conclude(set, ownership, move)
+        return outage.recovered()
+      } catch (error) {
+        if (signal.aborted) break
+        await onFailure(error)
+        await sleep(runtime.timers, exponentialMs(backoff, ++failures), { signal }).catch(() => {})
       }
-      await conclude(set, ownership, move)
-      return outage.recovered()
-    } catch (error) {
-      if (signal.aborted) break
-      await onFailure(error)
-      await sleep(runtime.timers, exponentialMs(backoff, ++failures), { signal }).catch(() => {})
     }
+    if (ownership.stopped === undefined)
+      await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
   }
-  if (ownership.stopped === undefined)
-    await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
+
+  await attemptUntilEnded().finally(progress.stop)
 }
 
 /** An older mover that continued its own resharding after this one would leave the row counts outdated. */

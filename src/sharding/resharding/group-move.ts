@@ -26,10 +26,10 @@ import { cleanUp } from './rows/row-delete.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { verify } from './rows/verification.ts'
 import { columnList, type Side } from './schema/schema.ts'
-import { type StandbyContext, waitForCopies, waitForStandbys } from './standbys.ts'
+import { type MovingContext, waitForCopies, waitForStandbys } from './standbys.ts'
 
 /** Its shards are fenced. */
-export interface Mover extends StandbyContext, Pick<Layout, 'kinds'> {
+export interface Mover extends MovingContext, Pick<Layout, 'kinds'> {
   /** The target database of each bucket. If it is empty, each bucket stays where it is. */
   readonly goal: readonly string[]
   readonly isRollback: boolean
@@ -58,13 +58,14 @@ export const schemaStamp = (catalog: Catalog): string =>
  * gets more idle time.
  */
 export async function repeatThrottled(
-  { node, signal }: Mover,
+  { node, signal, progress }: Mover,
   page: () => Promise<boolean>,
 ): Promise<void> {
   const { clock, timers } = node.runtime
   for (;;) {
     const startMs = clock.monotonicMs()
     if (await page()) return
+    await progress.saveIfDue()
     await sleep(timers, Math.min(1_000, clock.monotonicMs() - startMs), { signal })
   }
 }
@@ -76,7 +77,7 @@ export async function deleteMovedRows(mover: Mover, side: Side): Promise<void> {
 
 /** @param pauseEndMs by the monotonic clock, if writes are paused. Then there is no time to throttle. */
 function createThrottle(
-  { node, signal, pauseMaxMs }: Mover,
+  { node, signal, pauseMaxMs, progress }: Mover,
   pauseEndMs?: number,
 ): CopyContext['throttle'] {
   const { clock, timers } = node.runtime
@@ -84,6 +85,7 @@ function createThrottle(
   return async (hasWritten) => {
     if (pauseEndMs !== undefined && clock.monotonicMs() >= pauseEndMs)
       throw new PauseExceededError(`the last copy took more than pauseMaxMs (${pauseMaxMs})`)
+    if (pauseEndMs === undefined) await progress.saveIfDue()
     const busyMs = clock.monotonicMs() - sinceMs
     if (busyMs < busyMaxMs) return
     await sleep(timers, hasWritten && pauseEndMs === undefined ? Math.min(1_000, busyMs) : 1, {
@@ -119,6 +121,7 @@ export async function moveGroups(
       referenced,
       page,
       buckets: group.buckets,
+      onCopied: mover.progress.onCopied,
       throttle: createThrottle(mover),
     }
     await moveGroup(mover, copy, group, syncAuxiliary)
@@ -195,18 +198,11 @@ function* leave({ source: { shard, schema }, tables }: CopyContext): Steps<void>
   yield incrementVersion(shard)
 }
 
+/** Copies what the log has now. Later entries wait for the next round, or a busy key would keep this one from ending. */
 async function catchUp(mover: Mover, copy: CopyContext): Promise<void> {
   const source = copy.source.shard
-  const count = `SELECT count(*) AS backlog FROM holdfast_shard_change WHERE scope = ? AND bucket IN (${copy.buckets})`
-  let backlog = Number.POSITIVE_INFINITY
-  let pages = 0
-  await repeatThrottled(mover, async () => {
-    if (++pages % 100 === 0) {
-      const before = backlog
-      backlog = Number((await source.run(source.sql(count, source.scope))).rows[0]?.backlog)
-      if (backlog >= before)
-        throw new PauseExceededError(`"${source.name}" is written faster than it is copied`)
-    }
-    return copyChanges(copy)
-  })
+  const { rows } = await source.run(
+    source.sql('SELECT coalesce(max(id), 0) AS id FROM holdfast_shard_change'),
+  )
+  await repeatThrottled(mover, () => copyChanges(copy, String(rows[0]?.id)))
 }

@@ -10,9 +10,8 @@ import { withoutForeignKeys } from './schema/sqlite.ts'
 export async function openMoverShard(set: ShardSet, name: string): Promise<Shard> {
   const shard = set.moverShards?.get(name) ?? getShard(set, name)
   if (shard.dialect.name !== 'sqlite') return shard
-  const session = await shard.database.session()
-  session.release(true)
-  const database = withoutForeignKeys(shard.database, session.tx)
+  const connection = await shard.use(async (tx) => tx, { isAutocommit: true })
+  const database = withoutForeignKeys(shard.database, connection)
   return createShard({ scope: shard.scope, name, database }, set.node.runtime.timers, set.timeoutMs)
 }
 

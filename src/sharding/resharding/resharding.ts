@@ -291,13 +291,15 @@ function toStep(
   state: ReshardingState,
   outcome: End | undefined,
 ): DurableView<End>['steps'][number] {
-  const { bucketsToMove, attempts, error } = state
+  const { bucketsToMove, attempts, error, rowsCopied = 0, keyInProgress } = state
   const moved = outcome?.status === 'committed' ? bucketsToMove : state.bucketsMoved
   const name = outcome?.status === 'rolled-back' ? 'move back' : 'move'
   return {
     name,
     status: `${moved} of ${bucketsToMove} buckets moved`,
     attempts,
+    rowsCopied,
+    ...(keyInProgress !== undefined && { keyInProgress }),
     ...(error && { error }),
   }
 }

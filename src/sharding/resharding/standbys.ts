@@ -16,12 +16,17 @@ import {
   parsePositionRow,
   postgresPositions,
 } from '../read-write-split/position.ts'
+import type { Progress } from './progress.ts'
 
 export interface StandbyContext extends ShardSet {
   readonly signal: AbortSignal
   readonly ignoreUnknownStandbys?: boolean | undefined
   /** The database through the application's own role. */
   appShard(name: string): Shard
+}
+
+export interface MovingContext extends StandbyContext {
+  readonly progress: Progress
 }
 
 /** A standby as its primary shows it. */
@@ -175,8 +180,13 @@ async function findBehind(
 }
 
 /** Waits until the standbys have received what the database has committed. @throws {UnavailableError} */
-export async function waitForStandbys(context: StandbyContext, shard: Shard): Promise<void> {
+export async function waitForStandbys(context: MovingContext, shard: Shard): Promise<void> {
   if (shard.dialect.name === 'sqlite') return
+  const cause = (): string => `it waits until the standbys of "${shard.name}" have the moved rows`
+  await context.progress.during(cause, pollStandbys(context, shard))
+}
+
+async function pollStandbys(context: StandbyContext, shard: Shard): Promise<void> {
   const { node, timeoutMs, signal, ignoreUnknownStandbys } = context
   const { clock, timers } = node.runtime
   const untilMs = clock.monotonicMs() + timeoutMs
@@ -204,7 +214,7 @@ export async function waitForStandbys(context: StandbyContext, shard: Shard): Pr
 }
 
 /** Waits for the databases that have got the buckets whose rows this one is about to delete. */
-export async function waitForCopies(context: StandbyContext, source: Shard): Promise<void> {
+export async function waitForCopies(context: MovingContext, source: Shard): Promise<void> {
   if (source.dialect.name === 'sqlite') return
   const { rows } = await source.run(
     source.sql(

@@ -24,6 +24,8 @@ export interface ShardsStatus {
         readonly id: string
         readonly name?: string
         readonly status?: string
+        readonly rowsCopied?: number
+        readonly keyInProgress?: string
         readonly error?: string
       }
     | undefined

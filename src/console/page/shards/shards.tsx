@@ -79,11 +79,15 @@ function describeCount(count: ShardsStatus['count']): string {
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((all, one) => all + one, 0)
 
-function Resharding({ id, name, status, error }: NonNullable<ShardsStatus['resharding']>) {
+function Resharding(props: NonNullable<ShardsStatus['resharding']>) {
+  const { id, name, status, rowsCopied = 0, keyInProgress, error } = props
   return (
     <p class={`note ${error ? 'bad' : 'warn'}`}>
       The resharding {id} is {name === 'move back' ? 'rolling back' : 'running'}
-      {status && `: ${status}`}.{error && ` Its last attempt failed: ${error}`}
+      {status && `: ${status}`}.
+      {rowsCopied > 0 && ` It has copied ${rowsCopied.toLocaleString('en')} rows.`}
+      {keyInProgress && ` The key in progress is ${keyInProgress}.`}
+      {error && ` Its last attempt failed: ${error}`}
     </p>
   )
 }

@@ -15,6 +15,7 @@ export interface CopyContext extends Layout {
   readonly referenced: readonly Selection[]
   /** How many keys the next page takes. It adapts to their size. */
   readonly page: { keys: number }
+  onCopied(rows: number, key: string | undefined): void
   /** Called between the chunks of a large key. It throws if the write pause has lasted too long. */
   throttle(hasWritten: boolean): Promise<void>
 }

@@ -154,6 +154,7 @@ async function repairChunk(
       throw changedByTargetError(copy, pass.table)
     yield* requireParentRows(target, copy, [chunk], expected.orphans)
   })
+  copy.onCopied(expected.tuples.length, pass.key)
   return true
 }
 
@@ -246,6 +247,7 @@ async function passWhole(pass: Pass): Promise<boolean> {
     (chunk) => readTuples(dialect, chunk),
     async (tuples) => {
       await write(target, () => insertTuples(dialect, whole, tuples))
+      copy.onCopied(tuples.length, pass.key)
       await copy.throttle(true)
     },
   )

@@ -63,10 +63,10 @@ interface Page {
 
 const pageChangesMax = 1_000
 
-/** Copies one page of the change log. @returns whether the log had no more. */
-export async function copyChanges(copy: CopyContext): Promise<boolean> {
+/** Copies one page of the change log, up to `lastId`. @returns whether the log had no more. */
+export async function copyChanges(copy: CopyContext, lastId?: string): Promise<boolean> {
   const { source, target } = copy
-  const page = await read(source, readPage(copy))
+  const page = await read(source, readPage(copy, lastId))
   if (page === undefined) return true
   const { keys, rows } = page
   if (rows === undefined) return (await copyLarge(copy, page)) && page.isLast
@@ -76,6 +76,10 @@ export async function copyChanges(copy: CopyContext): Promise<boolean> {
     await replace()
   })
   await source.shard.write(acknowledge(source.shard, page))
+  copy.onCopied(
+    rows.reduce((sum, { tuples }) => sum + tuples.length, 0),
+    [...keys.keys()].at(-1),
+  )
   return page.isLast
 }
 
@@ -98,12 +102,12 @@ export function* fitKeysToPage(
   }
 }
 
-function* readPage(copy: CopyContext): Steps<Page | undefined> {
+function* readPage(copy: CopyContext, lastId: string | undefined): Steps<Page | undefined> {
   const { source, target, buckets } = copy
   const { sql, scope, dialect } = source.shard
   const { rows: changes } = yield sql(
     `SELECT id, bucket, shard_key FROM holdfast_shard_change WHERE scope = ? AND bucket IN (${buckets})
-     ORDER BY bucket, shard_key LIMIT ${pageChangesMax}`,
+     ${lastId === undefined ? '' : `AND id <= ${lastId}`} ORDER BY bucket, shard_key LIMIT ${pageChangesMax}`,
     scope,
   )
   if (changes.length === 0) return undefined

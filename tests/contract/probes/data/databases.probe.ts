@@ -219,10 +219,6 @@ export const probes = [
         check(hasMoved || hasWarned, 'the resharding stalled without a warning')
       },
     },
-    failing: {
-      'cost/busy tenant': 'A large tenant that is being written is copied again and again.',
-      'visibility/stall': 'A resharding that makes no progress raises no warning.',
-    },
   }),
   probe({
     name: 'read-write splitting',
