@@ -6,20 +6,20 @@ import { textOf } from '../../primitives/join/runner.ts'
 import type { Row, Statement } from '../database/dialects.ts'
 import type { Shard } from '../database/shard.ts'
 import { sequencesSql } from '../guard/uniqueness.ts'
+import { mysqlUniqueFacts, postgresUniqueFacts } from './unique-indexes.ts'
 
 /**
- * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column. An
- * index is a unique one with a condition or expression, or an exclusion constraint. `unique` gives a key's name as errors have it,
- * and `clock` is a table whose defaults may read the time. The detail of a counter is its increment, and that of an `exclusion` its
- * `Exclusion` as JSON.
+ * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column.
+ * `clock` is a table whose defaults may read the time, and the detail of a counter is its increment. `unique-indexes.ts` has the
+ * kinds `unique`, `default` and `before`.
  */
 export type Fact = readonly [
   kind:
     | 'column'
     | 'key'
-    | 'index'
     | 'unique'
-    | 'exclusion'
+    | 'default'
+    | 'before'
     | 'clock'
     | 'counter'
     | 'schema'
@@ -41,19 +41,6 @@ export const partitionsSql = (names: string): string => `WITH RECURSIVE below (i
     UNION SELECT inhrelid, root FROM below JOIN pg_inherits ON inhparent = id)
   SELECT relname, root FROM below JOIN pg_class ON oid = id WHERE relname <> root`
 
-/** Describes the constraint `x`, which can also be a key WITHOUT OVERLAPS. Only a constant counts as a known default. */
-const exclusionSql = `json_build_object(
-  'elements', (SELECT json_agg(json_build_object('sql', pg_get_indexdef(conindid, place::int, true),
-      'operator', format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname),
-      'equalColumn', (SELECT attname FROM pg_attribute WHERE attrelid = conrelid AND attnum = conkey[place] AND oprname = '=')) ORDER BY place)
-    FROM unnest(conexclop) WITH ORDINALITY AS k (id, place) JOIN pg_operator o ON o.oid = id),
-  'condition', (SELECT coalesce(pg_get_expr(indpred, indrelid), 'true') FROM pg_index WHERE indexrelid = conindid),
-  'inputs', (SELECT coalesce(json_agg(json_build_object('name', attname, 'fallback', CASE WHEN attidentity = '' AND NOT atthasdef THEN 'NULL'
-      ELSE substring(pg_get_expr(adbin, adrelid) FROM '^(?:true|false|[0-9.]+|''[^'']*''::[^()]+)$') END) ORDER BY attname), '[]')
-    FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
-    WHERE attrelid = conrelid AND (attnum = ANY (conkey) OR attnum IN (
-      SELECT refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = conindid AND refobjid = conrelid))))::text`
-
 function postgresFacts(names: string): string[] {
   const isOurs = `t.relname IN (${names}) AND pg_table_is_visible(t.oid)`
   // Lower numbers are built in.
@@ -68,21 +55,12 @@ function postgresFacts(names: string): string[] {
      FROM pg_class t JOIN pg_index ON indrelid = t.oid, unnest(indkey) WITH ORDINALITY AS k (own, place), pg_attribute
      WHERE ${isOurs} AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND place <= indnkeyatts
        AND attrelid = t.oid AND attnum = own`,
-    `${fact(`'index', relname, attname, place, indexrelid::text`)}
-     FROM pg_class t JOIN pg_index ON indrelid = t.oid CROSS JOIN unnest(indkey) WITH ORDINALITY AS k (own, place)
-       LEFT JOIN pg_attribute ON attrelid = t.oid AND attnum = own AND (indisunique OR EXISTS (
-         SELECT FROM pg_constraint JOIN pg_operator o ON o.oid = conexclop[place] WHERE conindid = indexrelid AND oprname = '='))
-     WHERE ${isOurs} AND (indisexclusion OR indisunique AND (indpred IS NOT NULL OR indexprs IS NOT NULL)) AND place <= indnkeyatts`,
     `${fact(`'key', t.relname, a.attname, place, conname, p.relname, b.attname`)}
      FROM pg_class t JOIN pg_constraint ON conrelid = t.oid JOIN pg_class p ON p.oid = confrelid,
        unnest(conkey, confkey) WITH ORDINALITY AS k (own, other, place), pg_attribute a, pg_attribute b
      WHERE ${isOurs} AND convalidated AND pg_table_is_visible(p.oid)
        AND a.attrelid = t.oid AND a.attnum = own AND b.attrelid = p.oid AND b.attnum = other`,
-    `${fact(`'unique', t.relname, i.relname, 0, indexrelid::text`)}
-     FROM pg_class t JOIN pg_index ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
-     WHERE ${isOurs} AND indisunique AND indimmediate AND NOT indisprimary AND NOT indisexclusion`,
-    `${fact(`'exclusion', relname, conname, 0, ${exclusionSql}`)}
-     FROM pg_class t JOIN pg_constraint x ON conrelid = t.oid WHERE ${isOurs} AND conexclop IS NOT NULL AND NOT condeferrable`,
+    ...postgresUniqueFacts(fact, isOurs),
     `${fact(`'clock', relname`)} FROM pg_class t JOIN pg_attribute ON attrelid = t.oid
      WHERE ${isOurs} AND atthasdef AND format_type(atttypid, NULL) ~ '^(time|date)'`,
     `${fact(`'counter', name, attname, 0, seqincrement::text`)} FROM ${sequencesSql(names)}`,
@@ -106,8 +84,7 @@ function mysqlFacts(names: string): string[] {
      FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
     `${fact(`'key', table_name, column_name, ordinal_position, constraint_name, referenced_table_name, referenced_column_name`)}
      FROM information_schema.key_column_usage WHERE ${isOurs} AND referenced_table_schema = DATABASE()`,
-    `${fact(`'unique', table_name, CONCAT(/*!80019 table_name, '.', */ index_name), 0, index_name`)}
-     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0 AND seq_in_index = 1 AND index_name <> 'PRIMARY'`,
+    ...mysqlUniqueFacts(fact, names),
     `${fact(`'clock', table_name`)} FROM information_schema.columns
      WHERE ${isOurs} AND (LOWER(column_default) LIKE '%timestamp%' OR column_default LIKE '%now(%' OR extra LIKE '%on update%')`,
     `${fact(`'counter', table_name, column_name, 0, @@auto_increment_increment`)}

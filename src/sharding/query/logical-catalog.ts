@@ -5,6 +5,7 @@
 import type { SqlDialect } from '../../ports/transaction.ts'
 import type { Definition } from '../definition.ts'
 import { type Fact, mysqlAggregates } from './catalog-facts.ts'
+import { indexId, type UniqueIndex, uniqueIndexesOf } from './unique-indexes.ts'
 
 export interface QueryColumn {
   readonly name: string
@@ -25,27 +26,6 @@ export interface ForeignKey {
   readonly parentColumns: readonly string[]
 }
 
-/** Two rows that meet the condition conflict if each operator holds between them. */
-export interface Exclusion {
-  readonly elements: readonly {
-    readonly sql: string
-    readonly operator: string
-    /** Set if it is a column that is compared with `=`. */
-    readonly equalColumn: string | null
-  }[]
-  readonly condition: string
-  /** The columns that it reads, each with the SQL of its default if that is constant. */
-  readonly inputs: readonly { readonly name: string; readonly fallback: string | null }[]
-}
-
-export interface UniqueIndex {
-  /** As the errors of a physical table have it. */
-  readonly name: string
-  readonly columns: readonly QueryColumn[]
-  /** Set for an exclusion constraint, whose columns are its inputs. */
-  readonly exclusion?: Exclusion
-}
-
 /** Tables have their logical names, and functions are in lower case. */
 export interface QueryCatalog {
   /** The schemas of the tables. On MySQL these are the names of the databases. */
@@ -61,10 +41,8 @@ export interface QueryCatalog {
   readonly primaryKeys: ReadonlyMap<string, readonly string[]>
   /** With the primary keys. A database enforces each in one physical table only. */
   readonly uniqueKeys: ReadonlyMap<string, readonly (readonly string[])[]>
-  /** Those of them that are not primary, and the exclusion constraints. None is deferrable. */
-  readonly secondaryUniques: ReadonlyMap<string, readonly UniqueIndex[]>
-  /** The other indexes on which rows can conflict. An empty name stands for an expression. */
-  readonly conflictIndexes: ReadonlyMap<string, readonly (readonly string[])[]>
+  /** All unique indexes and exclusion constraints, with the primary keys. Empty on SQLite. */
+  readonly uniqueIndexes: ReadonlyMap<string, readonly UniqueIndex[]>
   readonly foreignKeys: readonly ForeignKey[]
   /** The increment of each `table.column` that a sequence or AUTO_INCREMENT fills. */
   readonly counters: ReadonlyMap<string, string>
@@ -115,7 +93,6 @@ function keysOf(facts: TableFacts, logicalNames: ReadonlyMap<unknown, string>) {
   return [...groupFacts(parts, (fact) => `${fact[4]} ${fact[5]}`).values()]
     .filter((key) => key.every(([, , column]) => column !== null))
     .map((key) => ({
-      name: facts.find(([kind, , , , id]) => kind === 'unique' && id === key[0]?.[4])?.[2],
       isPrimary: key[0]?.[4] === 'PRIMARY',
       columns: key.map(([, , column]) => column),
       parent: logicalNames.get(key[0]?.[5]) ?? String(key[0]?.[5] ?? ''),
@@ -123,17 +100,11 @@ function keysOf(facts: TableFacts, logicalNames: ReadonlyMap<unknown, string>) {
     }))
 }
 
-function conflictIndexesOf(facts: TableFacts): string[][] {
-  const parts = facts.filter(([kind]) => kind === 'key' || kind === 'index')
-  return [...groupFacts(parts, (fact) => `${fact[4]} ${fact[5]}`).values()]
-    .filter((index) => index.some(([kind, , column]) => kind === 'index' || column === null))
-    .map((index) => index.map(([, , column]) => column ?? ''))
-}
-
 function describeTable(
   table: string,
   physical: readonly TableFacts[],
   logicalNames: ReadonlyMap<unknown, string>,
+  isPostgres: boolean,
 ) {
   // The database reports a missing table best.
   const existing = physical.filter((facts) => facts.some(([kind]) => kind === 'column'))
@@ -144,17 +115,12 @@ function describeTable(
   for (const { name } of columns) others.delete(name)
   const keys = inAll(
     existing.map((facts) => keysOf(facts, logicalNames)),
-    (key) => JSON.stringify({ ...key, name: undefined }),
+    (key) => JSON.stringify(key),
   )
-  const columnsNamed = (names: readonly string[]) =>
-    names.flatMap((part) => columns.filter((one) => one.name === part))
-  const exclusions = inAll(
-    existing.map((facts) => facts.filter(([kind]) => kind === 'exclusion')),
-    (fact) => String(fact[4]),
-  ).map(([, , name, , text]): UniqueIndex => {
-    const exclusion: Exclusion = JSON.parse(String(text))
-    return { name, columns: columnsNamed(exclusion.inputs.map(({ name }) => name)), exclusion }
-  })
+  const uniqueIndexes = inAll(
+    existing.map((facts, at) => uniqueIndexesOf({ facts, columns: lists[at] ?? [], isPostgres })),
+    indexId,
+  )
   const qualified = ({ name }: QueryColumn): string => `${table}.${name}`
   return {
     table,
@@ -164,13 +130,7 @@ function describeTable(
     renamed: lists.some(({ length }) => length === columns.length) ? [] : [...others],
     primaryKey: keys.find(({ isPrimary }) => isPrimary)?.columns ?? [],
     uniqueKeys: keys.filter(({ parent }) => !parent).map((key) => key.columns),
-    secondaryUniques: [
-      ...keys.flatMap(({ name, parent, columns: parts }) =>
-        name && !parent ? { name, columns: columnsNamed(parts) } : [],
-      ),
-      ...exclusions,
-    ],
-    conflictIndexes: inAll(existing.map(conflictIndexesOf), String),
+    uniqueIndexes,
     foreignKeys: keys.filter(({ parent }) => parent).map((key) => ({ ...key, table })),
   }
 }
@@ -193,7 +153,7 @@ export function logicalCatalog(
   )
   const described = logical.map((table) => {
     const physical = byTable.flatMap((facts) => namesOf(table).map((name) => facts.get(name) ?? []))
-    return describeTable(table, physical, logicalNames)
+    return describeTable(table, physical, logicalNames, dialect === 'postgres')
   })
   const named = (wanted: Fact[0]): Set<string> =>
     new Set(databases.flat().flatMap(([kind, name]) => (kind === wanted ? [name] : [])))
@@ -207,7 +167,7 @@ export function logicalCatalog(
     retyped: new Set(described.flatMap(({ retyped }) => retyped)),
     primaryKeys: new Map(described.map(({ table, primaryKey }) => [table, primaryKey])),
     uniqueKeys: new Map(described.map(({ table, uniqueKeys }) => [table, uniqueKeys])),
-    secondaryUniques: new Map(described.map((one) => [one.table, one.secondaryUniques])),
+    uniqueIndexes: new Map(described.map((one) => [one.table, one.uniqueIndexes])),
     counters: new Map(
       databases
         .flat()
@@ -216,7 +176,6 @@ export function logicalCatalog(
         ),
     ),
     timestamped: new Set([...named('clock')].map((name) => logicalNames.get(name) ?? name)),
-    conflictIndexes: new Map(described.map((one) => [one.table, one.conflictIndexes])),
     foreignKeys: described.flatMap(({ foreignKeys }) => foreignKeys),
     quotingModes: named('mode'),
     views: named('view'),

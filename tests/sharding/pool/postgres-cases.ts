@@ -93,13 +93,10 @@ export function postgresSqlCases(fixture: PoolFixture): void {
       [Buffer.from('\\x41')],
       atomic,
     )
-    await refused(
-      "INSERT INTO users VALUES (20, 'U1@example.com') ON CONFLICT DO NOTHING",
-      /expression/,
-    )
+    await same("INSERT INTO users VALUES (20, 'U1@example.com') ON CONFLICT DO NOTHING")
     for (const [rows, reason] of [
       ["(8, null, 'x'), (8, null, '1')", /conflicts on code/],
-      ["(8, timestamp '2024-01-02 10:00')", /conflicts on day/],
+      ["(8, timestamp '2024-01-02 10:00'), (8, null)", /conflicts on day/],
       ["(7, '2025-01-01'), (8, '2025-1-1')", /the same day/],
     ] as const)
       await refused(`INSERT INTO cards VALUES ${rows} ON CONFLICT DO NOTHING`, reason, [], atomic)

@@ -62,12 +62,9 @@ export function duplicateCases(fixture: PoolFixture): void {
       'COMMIT',
     ]
     expect(await same(errorsOf(fixture, texts), [], atomic)).toHaveLength(10)
-    await refused(
-      isPostgres
-        ? `${insert(24, 20)}, (25, 'x') ON CONFLICT (id) DO NOTHING`
-        : rename(one, 20).replace('users', 'IGNORE users'),
-      /another key/,
-    )
+    if (isPostgres)
+      await same(`${insert(24, 20)}, (25, 'x') ON CONFLICT (id) DO NOTHING`, [], atomic)
+    else await refused(rename(one, 20).replace('users', 'IGNORE users'), /another key/)
   })
 }
 

@@ -10,7 +10,7 @@ import { requireSameKeys } from './assignments.ts'
 import { otherKeysRefusal, targetOf } from './find-keys.ts'
 import { checkUpsert, findStray } from './insert.ts'
 import { placeRows } from './new-rows.ts'
-import { requireUniqueInsert } from './unique-insert.ts'
+import { requireUniqueInsert } from './unique/insert.ts'
 
 export async function executeCompound(call: RoutedCall): Promise<SqlResult> {
   const { access, plan, request } = call
@@ -27,7 +27,7 @@ export async function executeCompound(call: RoutedCall): Promise<SqlResult> {
       const isOnly = [...plan.targets.keys()].every(
         (other) => other === write || targetOf(plan, other).table !== target.table,
       )
-      if (placed && isOnly) await requireUniqueInsert(call, write, placed)
+      if (placed && isOnly) await requireUniqueInsert(call, write, placed.rows)
       own = placed?.rows.map(({ key }) => key)
       names.set(write.table, [...new Set(placed?.rows.map(({ table }) => table))])
     } else requireSameKeys(call, write, own ?? [], tableKeysOf(plan.schema, target, values))

@@ -17,11 +17,11 @@ import { literalSql } from '../schema.ts'
 import { constantOf, distinctKeys, type Keys, shardKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
-import { globalUniques, requireLocalConflicts } from './conflicts.ts'
 import { otherKeysRefusal, requireRepeatable, targetOf } from './find-keys.ts'
 import { isDefault, type NewRow, type NewRows, placeRows } from './new-rows.ts'
-import { redirectUpsert } from './redirected-upsert.ts'
-import { requireUniqueInsert } from './unique-insert.ts'
+import { globalArbiters, requireLocalConflicts } from './unique/conflicts.ts'
+import { requireUniqueInsert } from './unique/insert.ts'
+import { redirectUpsert } from './unique/redirected-upsert.ts'
 
 interface Batch {
   readonly send: Send
@@ -55,7 +55,7 @@ export async function checkUpsert(
     rows.map(({ key }) => key),
     rows.map(({ tableKey }) => tableKey),
   )
-  await requireLocalConflicts(call, insert, placed)
+  await requireLocalConflicts(call, insert, rows)
 }
 
 export async function executeInsert(call: RoutedCall, insert: Insert): Promise<SqlResult> {
@@ -73,16 +73,17 @@ export async function executeInsert(call: RoutedCall, insert: Insert): Promise<S
       !edits.some(({ start, end }) => start <= use.reference.start && use.reference.end <= end),
   )
   const stray = findStray(call, readers, keys)
-  const needsRows = stray || globalUniques(plan, insert)[0]
+  const needsRows = stray || globalArbiters(plan, insert).length > 0
   if (!first.row && needsRows && plan.schema.isPostgres) return insertSelected(call, insert)
   if (stray) throw otherKeysRefusal(plan, stray)
   try {
     if (insert.conflict) await checkUpsert(call, insert, placed)
   } catch (error) {
-    const result = error instanceof InvalidArgumentError && (await redirectUpsert(call, insert))
+    const result =
+      error instanceof InvalidArgumentError && (await redirectUpsert(call, insert, rows))
     return result || Promise.reject(error)
   }
-  await requireUniqueInsert(call, insert, placed)
+  await requireUniqueInsert(call, insert, rows)
   const names = readers[0] ? namesOf(plan, values) : new Map()
   function physical(
     table: string,

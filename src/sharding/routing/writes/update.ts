@@ -17,7 +17,6 @@ import { amongSql, kindOfType } from '../schema.ts'
 import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
-import { requireUniqueUpdate } from './duplicates.ts'
 import {
   andWhere,
   confine,
@@ -27,6 +26,7 @@ import {
   rowsOf,
   targetOf,
 } from './find-keys.ts'
+import { requireUniqueUpdate } from './unique/update.ts'
 
 export async function executeUpdateOrDelete(
   call: RoutedCall,

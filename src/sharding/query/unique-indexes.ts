@@ -1,0 +1,241 @@
+/**
+ * The unique indexes and exclusion constraints of a table, with all that a query needs to compute a new row's index entry: the
+ * index's expressions and condition, the generated columns that these read, and the defaults.
+ */
+import type { Fact } from './catalog-facts.ts'
+import type { QueryColumn } from './logical-catalog.ts'
+
+/** SQL over the unqualified columns of one row. */
+export interface Formula {
+  readonly sql: string
+  /** The inputs that it reads, also through generated columns. */
+  readonly reads: readonly string[]
+}
+
+export interface IndexElement extends Formula {
+  /** As the engine's errors show it. */
+  readonly label: string
+  /** Two rows conflict if this holds between them for each element. */
+  readonly operator: string
+  /** Set if it is a whole column that is compared for equality. */
+  readonly column?: string | undefined
+  /** Set if it is the first characters of a column, on MySQL. */
+  readonly prefix?: { readonly column: string; readonly length: number } | undefined
+}
+
+export interface IndexInput extends QueryColumn {
+  /** Absent if a query cannot predict the default. */
+  readonly defaultSql?: string | undefined
+  readonly isSetByTrigger?: boolean
+}
+
+export interface UniqueIndex {
+  /** As the errors of a physical table have it. MySQL puts the table and a dot first. */
+  readonly name: string
+  readonly isPrimary: boolean
+  /** An exclusion constraint, or a key WITHOUT OVERLAPS on Postgres. */
+  readonly isExclusion: boolean
+  readonly isDeferrable: boolean
+  /** NULLS NOT DISTINCT. */
+  readonly areNullsEqual: boolean
+  /** False if it reads more than columns, such as the whole row, or has several entries for one row. */
+  readonly isComputable: boolean
+  readonly elements: readonly IndexElement[]
+  readonly condition?: Formula | undefined
+  /** The columns that it reads and that statements set. */
+  readonly inputs: readonly IndexInput[]
+  /** The generated columns that it reads, each after those that it reads itself. */
+  readonly generated: readonly (Formula & { readonly column: QueryColumn })[]
+}
+
+/**
+ * The facts on Postgres. Printing an expression locks its table, so plain columns and defaults are printed without the table.
+ * @param isOurs a condition on `pg_class t`.
+ */
+export function postgresUniqueFacts(fact: (items: string) => string, isOurs: string): string[] {
+  const isPredictable = `NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':(?:op)?funcid ([0-9]+)', 'g') m
+    JOIN pg_proc p ON p.oid = m[1]::oid WHERE provolatile <> 'i' AND proname NOT IN ('now', 'date', 'timestamp', 'timestamptz'))`
+  return [
+    `${fact(`'unique', t.relname, i.relname, place, indisprimary,
+        CASE WHEN coalesce(oprname, '=') = '=' AND collisdeterministic IS NOT FALSE THEN attname END,
+        CASE WHEN own = 0 THEN pg_get_indexdef(indexrelid, place::int, true) ELSE quote_ident(attname) END, NULL,
+        'OPERATOR(' || oprnamespace::regnamespace || '.' || oprname || ')', collnamespace::regnamespace || '.' || quote_ident(collname),
+        pg_get_expr(indpred, indrelid), NOT indimmediate, to_jsonb(x) -> 'indnullsnotdistinct'`)}
+     FROM pg_class t JOIN pg_index x ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
+       CROSS JOIN unnest(indkey) WITH ORDINALITY AS k (own, place)
+       LEFT JOIN pg_attribute ON attrelid = t.oid AND attnum = own
+       LEFT JOIN pg_constraint ON indisexclusion AND conrelid = t.oid AND conindid = indexrelid AND conexclop IS NOT NULL
+       LEFT JOIN pg_operator o ON o.oid = conexclop[place]
+       LEFT JOIN pg_collation c ON c.oid = indcollation[place - 1] AND c.oid <> coalesce(attcollation, 100)
+     WHERE ${isOurs} AND (indisunique OR indisexclusion) AND indisvalid AND place <= indnkeyatts`,
+    `${fact(`'default', relname, attname, 0, CASE WHEN attgenerated <> '' THEN pg_get_expr(tree, t.oid)
+        WHEN attidentity = '' AND ${isPredictable} THEN pg_get_expr(tree, 0) END`)}
+     FROM pg_class t JOIN pg_attribute ON attrelid = t.oid JOIN pg_type y ON y.oid = atttypid
+       LEFT JOIN pg_attrdef ON adrelid = t.oid AND adnum = attnum, LATERAL (SELECT coalesce(adbin, typdefaultbin) AS tree) d
+     WHERE ${isOurs} AND (tree IS NOT NULL OR attidentity <> '')`,
+    `${fact(`'before', relname, '', 0, prosrc`)} FROM pg_class t JOIN pg_trigger ON tgrelid = t.oid JOIN pg_proc p ON p.oid = tgfoid
+     WHERE ${isOurs} AND tgtype & 3 = 3 AND tgenabled <> 'D' AND tgname NOT LIKE 'holdfast%'`,
+  ]
+}
+
+/** Only MySQL runs the comments with a version, and only MariaDB those with an M. */
+export function mysqlUniqueFacts(fact: (items: string) => string, names: string): string[] {
+  const isOurs = `table_schema = DATABASE() AND table_name IN (${names})`
+  return [
+    `${fact(`'unique', table_name, CONCAT(/*!80019 table_name, '.', */ index_name), seq_in_index, index_name = 'PRIMARY',
+        column_name, COALESCE(/*!80013 expression, */ NULL), sub_part`)}
+     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
+    `${fact(`'default', table_name, column_name, 0, COALESCE(NULLIF(generation_expression, ''), column_default),
+        extra LIKE '%GENERATED%', /*M! 1 + */ 0`)} FROM information_schema.columns
+     WHERE ${isOurs} AND (generation_expression <> '' OR column_default IS NOT NULL OR extra LIKE '%auto_increment%')`,
+    `${fact(`'before', event_object_table, '', 0, action_statement`)} FROM information_schema.triggers
+     WHERE event_object_schema = DATABASE() AND event_object_table IN (${names}) AND action_timing = 'BEFORE' AND trigger_name NOT LIKE 'holdfast%'`,
+  ]
+}
+
+const quoteForMysql = (name: string): string => `\`${name.replaceAll('`', '``')}\``
+const hexLiteral = (text: string): string => `X'${Buffer.from(text).toString('hex')}'`
+const escapes: Readonly<Record<string, string>> = { 0: '\0', n: '\n', r: '\r', Z: '\x1a' }
+const withoutEscapes = (text: string): string =>
+  text.replace(/\\(.)|''/gs, (_, char = "'") => escapes[char] ?? char)
+
+/** The catalog of MySQL escapes an expression once more, and shows each of its bytes as a character. */
+function decodeExpression(shown: string): string {
+  const text = shown.replace(/\\(.)/gs, '$1')
+  const decoded = Buffer.from(text, 'latin1').toString()
+  return Buffer.from(decoded).toString('latin1') === text ? decoded : text
+}
+
+/** The client would take a `?` or `:name` in a string for a parameter. */
+const withoutPlaceholders = (sql: string): string =>
+  sql.replace(/`[^`]*`|(_\w+)?'((?:[^'\\]|\\.|'')*)'/gs, (all, charset = '_utf8mb4', text = '') =>
+    /[?:]/.test(text) ? `${charset} ${hexLiteral(withoutEscapes(text))}` : all,
+  )
+
+const constantOnMysql =
+  /^(null|-?[\d.]+(e[+-]?\d+)?|(_\w+|[bx])?'([^'\\]|\\.|'')*'|(current_timestamp|now|curdate)(\(\d?\))?)$/is
+
+/** The SQL of a generated column, or of a default that a query can predict. */
+function expressionOf(fact: Fact, column: QueryColumn, isPostgres: boolean): string | undefined {
+  const [, , , , shown, isExpression, isMariadb] = fact
+  if (typeof shown !== 'string') return undefined
+  if (isPostgres) return shown
+  // MySQL shows a constant without quotes, and bits and bytes as literals.
+  if (!isMariadb && !isExpression)
+    return /^(bit|\w*binary)\b/.test(column.type) && shown ? shown : `_utf8mb4 ${hexLiteral(shown)}`
+  const sql = isMariadb ? shown : decodeExpression(shown)
+  return column.isGenerated || constantOnMysql.test(sql) ? withoutPlaceholders(sql) : undefined
+}
+
+/** Postgres prints keywords in capitals, so these end the name of a type. MySQL quotes every column. */
+const postgresTokens =
+  /'[^']*'|::(?:[a-z_\d .]|"[^"]*")+|\w+\(|"((?:[^"]|"")+)"|\b([a-z_][a-z_\d]*)/g
+const mysqlTokens = /'(?:[^'\\]|\\.)*'|`((?:[^`]|``)+)`/gs
+
+/** The names in SQL that the engine has printed, without those of functions and types. */
+function namesIn(sql: string, isPostgres: boolean): string[] {
+  const [tokens, quote] = isPostgres ? [postgresTokens, '"'] : [mysqlTokens, '`']
+  return [...sql.matchAll(tokens)].flatMap(
+    ([, quoted, word]) => quoted?.replaceAll(quote + quote, quote) ?? word ?? [],
+  )
+}
+
+const assignments =
+  /(?:^|[;,]|\b(?:begin|then|else|loop|set))\s*new\.["`]?([^\s"`:=]+)["`]?\s*:?=|\binto\s+(?:strict\s+)?new\.["`]?([^\s"`,;]+)/gim
+
+/** The columns that a BEFORE trigger assigns, in lower case. */
+const assignedByTriggers = (facts: readonly Fact[]): string[] =>
+  facts
+    .filter(([kind]) => kind === 'before')
+    .flatMap(([, , , , body]) => [...String(body).matchAll(assignments)])
+    .map(([, assigned, selected]) => String(assigned ?? selected).toLowerCase())
+
+interface Table {
+  readonly facts: readonly Fact[]
+  readonly columns: readonly QueryColumn[]
+  readonly isPostgres: boolean
+}
+
+function describeIndex({ facts, columns, isPostgres }: Table, parts: readonly Fact[]): UniqueIndex {
+  const [, table, name, , isPrimary, , , , operator, , condition, isDeferrable, areNullsEqual] =
+    parts[0] as Fact
+  const triggered = assignedByTriggers(facts)
+  const inputs = new Map<string, IndexInput>()
+  const generated = new Map<string, UniqueIndex['generated'][number]>()
+  let isComputable = true
+
+  /** Registers the column, and returns the inputs that it stands for. */
+  function read(word: string): readonly string[] {
+    const column = columns.find((one) => one.name === word)
+    if (column === undefined) {
+      if (!isPostgres || word === table || word === 'tableoid') isComputable = false
+      return []
+    }
+    const fact = facts.find(([kind, , own]) => kind === 'default' && own === word)
+    const sql = fact ? expressionOf(fact, column, isPostgres) : 'NULL'
+    if (column.isGenerated) {
+      const formula = { ...formulaOf(sql ?? ''), column }
+      generated.set(word, formula)
+      return formula.reads
+    }
+    const isSetByTrigger = triggered.includes(word.toLowerCase())
+    inputs.set(word, { ...column, defaultSql: isSetByTrigger ? undefined : sql, isSetByTrigger })
+    return [word]
+  }
+
+  function formulaOf(sql: string): Formula {
+    // A multi-valued index of MySQL, or the period of a system-versioned table of MariaDB.
+    if (!isPostgres && /\barray\)$|^ROW (START|END)$/.test(sql)) isComputable = false
+    return { sql, reads: [...new Set(namesIn(sql, isPostgres).flatMap(read))] }
+  }
+
+  function elementOf([, , , , , whole, shown, length, own, collation]: Fact): IndexElement {
+    const column = whole === null ? undefined : String(whole)
+    if (isPostgres) {
+      const { reads, sql: label } = formulaOf(String(shown))
+      const sql = collation ? `(${label}) COLLATE ${collation}` : label
+      return { sql, reads, label, column, operator: String(own ?? '=') }
+    }
+    const sql =
+      column === undefined
+        ? withoutPlaceholders(decodeExpression(String(shown)))
+        : quoteForMysql(column)
+    const element = { ...formulaOf(sql), label: column ?? sql, operator: '=' }
+    if (column === undefined || !length) return { ...element, column }
+    return {
+      ...element,
+      sql: `LEFT(${sql}, ${length})`,
+      prefix: { column, length: Number(length) },
+    }
+  }
+
+  const elements = parts.map(elementOf)
+  const filter = condition ? formulaOf(String(condition)) : undefined
+  return {
+    name,
+    isPrimary: !!isPrimary,
+    isExclusion: !!operator,
+    isDeferrable: !!isDeferrable,
+    areNullsEqual: !!areNullsEqual,
+    isComputable,
+    elements,
+    condition: filter,
+    inputs: [...inputs.values()],
+    generated: [...generated.values()],
+  }
+}
+
+/** @param table one physical table, with its facts in the order of their positions. */
+export function uniqueIndexesOf(table: Table): UniqueIndex[] {
+  const parts = table.facts.filter(([kind]) => kind === 'unique')
+  return [...new Set(parts.map(([, , name]) => name))].map((name) =>
+    describeIndex(
+      table,
+      parts.filter(([, , own]) => own === name),
+    ),
+  )
+}
+
+/** Equal for the same index of two physical tables. */
+export const indexId = ({ elements, condition, isPrimary, areNullsEqual }: UniqueIndex): string =>
+  JSON.stringify([elements, condition, isPrimary, areNullsEqual])

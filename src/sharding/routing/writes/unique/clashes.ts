@@ -1,0 +1,213 @@
+/**
+ * Asks the shards whether new index entries conflict with each other, or with a stored row of another place. It takes no lock.
+ */
+import type { ShardView } from '../../../map/router.ts'
+import { keyText } from '../../../map/shard-key.ts'
+import type { UniqueIndex } from '../../../query/unique-indexes.ts'
+import { type Parts, type RoutedCall, separated } from '../../call.ts'
+import { heldSql } from '../../physical.ts'
+import type { Plan, TableUse } from '../../plan.ts'
+import { amongSql, literalSql, type Schema } from '../../schema.ts'
+import { distinctKeys } from '../../values.ts'
+import { batchesOf, type Entry, type Place, queryNewest, rowsPerQuery, rowsSql } from './entries.ts'
+import { covers } from './indexes.ts'
+import { storedSql } from './values.ts'
+
+export interface Clash {
+  /** Whether both rows are new. */
+  readonly isRepeated: boolean
+  /** The values of the new row and of the other, as the engine's errors show them. */
+  readonly proposed: string
+  readonly other: string
+}
+
+interface Search {
+  readonly plan: Plan
+  readonly use: TableUse
+  readonly index: UniqueIndex
+}
+
+/** On MySQL each physical table repeats the parameters of an entry. */
+const comparisonsPerQuery = 4_000
+
+const placeText = ({ key, tableKey }: Place): string => keyText([...key, ...tableKey])
+
+const keyColumns = (schema: Schema, table: string): string[] => [
+  ...schema.shardKey(table),
+  ...schema.tableKey(table),
+]
+
+/** A condition on `holdfast_row`. */
+export const placeSql = (schema: Schema, table: string, { key, tableKey }: Place): string =>
+  amongSql(schema, keyColumns(schema, table).map(schema.quote), [[...key, ...tableKey]])
+
+/** A condition that `holdfast_row` is not a copy that a resharding has made or left. */
+export function visibleSql(plan: Plan, table: string, view: ShardView): string {
+  const { shardKey, quote } = plan.schema
+  const key = shardKey(table).map((name) => `holdfast_row.${quote(name)}`)
+  return view.isMoving ? heldSql(plan, view, key) : 'true'
+}
+
+/** A condition that a stored row conflicts with the entry. */
+export function matchSql({ quote }: Schema, index: UniqueIndex, { values }: Entry): Parts {
+  const tests = index.elements.map(({ sql, operator, prefix }, at): Parts => {
+    const value = values[at]
+    if (!value || value.isNull) return [`(${sql}) IS NULL`]
+    const test = [`(${sql}) ${operator} `, ...value.sql]
+    if (!prefix) return test
+    // Only a comparison of the column itself can use the index.
+    const escaped = `REPLACE(REPLACE(REPLACE(${value.text}, '!', '!!'), '%', '!%'), '_', '!_')`
+    const column = quote(prefix.column)
+    const isShort = `CHAR_LENGTH(${value.text}) < ${prefix.length}`
+    return [
+      ...test,
+      ` AND (${column} = ${value.text} OR NOT ${isShort} AND ${column} LIKE CONCAT(${escaped}, '%') ESCAPE '!')`,
+    ]
+  })
+  return ['(', ...separated(tests, ' AND '), ` AND (${index.condition?.sql ?? 'true'}))`]
+}
+
+function shownSql({ isPostgres }: Schema, values: readonly string[]): string {
+  if (isPostgres)
+    return `concat_ws(', ', ${values.map((one) => `CASE WHEN ${one} IS NULL THEN 'null' ELSE concat(${one}) END`)}) COLLATE "C"`
+  return `CONCAT_WS('-', ${values.map((one) => `CONVERT(${one} USING utf8mb4) COLLATE utf8mb4_bin`)})`
+}
+
+const outputsSql = (kind: 'repeated' | 'stored', proposed: string, other: string): string =>
+  `SELECT '${kind}' AS holdfast_kind, ${proposed} AS holdfast_proposed, ${other} AS holdfast_other`
+
+const elementNames = ({ elements }: UniqueIndex, side: string): string[] =>
+  elements.map((_, at) => `${side}.holdfast_${at}`)
+
+/** The outputs that describe a row of the table: its keys and its entry. */
+const entryColumns = ({ plan: { schema }, use, index }: Search): (readonly [string, string])[] => [
+  ...keyColumns(schema, use.table).map(
+    (name, at) => [`holdfast_key_${at}`, schema.quote(name)] as const,
+  ),
+  ...index.elements.map(({ sql }, at) => [`holdfast_${at}`, sql] as const),
+]
+
+/** A derived table with `entryColumns`. */
+function entriesSql(search: Search, entries: readonly Entry[]): Parts {
+  const { schema } = search.plan
+  const { table } = search.use
+  const columns = keyColumns(schema, table).map((name) =>
+    schema.catalog.tables.get(table)?.find((one) => schema.fold(one.name) === name),
+  )
+  const rows = entries.map(({ place, values }) => [
+    ...[...place.key, ...place.tableKey].map((part, at) => {
+      const [column, literal] = [columns[at], [literalSql(schema, part)]]
+      return column ? storedSql(schema, column, literal) : literal
+    }),
+    ...values.map(({ sql }) => sql),
+  ])
+  return [
+    '(',
+    ...rowsSql(schema, entries[0]?.place.table ?? table, entryColumns(search), rows),
+    ')',
+  ]
+}
+
+const keyNames = ({ plan, use }: Search, side: string): string[] =>
+  keyColumns(plan.schema, use.table).map((_, at) => `${side}.holdfast_key_${at}`)
+
+/** For Postgres, which is slow to compile a long OR. Both sides have `entryColumns`. */
+function joinSql(
+  search: Search,
+  kind: 'repeated' | 'stored',
+  proposed: Parts,
+  other: Parts,
+): Parts {
+  const { plan, index } = search
+  const tests = index.elements.map(({ operator }, at) => {
+    const [one, two] = [`other.holdfast_${at}`, `proposed.holdfast_${at}`]
+    const test = `${one} ${operator} ${two}`
+    return index.areNullsEqual ? `(${test} OR ${one} IS NULL AND ${two} IS NULL)` : test
+  })
+  const shown = (side: string) => shownSql(plan.schema, elementNames(index, side))
+  return [
+    `${outputsSql(kind, shown('proposed'), shown('other'))} FROM `,
+    ...proposed,
+    ' AS proposed JOIN ',
+    ...other,
+    ` AS other ON ${tests.join(' AND ')} AND (${keyNames(search, 'other')}) <> (${keyNames(search, 'proposed')})`,
+  ]
+}
+
+/** Only the database knows which values are equal in a collation or after rounding. */
+function repeatedSql(search: Search, entries: readonly Entry[]): Parts {
+  const { plan, index } = search
+  const rows = entriesSql(search, entries)
+  if (index.isExclusion) return joinSql(search, 'repeated', rows, rows)
+  const values = elementNames(index, 'proposed')
+  const shown = shownSql(plan.schema, values)
+  const isSet = index.areNullsEqual ? ['true'] : values.map((one) => `${one} IS NOT NULL`)
+  const differ = keyNames(search, 'proposed').map((key) => `count(DISTINCT ${key}) > 1`)
+  return [
+    `${outputsSql('repeated', shown, shown)} FROM `,
+    ...rows,
+    ` AS proposed WHERE ${isSet.join(' AND ')} GROUP BY ${values} HAVING ${differ.join(' OR ')}`,
+  ]
+}
+
+/** A query for each physical table that can have a conflicting row. */
+function storedSelects(search: Search, entries: readonly Entry[], view: ShardView): Parts[] {
+  const { plan, use, index } = search
+  const { schema } = plan
+  const hasTableKey = covers(schema, index, schema.tableKey(use.table))
+  return (use.shards?.names ?? [use.table]).flatMap((name) => {
+    const own = hasTableKey ? entries.filter(({ place }) => place.table === name) : entries
+    if (own.length === 0) return []
+    const from = `FROM ${schema.quote(name)} AS holdfast_row WHERE ${visibleSql(plan, use.table, view)}`
+    if (schema.isPostgres) {
+      const outputs = entryColumns(search).map(([alias, sql]) => `${sql} AS ${alias}`)
+      const stored = `(SELECT ${outputs} ${from} AND (${index.condition?.sql ?? 'true'}))`
+      return [joinSql(search, 'stored', entriesSql(search, own), [stored])]
+    }
+    // MySQL uses an index on an expression only for a comparison with constants.
+    const tests = own.map((entry) => [
+      ...matchSql(schema, index, entry),
+      ` AND NOT (${placeSql(schema, use.table, entry.place)})`,
+    ])
+    const shown = shownSql(
+      schema,
+      index.elements.map(({ sql }) => sql),
+    )
+    return [
+      [`${outputsSql('stored', shown, shown)} ${from} AND (`, ...separated(tests, ' OR '), ')'],
+    ]
+  })
+}
+
+/** @param sought those of the entries that no stored row may have. */
+export async function findClash(
+  call: RoutedCall,
+  use: TableUse,
+  index: UniqueIndex,
+  entries: readonly Entry[],
+  sought: readonly Entry[] = entries,
+): Promise<Clash | undefined> {
+  const { plan } = call
+  const { schema } = plan
+  const search = { plan, use, index }
+  const tableCount = use.shards?.names.length ?? 1
+  const size = Math.min(rowsPerQuery, Math.ceil(comparisonsPerQuery / tableCount))
+  const batches = batchesOf(sought, schema.isPostgres ? comparisonsPerQuery : size)
+  const mayRepeat = new Set(entries.map(({ place }) => placeText(place))).size > 1
+  // A few entries are compared with each other in the query that looks them up.
+  if (mayRepeat && (batches.length === 0 || entries.length > size)) batches.unshift([])
+  for (const [at, batch] of batches.entries()) {
+    const own = distinctKeys(
+      (batch.length > 0 ? batch : entries.slice(0, 1)).map(({ place }) => place.key),
+    )
+    const isLocal = batch.length === 0 || covers(schema, index, schema.shardKey(use.table))
+    const repeated = mayRepeat && at === 0 ? [repeatedSql(search, entries)] : []
+    const [row] = await queryNewest(call, isLocal ? own : 'all', (view) => [
+      ...separated([...repeated, ...storedSelects(search, batch, view)], ' UNION ALL '),
+      ' LIMIT 1',
+    ])
+    if (row)
+      return { isRepeated: row[0] === 'repeated', proposed: row[1] ?? '', other: row[2] ?? '' }
+  }
+  return undefined
+}

@@ -1,0 +1,169 @@
+/**
+ * From rows to their entries in an index. The database evaluates the index's own expressions, condition and generated columns.
+ */
+
+import type { ShardView } from '../../../map/router.ts'
+import type { CanonicalKey } from '../../../map/shard-key.ts'
+import type { UniqueIndex } from '../../../query/unique-indexes.ts'
+import { render } from '../../../sql/syntax/render.ts'
+import {
+  type Parts,
+  queryPrimaries,
+  type RoutedCall,
+  separated,
+  type TextRow,
+  textRows,
+} from '../../call.ts'
+import type { Schema } from '../../schema.ts'
+import type { Keys } from '../../values.ts'
+import { isPlain } from './indexes.ts'
+import { type RowValues, storedSql, type Value } from './values.ts'
+
+/** Where a row is stored. The index itself decides about rows of one place. */
+export interface Place {
+  readonly key: CanonicalKey
+  readonly tableKey: CanonicalKey
+  /** The physical table. */
+  readonly table: string
+}
+
+export interface PlacedValues {
+  readonly place: Place
+  readonly values: RowValues
+}
+
+export interface Entry {
+  readonly place: Place
+  /** One for each element of the index. */
+  readonly values: readonly Value[]
+}
+
+export const rowsPerQuery = 500
+
+export function batchesOf<Item>(items: readonly Item[], size: number): Item[][] {
+  const count = Math.ceil(items.length / size)
+  return Array.from({ length: count }, (_, at) => items.slice(at * size, (at + 1) * size))
+}
+
+/** Reads what a unique index would see. The statement's WITH is left out, because it may write. */
+export async function queryNewest(
+  { access, plan, request }: RoutedCall,
+  scope: Keys | 'all',
+  partsFor: (view: ShardView) => Parts,
+): Promise<TextRow[]> {
+  const requestFor = (view: ShardView) => ({
+    ...render(plan.statement, request.values, [], partsFor(view)),
+    isPrepared: request.isPrepared,
+  })
+  return textRows(access, await queryPrimaries(access, scope, requestFor, access.readUnique))
+}
+
+/**
+ * A query that gives these rows.
+ * @param columns the name of each column, and an expression over the table that has its collation.
+ */
+export function rowsSql(
+  { isPostgres, quote }: Schema,
+  table: string,
+  columns: readonly (readonly [name: string, like: string])[],
+  rows: readonly (readonly Parts[])[],
+): Parts {
+  if (isPostgres) {
+    const outputs = columns.map(([name, like]) => `${like} AS ${name}`)
+    const tuples = rows.map((cells) => ['(', ...separated(cells, ', '), ')'])
+    return [
+      `SELECT ${outputs} FROM ${quote(table)} WHERE false UNION ALL VALUES `,
+      ...separated(tuples, ', '),
+    ]
+  }
+  const selects = rows.map((cells) => {
+    const outputs = cells.map((cell, at) => [...cell, ` AS ${columns[at]?.[0]}`])
+    return ['SELECT ', ...separated(outputs, ', ')]
+  })
+  // The limit keeps MySQL from merging the query, so that its collations give way as those of columns do.
+  return [...separated(selects, ' UNION ALL '), ` LIMIT ${rows.length}`]
+}
+
+function evaluationSql(schema: Schema, index: UniqueIndex, rows: readonly PlacedValues[]): Parts {
+  const { inputs, generated, elements } = index
+  const names = inputs.map(({ name }) => schema.quote(name))
+  let source = rowsSql(
+    schema,
+    rows[0]?.place.table ?? '',
+    [['holdfast_at', '0'], ...names.map((name) => [name, name] as const)],
+    rows.map(({ values }, at) => [
+      [`${at}`],
+      ...inputs.map(({ name }) => values.get(name)?.sql ?? []),
+    ]),
+  )
+  for (const { column, sql } of generated) {
+    const output = [...storedSql(schema, column, [sql]), ` AS ${schema.quote(column.name)}`]
+    source = [
+      'SELECT holdfast_row.*, ',
+      ...output,
+      ' FROM (',
+      ...source,
+      `) AS holdfast_row LIMIT ${rows.length}`,
+    ]
+  }
+  const condition = index.condition?.sql ?? 'true'
+  // Postgres may compute an output before the condition, and an expression may fail for a row that is not in the index.
+  const outputs = elements.map(({ sql }, at) =>
+    schema.isPostgres
+      ? `CASE WHEN ${condition} THEN format('%L::%s', ${sql}, format_type(pg_typeof(${sql}), -1)) END AS holdfast_${at}`
+      : `CONCAT(CHARSET(${sql}), ' ', COLLATION(CONCAT(${sql})), ' ', HEX(CONCAT(${sql}))) AS holdfast_${at}`,
+  )
+  return [
+    `SELECT CONCAT(holdfast_at), ${outputs} FROM (`,
+    ...source,
+    `) AS holdfast_row WHERE ${condition}`,
+  ]
+}
+
+function mysqlLiteral(output: string): string {
+  const [charset, collation = '', hex = ''] = output.split(' ')
+  if (collation === 'binary') return `X'${hex}'`
+  // Numbers and times have no character set. As a text, a large number would be compared as a float.
+  const text = Buffer.from(hex, 'hex').toString('latin1')
+  if (charset === 'binary')
+    return /^-?[\d.]+(e[+-]?\d+)?$/.test(text) ? text : `'${text.replace(/[^\w .:-]/g, '')}'`
+  return `(_${charset} X'${hex}' COLLATE ${collation})`
+}
+
+function evaluatedValue({ isPostgres }: Schema, output: string | null): Value {
+  const text = isPostgres || output === null ? (output ?? 'NULL') : mysqlLiteral(output)
+  return { sql: [text], isNull: text.startsWith('NULL'), text }
+}
+
+/** @returns for each row its entry, or `undefined` if it cannot conflict or one of its values is unknown. */
+export async function entriesOf(
+  call: RoutedCall,
+  index: UniqueIndex,
+  rows: readonly PlacedValues[],
+): Promise<(Entry | undefined)[]> {
+  const { schema } = call.plan
+  const known = rows.filter(({ values }) => index.inputs.every(({ name }) => values.has(name)))
+  const found = new Map<PlacedValues | undefined, readonly Value[]>()
+  if (isPlain(index)) {
+    for (const row of known)
+      found.set(
+        row,
+        index.elements.map(({ column = '' }) => row.values.get(column) as Value),
+      )
+  } else {
+    for (const batch of batchesOf(known, rowsPerQuery)) {
+      const scope = batch.slice(0, 1).map(({ place }) => place.key)
+      const results = await queryNewest(call, scope, () => evaluationSql(schema, index, batch))
+      for (const [at, ...outputs] of results)
+        found.set(
+          batch[Number(at)],
+          outputs.map((output) => evaluatedValue(schema, output)),
+        )
+    }
+  }
+  return rows.map((row) => {
+    const values = found.get(row)
+    const mayConflict = values && (index.areNullsEqual || !values.some(({ isNull }) => isNull))
+    return mayConflict ? { place: row.place, values } : undefined
+  })
+}
