@@ -280,7 +280,7 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
     }
     b.on('acquire', watch)
     onTestFinished(() => void b.off('acquire', watch))
-    const lookups = () => texts.filter((text) => String(text).includes('holdfast_row'))
+    const lookups = () => texts.filter((text) => String(text).includes('holdfast_kind'))
     const add = 'INSERT INTO @t (id, org, token, n) VALUES'
     await play([
       ['ok', `${add} (1, :a, 'aaaa', 1)`],

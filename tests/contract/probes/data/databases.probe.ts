@@ -170,6 +170,7 @@ export const probes = [
           databases: { up, down },
           placement,
           tables: { visits: 'site' },
+          generatedIds: ['visits.id'],
         }).pool()
         const orSkip =
           scene.engine === 'mysql'
@@ -192,7 +193,6 @@ export const probes = [
       },
     },
     failing: {
-      'isolation/upsert': 'An upsert by a unique id fails while any database is down.',
       'cost/broadcast': 'A change of one broadcast row reads all broadcast tables.',
     },
   }),
