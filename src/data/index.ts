@@ -1,3 +1,4 @@
+export type { SchemaFinding } from '../sharding/check/finding.ts'
 export type { ShardedTableOptions } from '../sharding/definition.ts'
 export {
   byHash,

@@ -36,6 +36,8 @@ export interface Definition {
   readonly broadcast: readonly string[]
   /** By logical table, the columns whose values the user guarantees to be unique across all shards. */
   readonly generatedIds: ReadonlyMap<string, readonly string[]>
+  /** The ids of the findings of `check()` that the user has reviewed. */
+  readonly accept?: readonly string[]
 }
 
 /** SQLite allows no more branches in a union. */
@@ -76,6 +78,7 @@ export function parseDefinition(
     readonly tables: TablesOption
     readonly broadcast?: readonly string[]
     readonly generatedIds?: readonly string[]
+    readonly accept?: readonly string[]
   },
   keyColumns: number | undefined,
 ): Definition {
@@ -96,7 +99,9 @@ export function parseDefinition(
     if (options.tableShards !== undefined)
       tableShards.set(table, parseTableShards(node, table, keys, options.tableShards))
   }
-  const { broadcast = [] } = input
+  const { broadcast = [], accept = [] } = input
+  if (!Array.isArray(accept) || accept.length > 0) requireList(`accept ${subject}`, accept, 10_000)
+  for (const id of accept) requireText(`an entry of accept ${subject}`, id, 2_000)
   if (!Array.isArray(broadcast) || broadcast.length > 0)
     requireList(`broadcast ${subject}`, broadcast, 100)
   for (const table of broadcast) requireIdentifier(`name of a broadcast table ${subject}`, table)
@@ -111,6 +116,7 @@ export function parseDefinition(
     logicalTables,
     tableShards,
     broadcast: [...broadcast],
+    accept: [...accept],
     generatedIds: parseGeneratedIds(subject, [...logicalTables.keys()], input.generatedIds),
   }
 }

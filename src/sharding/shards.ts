@@ -27,6 +27,8 @@ import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../runtime/lifecycle/open-once.ts'
 import { anySignal } from '../runtime/lifecycle/shared-signal.ts'
 import { createBroadcastPart } from './broadcast/broadcast.ts'
+import { checkSchema } from './check/check.ts'
+import type { SchemaFinding } from './check/finding.ts'
 import { fencedTransaction } from './database/fenced-transaction.ts'
 import { createShard, type Shard } from './database/shard.ts'
 import { parseDefinition, requireName, type TablesOption } from './definition.ts'
@@ -75,6 +77,8 @@ export interface ShardsOptions<Tx> {
    * only its own shard.
    */
   readonly generatedIds?: readonly string[]
+  /** The ids of findings of `check()` that you have reviewed. They are left out, and no longer refuse a resharding. */
+  readonly accept?: readonly string[]
   /** The database in which `pool()` and `migrate()` keep all other tables. It must be the same in all processes. */
   readonly defaultDatabase?: string
   /**
@@ -151,6 +155,12 @@ export interface Shards<Tx> extends ShardMigrations<Tx> {
     options?: Waiting,
   ): Promise<readonly Row[]>
   /**
+   * Lists what in the schema behaves differently once the rows are in several databases, such as a trigger that writes a table that is
+   * not sharded. Errors come first, and any error refuses a resharding. It changes nothing, and also works before `node.start()`.
+   * @throws {UnavailableError} a database failed.
+   */
+  check(options?: Waiting): Promise<readonly SchemaFinding[]>
+  /**
    * Moves buckets between databases online, and splits ranges. It compares counts and checksums before it deletes a row,
    * and refuses a schema that it cannot move safely.
    */
@@ -164,6 +174,7 @@ const shardsNames = optionNames<ShardsOptions<unknown>>({
   tables: true,
   broadcast: true,
   generatedIds: true,
+  accept: true,
   guard: true,
   defaultDatabase: true,
   rowsMax: true,
@@ -307,6 +318,11 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
       throw new InvalidArgumentError(
         `the shards "${name}" have no broadcast tables; name them in the option broadcast`,
       )
+    },
+    async check(options) {
+      requireOptions('options', options)
+      checkSignalOption(node, callSubject, options)
+      return call(() => abortable(set, options?.signal, () => checkSchema(set, options?.signal)))
     },
     async query(build, options) {
       requireFunction('build', build)

@@ -77,6 +77,10 @@ export const node: Section = {
     '{name}: {table} was written outside broadcast() and differs between "{source}" and "{database}"; a broadcast keeps the rows of "{source}"',
   ),
   shardReadRepeated: debug('{name}: a read runs again: {error}'),
+  shardSchemaFlagged: warn('{name}: check() reports {findings}: {problem}; {remedy}'),
+  shardSchemaUnchecked: warn(
+    '{name}: the start could not check the schema of "{database}"[: {error}]; call check() later',
+  ),
   shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingStalled: warn(

@@ -1,12 +1,14 @@
 /**
  * What each process checks in the databases before it uses the shards. A database that is down does not fail the start.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { adoptBroadcast } from '../broadcast/membership.ts'
+import { readSchemaCatalog, type SchemaCatalog } from '../check/catalog/catalog.ts'
+import { reportFindings, schemaFindings } from '../check/check.ts'
 import { readHoldings } from '../database/ownership.ts'
 import { createShard, type Shard } from '../database/shard.ts'
 import { openMap, type ShardSet, type StoredMap } from '../map/shard-map.ts'
@@ -35,6 +37,7 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   })
   const { map } = stored
   const partlyGuarded: string[] = []
+  const catalogs = new Map<string, SchemaCatalog>()
   const inspected = await Promise.all(
     [...set.shards.values()].map(async (shard) => {
       const probe = createShard(shard, node.runtime.timers, Math.min(probeMs, set.timeoutMs))
@@ -44,7 +47,7 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
         await installGuardIn(set, map, shard, signal)
         if (set.guard !== false && !(await isGuardFull(set, map, shard)))
           partlyGuarded.push(shard.name)
-        return [[shard.name, await shard.read(readUniqueness(shard, set.tables), signal)] as const]
+        return [[shard.name, await inspect(set, shard, catalogs, signal)] as const]
       } catch (error) {
         if (error instanceof ConfigurationError || error instanceof CapabilityMissingError)
           throw error
@@ -59,6 +62,8 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   rememberCounters(set, answers)
   for (const problem of describeLocalUniqueness(set, [...answers.values()]))
     node.observer.event('shardUniquenessLimited', { name, problem })
+  const checked = [...set.shards.keys()].flatMap((database) => catalogs.get(database) ?? [])
+  reportFindings(set, schemaFindings(set, checked))
   if (partlyGuarded.length > 0) {
     node.observer.event('shardGuardMissing', {
       name,
@@ -72,6 +77,25 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   if (inspected.some(({ length }) => length === 0)) return stored
   await warnIfUnfinished(set)
   return adoptBinaryCollations(set, stored)
+}
+
+/** Adds the database to `catalogs` if it can. A start needs only its unique indexes, so another failure is a warning. */
+async function inspect(
+  set: ShardSet,
+  shard: Shard,
+  catalogs: Map<string, SchemaCatalog>,
+  signal: AbortSignal,
+): Promise<Uniqueness> {
+  try {
+    const catalog = await shard.read(readSchemaCatalog(set, shard), signal)
+    catalogs.set(shard.name, catalog)
+    return catalog
+  } catch (error) {
+    if (signal.aborted) throw error
+    const fields = { name: set.name, database: shard.name, ...errorFields(error) }
+    set.node.observer.event('shardSchemaUnchecked', fields)
+    return shard.read(readUniqueness(shard, set.tables), signal)
+  }
 }
 
 /** The pool looks for conflicts in other shards only on Postgres. @throws {ConfigurationError} */

@@ -2,11 +2,13 @@
  * Uniqueness that holds in one shard only: unique indexes without the shard key, and counters that generate the same ids.
  */
 
+import type { SqlDialect } from '../../ports/transaction.ts'
 import { textOf } from '../../primitives/join/runner.ts'
 import { sqlCode } from '../../runtime/text/sql-lexer.ts'
 import type { Tables } from '../database/catalog.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import type { Definition } from '../definition.ts'
+import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { groupBy, query, quoteNames } from '../resharding/schema/engine.ts'
 
 export interface UniqueIndex {
@@ -17,11 +19,20 @@ export interface UniqueIndex {
   readonly isPlain: boolean
   /** An exclusion constraint, or a key WITHOUT OVERLAPS. A part that is not compared for equality names its operator. */
   readonly isExclusion: boolean
+  readonly isDeferrable?: boolean
 }
 
-/** What generates the values of a column that is unique by itself. */
+/** A sequence, by its quoted name, from which a default or a trigger computes a column. */
+export interface Draw {
+  readonly table: string
+  readonly column: string
+  readonly sequence: string
+}
+
+/** What generates the values of a column. */
 export interface Counter {
-  readonly shard: Shard
+  readonly database: string
+  readonly dialect: SqlDialect
   readonly table: string
   readonly column: string
   /** The table shards of a database may share one sequence. */
@@ -29,11 +40,17 @@ export interface Counter {
   readonly next: bigint
   readonly increment: bigint
   readonly max: bigint
+  /** Set for a sequence. */
+  readonly start?: bigint
+  /** Whether the column is only computed from its numbers. */
+  readonly isIndirect?: boolean
 }
 
 export interface Uniqueness {
   readonly indexes: readonly UniqueIndex[]
+  /** Those whose numbers fill a column that is unique by itself. */
   readonly counters: readonly Counter[]
+  readonly allCounters: readonly Counter[]
 }
 
 /** Counters that are this far apart count as separate ranges. */
@@ -44,7 +61,8 @@ const indexParts = {
   postgres: (names: string) => `SELECT name, indexrelid::text AS id, indisprimary::int AS main,
       concat(coalesce(attname::text, pg_get_indexdef(indexrelid, at::int, true)), (SELECT ' WITH ' || oprname FROM pg_constraint
         JOIN pg_operator o ON o.oid = conexclop[at] WHERE conrelid = indrelid AND conindid = indexrelid AND oprname <> '=')) AS part,
-      (indpred IS NULL AND indexprs IS NULL AND NOT indisexclusion)::int AS plain, indisexclusion::int AS exclusion
+      (indpred IS NULL AND indexprs IS NULL AND NOT indisexclusion)::int AS plain, indisexclusion::int AS exclusion,
+      (NOT indimmediate)::int AS late
     FROM unnest(ARRAY[${names}]) name JOIN pg_index ON indrelid = to_regclass(quote_ident(name)) AND (indisunique OR indisexclusion)
     JOIN unnest(indkey::int2[]) WITH ORDINALITY listed (number, at) ON at <= indnkeyatts
     LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = number ORDER BY at`,
@@ -68,12 +86,22 @@ export const sequencesSql = (
         WHERE adrelid = attrelid AND adnum = attnum AND pg_get_expr(adbin, adrelid) LIKE 'nextval(%'
     ) used JOIN pg_sequence ON seqrelid = objid WHERE seqincrement > 0 AND (atthasdef OR attidentity <> '')`
 
-function* postgresCounters(shard: Shard, names: string): Steps<Counter[]> {
+const placeOf = ({ name, dialect }: Shard) => ({ database: name, dialect: dialect.name })
+
+function* postgresCounters(shard: Shard, names: string, draws: readonly Draw[]): Steps<Counter[]> {
+  const text = (value: string): string => textLiteral(shard.dialect, value)
+  const sources = [
+    `SELECT name, attname::text AS part, seqrelid, 1 AS direct FROM ${sequencesSql(names)}`,
+    ...draws.map(
+      ({ table, column, sequence }) =>
+        `SELECT ${text(table)}, ${text(column)}, to_regclass(${text(sequence)})::oid, 0`,
+    ),
+  ]
   const rows =
-    yield* query(`SELECT name, attname::text AS part, seqrelid::regclass::text AS sequence, seqincrement::text AS increment, seqmax::text AS max,
-      has_sequence_privilege(seqrelid, 'SELECT')::int AS readable,
+    yield* query(`SELECT DISTINCT ON (name, part, seqrelid) name, part, direct, seqrelid::regclass::text AS sequence, seqincrement::text AS increment,
+      seqstart::text AS start, seqmax::text AS max, has_sequence_privilege(seqrelid, 'SELECT')::int AS readable,
       CASE WHEN has_sequence_privilege(seqrelid, 'SELECT, USAGE') THEN pg_sequence_last_value(seqrelid)::text END AS last
-    FROM ${sequencesSql(names)}`)
+    FROM (${sources.join(' UNION ALL ')}) AS used JOIN pg_sequence USING (seqrelid) WHERE seqincrement > 0 ORDER BY name, part, seqrelid, direct DESC`)
   // After RESTART WITH, only the sequence itself shows its position.
   const unused = rows.flatMap(({ last, readable, sequence }, at) =>
     last === null && Number(readable)
@@ -86,7 +114,9 @@ function* postgresCounters(shard: Shard, names: string): Steps<Counter[]> {
     const position = row.last ?? positions.find((one) => Number(one.at) === at)?.next
     if (position === undefined) return []
     return {
-      shard,
+      ...placeOf(shard),
+      start: BigInt(String(row.start)),
+      isIndirect: Number(row.direct) === 0,
       table: String(row.name),
       column: String(row.part),
       name: String(row.sequence),
@@ -97,11 +127,38 @@ function* postgresCounters(shard: Shard, names: string): Steps<Counter[]> {
   })
 }
 
-function* mysqlCounters(shard: Shard, names: string): Steps<Counter[]> {
+/** `next` is beyond the numbers that the server has cached. */
+export function* readMariadbSequence(
+  sequence: string,
+): Steps<Required<Pick<Counter, 'next' | 'start' | 'max' | 'increment'>>> {
+  const [row = {}] =
+    yield* query(`SELECT CONCAT(next_not_cached_value) AS next, CONCAT(start_value) AS start, CONCAT(maximum_value) AS max,
+    CONCAT(IF(increment = 0, @@GLOBAL.auto_increment_increment, increment)) AS increment FROM ${sequence}`)
+  const number = (name: string): bigint => BigInt(textOf(row[name]))
+  return {
+    next: number('next'),
+    start: number('start'),
+    max: number('max'),
+    increment: number('increment'),
+  }
+}
+
+function* mysqlCounters(shard: Shard, names: string, draws: readonly Draw[]): Steps<Counter[]> {
   const rows =
     yield* query(`SELECT table_name AS name, column_name AS part, @@auto_increment_increment AS increment, @@auto_increment_offset AS start
     FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name IN (${names}) AND extra LIKE '%auto_increment%'`)
   const counters: Counter[] = []
+  for (const { table, column, sequence } of draws) {
+    const position = yield* readMariadbSequence(sequence)
+    counters.push({
+      ...placeOf(shard),
+      ...position,
+      table,
+      column,
+      name: sequence,
+      isIndirect: true,
+    })
+  }
   for (const row of rows) {
     const table = textOf(row.name)
     // MySQL caches this value for a day in information_schema.
@@ -113,7 +170,7 @@ function* mysqlCounters(shard: Shard, names: string): Steps<Counter[]> {
     const next =
       least + ((((BigInt(textOf(row.start)) - least) % increment) + increment) % increment)
     counters.push({
-      shard,
+      ...placeOf(shard),
       table,
       column: textOf(row.part),
       name: table,
@@ -139,7 +196,7 @@ function* sqliteCounters(shard: Shard, names: string): Steps<Counter[]> {
     )
     const next = BigInt(String(used?.last ?? 0)) + 1n
     counters.push({
-      shard,
+      ...placeOf(shard),
       table,
       column: String(row.part),
       name: table,
@@ -168,7 +225,11 @@ function* markPeriodKeys(shard: Shard, indexes: readonly UniqueIndex[]): Steps<U
   return marked
 }
 
-export function* readUniqueness(shard: Shard, tables: Tables): Steps<Uniqueness> {
+export function* readUniqueness(
+  shard: Shard,
+  tables: Tables,
+  draws: readonly Draw[] = [],
+): Steps<Uniqueness> {
   const names = quoteNames(tables.keys())
   if (shard.dialect.name === 'postgres') yield* query('SET LOCAL jit = off')
   const rows = yield* query(indexParts[shard.dialect.name](names))
@@ -178,13 +239,16 @@ export function* readUniqueness(shard: Shard, tables: Tables): Steps<Uniqueness>
     isPrimary: Number(parts[0]?.main) === 1,
     isPlain: parts.every(({ part, plain }) => part !== null && Number(plain) === 1),
     isExclusion: Number(parts[0]?.exclusion) === 1,
+    isDeferrable: Number(parts[0]?.late) === 1,
   }))
   const indexes = shard.dialect.name === 'mysql' ? yield* markPeriodKeys(shard, listed) : listed
-  const counters = (yield* counterReaders[shard.dialect.name](shard, names)).filter(
-    ({ table, column }) =>
+  const allCounters = yield* counterReaders[shard.dialect.name](shard, names, draws)
+  const counters = allCounters.filter(
+    ({ table, column, isIndirect }) =>
+      !isIndirect &&
       indexes.some((index) => index.table === table && String(index.columns) === column),
   )
-  return { indexes, counters }
+  return { indexes, counters, allCounters }
 }
 
 const tableShardsOf = ({ tableShards }: Definition, table: string) =>
@@ -203,7 +267,7 @@ export type CounterPair = readonly [lower: Counter, higher: Counter]
 /** Yields the counters of one column that neither an offset nor a maximum keeps apart. The application supplies keys itself. */
 export function* rivalCounters(
   definition: Definition,
-  all: readonly Uniqueness[],
+  all: readonly Pick<Uniqueness, 'counters'>[],
 ): Generator<CounterPair> {
   const counters = all
     .flatMap((one) => one.counters)
@@ -216,7 +280,7 @@ export function* rivalCounters(
   for (const group of groupBy(counters, (counter) => counterId(definition, counter))) {
     for (const [at, lower] of group.entries()) {
       for (const higher of group.slice(at + 1)) {
-        const isShared = lower.shard === higher.shard && lower.name === higher.name
+        const isShared = lower.database === higher.database && lower.name === higher.name
         const isInStep = (higher.next - lower.next) % gcd(lower.increment, higher.increment) === 0n
         if (!isShared && isInStep && higher.next <= lower.max) yield [lower, higher]
       }
@@ -232,10 +296,10 @@ const counterRemedies = {
 }
 
 export function describeRivals([one, other]: CounterPair): string {
-  const place = ({ table, column, shard }: Counter): string =>
-    `${table}.${column} in "${shard.name}"`
-  const { name } = one.shard.dialect
-  const remedy = name === 'mysql' && one.shard === other.shard ? '' : counterRemedies[name]
+  const place = ({ table, column, database }: Counter): string =>
+    `${table}.${column} in "${database}"`
+  const isLocal = one.dialect === 'mysql' && one.database === other.database
+  const remedy = isLocal ? '' : counterRemedies[one.dialect]
   return `${place(one)} and ${place(other)} generate the same ids; let the application supply unique ids and drop the column's counter${remedy}`
 }
 

@@ -8,9 +8,9 @@ import {
   type CounterPair,
   describeRivals,
   rangeMin,
-  readUniqueness,
   rivalCounters,
   type UniqueIndex,
+  type Uniqueness,
 } from '../guard/uniqueness.ts'
 import { type CanonicalKey, canonicalKey, type KeyKind, keySeparator } from '../map/shard-key.ts'
 import type { ShardSet } from '../map/shard-map.ts'
@@ -40,14 +40,12 @@ const lookupsMax = 1_000
 const hasRoute = ({ routes }: MovePlan, from: string, to: string): boolean =>
   routes.some((route) => route.from === from && route.to === to)
 
-/** @throws {ConfigurationError} */
-export async function requireNoCollisions(plan: MovePlan): Promise<void> {
-  const { sides, routes, tables, shards } = plan
-  // The offsets of MySQL can be settings of the application's connections.
-  const readers = sides.map(
-    ({ shard }) => (shard.dialect.name === 'mysql' && shards.get(shard.name)) || shard,
-  )
-  const all = await Promise.all(readers.map((shard) => shard.read(readUniqueness(shard, tables))))
+/** @param all in the order of `sides`. @throws {ConfigurationError} */
+export async function requireNoCollisions(
+  plan: MovePlan,
+  all: readonly Uniqueness[],
+): Promise<void> {
+  const { sides, routes, tables } = plan
   const staying = all.filter((_, at) => routes.some(({ to }) => to === sides[at]?.shard.name))
   for (const pair of rivalCounters(plan, staying))
     if (await willCollide(plan, pair)) throw new ConfigurationError(describeRivals(pair))
@@ -60,10 +58,11 @@ export async function requireNoCollisions(plan: MovePlan): Promise<void> {
 
 /** A target's counter is advanced past the ids that arrive: on Postgres up to a large gap, and otherwise past all. */
 async function willCollide(plan: MovePlan, [lower, higher]: CounterPair): Promise<boolean> {
-  const { shard, table, column } = higher
-  if (lower.shard === shard || lower.table !== table) return false
+  const { database, table, column } = higher
+  if (lower.database === database || lower.table !== table) return false
   if (higher.next - lower.next < rangeMin) return true
-  if (shard.dialect.name !== 'postgres') return hasRoute(plan, shard.name, lower.shard.name)
+  if (higher.dialect !== 'postgres') return hasRoute(plan, database, lower.database)
+  const { shard } = plan.sides.find((side) => side.shard.name === database) as Side
   const { quote } = shard.dialect
   const ahead = `SELECT 1 FROM ${quote(table)} WHERE ${quote(column)} >= ${lower.next} AND ${quote(column)} < ${lower.next + rangeMin} LIMIT 1`
   return (await shard.read(query(ahead))).length > 0

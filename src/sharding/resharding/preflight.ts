@@ -10,6 +10,7 @@ import {
   requireSameShapes,
   requireSuccessor,
 } from '../broadcast/membership.ts'
+import { requireSoundSchema } from '../check/check.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../database/catalog.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
@@ -44,6 +45,7 @@ export async function preflight(
     await requireAllTables(set, map, shard)
     sides.push(await readSide(await openMoverShard(set, shard.name), set.tables))
   }
+  const catalogs = await requireSoundSchema(set, sides, goal)
   requireMovable(sides)
   const appShard = (name: string) => getShard(set, name)
   for (const { shard } of sides) await requireKnownStandbys({ ...set, ...options, appShard }, shard)
@@ -80,7 +82,7 @@ export async function preflight(
     pause: () => sleep(set.node.runtime.timers, 1, { signal }),
   }
   for (const side of sides) await requireNoMisplacedRows(plan, withAllRowsVisible(side))
-  await requireNoCollisions(plan)
+  await requireNoCollisions(plan, catalogs)
   await installGuard(set)
 }
 

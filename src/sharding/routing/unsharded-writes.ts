@@ -3,49 +3,35 @@
  * if they would need the other databases.
  */
 
+import { readObjects } from '../check/catalog/catalog.ts'
+import { schemaGraph } from '../check/code/walk.ts'
+import { spreadTablesOf } from '../check/code-findings.ts'
+import type { Row } from '../database/dialects.ts'
 import type { QueryCatalog } from '../query/logical-catalog.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
-import { type RoutedCall, textRows } from './call.ts'
-import { definitionsSql } from './definitions.ts'
-import { literalSql } from './schema.ts'
-
-const triggersSql = {
-  postgres: `SELECT prosrc FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid JOIN pg_proc p ON p.oid = tgfoid
-    WHERE NOT tgisinternal AND tgenabled IN ('O', 'A') AND pg_table_is_visible(c.oid) AND lower(relname) =`,
-  mysql: `SELECT action_statement FROM information_schema.triggers
-    WHERE event_object_schema = DATABASE() AND LOWER(event_object_table) =`,
-}
-
-const textsAndComments = /'[^']*'|\/\*.*?\*\/|--[^\n]*/gs
-const tableUses =
-  /\b(?:(into|update|truncate|delete\s+from)|from|join)\s+(?:(?:only|table|ignore)\s+)?(?:["`]?\w+["`]?\.)?["`]?(\w+)/g
+import type { RoutedCall } from './call.ts'
 
 const checkedTables = new WeakMap<QueryCatalog, Set<string>>()
 const checkedTablesMax = 1_000
 
-/** Follows the functions that a trigger calls, and the triggers of the tables that it writes. Dynamic SQL is not examined. */
+/** Reads through the caller's connection, because a small pool may have no other. Dynamic SQL is left to the guard. */
 async function findTableOfTriggers(
   { access, plan: { schema } }: RoutedCall,
   table: string,
 ): Promise<string | undefined> {
-  const { logicalTables, tables, broadcast } = schema.router.set
-  const engine = schema.isPostgres ? 'postgres' : 'mysql'
-  const query = (select: string, name: string) => `${select} ${literalSql(schema, name)}`
-  const queries = new Set([query(triggersSql[engine], table.toLowerCase())])
-  for (const text of queries) {
-    const bodies = textRows(access, await access.unsharded({ text, values: [] }, false)).flat()
-    const code = bodies.map((body) => body?.replace(textsAndComments, ' ').toLowerCase()).join(';')
-    for (const [, write, name = ''] of code.matchAll(tableUses)) {
-      const shared = [...logicalTables.keys(), ...tables.keys(), ...(write ? broadcast : [])]
-      const found = shared.find((one) => one.toLowerCase() === name)
-      if (found) return found
-      if (write) queries.add(query(triggersSql[engine], name))
-    }
-    for (const [, name = ''] of code.matchAll(/(\w+)["`]?\s*\(/g))
-      if (schema.catalog.userFunctions.has(name))
-        queries.add(query(definitionsSql[engine].function, name))
+  const { set } = schema.router
+  const steps = readObjects(set, schema.isPostgres ? 'postgres' : 'mysql')
+  let step = steps.next()
+  while (!step.done) {
+    const result = await access.unsharded({ text: step.value.text, values: [] }, false)
+    step = steps.next({ rows: access.client.rowsOf(result) as Row[], changed: 0 })
   }
-  return undefined
+  const { attached, reach, resolve } = schemaGraph(step.value, set)
+  const { label } = resolve([table])
+  return attached
+    .filter(([{ kind }, owner]) => owner.label === label && (kind === 'trigger' || kind === 'rule'))
+    .flatMap(([code]) => spreadTablesOf(reach(code)))
+    .at(0)
 }
 
 export async function requireLocalEffects(call: RoutedCall): Promise<void> {

@@ -87,7 +87,8 @@ export function schemaCases(fixture: Fixture): void {
     )
     const audit = (name: string) =>
       trigger(engine, name, 'AFTER UPDATE ON orders', 'INSERT INTO log VALUES (NEW.id)')
-    const { expectRefused } = await start()
+    const accept = ['audit', 'other_name'].map((name) => `unsharded-table:orders.${name}:log`)
+    const { expectRefused } = await start({ accept })
     for (const text of audit('audit')) await a.ask(text)
     await expectRefused(/"a" has orders TRIGGER AFTER UPDATE, and "b" has not/)
     for (const text of audit('other_name')) await b.ask(text)
@@ -96,7 +97,7 @@ export function schemaCases(fixture: Fixture): void {
     await expectRefused(/"a" has orders.cents DEFAULT, and "b" has not/)
     await b.ask('ALTER TABLE orders DROP COLUMN cents')
     await b.ask('ALTER TABLE orders ADD cents INT DEFAULT 1')
-    await (await start()).expectMoved()
+    await (await start({ accept })).expectMoved()
   })
 
   it('OR-4: audit and counting triggers leave no trace of the move, and work afterwards', async () => {
@@ -146,7 +147,7 @@ export function schemaCases(fixture: Fixture): void {
     )
     const { expectMoved, expectRefused } = await start()
     if (isMysql(engine)) {
-      await expectRefused(/trigger forbid can forbid the deletion/)
+      await expectRefused(/trigger forbid on orders can forbid the deletion/)
       const guarded = forbid(`IF @holdfast_resharding IS NULL THEN ${signal}; END IF`)
       for (const { ask } of [a, b])
         for (const text of ['DROP TRIGGER forbid', ...guarded]) await ask(text)
@@ -169,8 +170,10 @@ export function schemaCases(fixture: Fixture): void {
       ...taking,
     ]
     const { a, b, start } = await moving(fixture, { orders: 'user_id' }, schema, [someOrders])
-    const { expectMoved, expectRefused } = await start()
-    await (isMysql(engine) ? expectRefused(/trigger take would change stock/) : expectMoved())
+    const { expectMoved, expectRefused } = await start({
+      accept: ['unsharded-table:orders.take:stock'],
+    })
+    await (isMysql(engine) ? expectRefused(/take on orders would change stock/) : expectMoved())
     expect(await rowsIn([a, b], 'SELECT units FROM stock')).toEqual(['[100]', '[60]'])
   })
 

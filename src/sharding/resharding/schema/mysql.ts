@@ -1,10 +1,9 @@
 /**
  * The mover on MySQL and MariaDB. It switches foreign keys off for its session. A session cannot skip triggers, so the
- * mover repairs what they do to sharded tables, and refuses those whose effect it cannot repair. A trigger can test
+ * mover repairs what they do to sharded tables, and `check()` refuses those whose effect it cannot repair. A trigger can test
  * `@holdfast_resharding` to skip itself.
  */
 import { textOf } from '../../../primitives/join/runner.ts'
-import { sqlCode } from '../../../runtime/text/sql-lexer.ts'
 import type { Catalog, Tables } from '../../database/catalog.ts'
 import type { Row } from '../../database/dialects.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
@@ -24,22 +23,6 @@ function* queryTexts(select: string): Steps<Texts[]> {
   const toEntries = (row: Row) =>
     Object.entries(row).map(([name, value]) => [name, textOf(value ?? '')])
   return (yield* query(select)).map((row) => Object.fromEntries(toEntries(row)))
-}
-
-const guard = 'put its body inside IF @holdfast_resharding IS NULL THEN … END IF'
-const change =
-  /(?<!\b(?:key|for)\s+)\b(?:update(?:\s+(?:low_priority|ignore))*|delete\b[^;]*?\bfrom|replace(?:\s+into)?|insert(?:\s+ignore)?(?:\s+into)?(?=[^;]*\bon\s+duplicate))\s+([\w`.]+)/gi
-
-/** What the trigger does that the mover cannot repair. An INSERT into another table, such as an audit log, is allowed. */
-function findUnsafeEffect({ body = '', event }: Texts, tables: Tables): string | undefined {
-  if (body === '') return 'cannot be read without the privilege TRIGGER'
-  const code = sqlCode(body, 'mysql', 'name')
-  if (event === 'DELETE' && /\bsignal\b/i.test(code))
-    return `can forbid the deletion of moved rows; ${guard}`
-  if (/\bcall\b/i.test(code)) return `would call a procedure for moved rows; ${guard}`
-  const changed = [...code.matchAll(change)].map(([, name = '']) => name.replaceAll('`', ''))
-  const other = changed.find((name) => !tables.has(name))
-  return other && `would change ${other}, which is not sharded, for moved rows; ${guard}`
 }
 
 function* readChecks(shard: Shard, tables: Tables, catalog: Catalog): Steps<string[]> {
@@ -90,12 +73,11 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
   const columns =
     yield* queryTexts(`SELECT CONCAT(table_name, '.', column_name, IF(is_nullable = 'NO', ' NOT NULL', ' NULL'),
     IFNULL(CONCAT(' COLLATE ', collation_name), '')) AS trait FROM information_schema.columns WHERE ${isSharded}`)
-  const triggers =
-    (yield* queryTexts(`SELECT trigger_name AS name, event_manipulation AS event, action_statement AS body
+  const triggers = (yield* queryTexts(`SELECT action_statement AS body
     FROM information_schema.triggers WHERE ${isUserTrigger}
       AND event_manipulation <> 'UPDATE'`)).filter(
-      ({ body = '' }) => !/@holdfast_resharding\b/i.test(body),
-    )
+    ({ body = '' }) => !/@holdfast_resharding\b/i.test(body),
+  )
   // MariaDB shows a missing default as the text NULL.
   const defaults =
     yield* queryTexts(`SELECT CONCAT(table_name, '.', column_name, ' DEFAULT') AS trait
@@ -123,13 +105,9 @@ function* readSchema(shard: Shard, tables: Tables, catalog: Catalog): Steps<Engi
       ),
       ...(yield* readChecks(shard, tables, catalog)),
     ],
-    obstacles: [
-      ...unsupported.map(({ name, kind }) => `${name} is ${kind}; expected a plain InnoDB table`),
-      ...triggers.flatMap((trigger) => {
-        const effect = findUnsafeEffect(trigger, tables)
-        return effect ? [`the trigger ${trigger.name} ${effect}`] : []
-      }),
-    ],
+    obstacles: unsupported.map(
+      ({ name, kind }) => `${name} is ${kind}; expected a plain InnoDB table`,
+    ),
     firesTriggers: triggers.length > 0,
     sequences: [],
   }

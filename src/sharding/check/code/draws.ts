@@ -1,0 +1,56 @@
+/**
+ * The sequences that sharded and broadcast tables draw from, in defaults, triggers and whatever these call.
+ */
+import type { Code, Relation } from '../catalog/objects.ts'
+import { fold, type PlacedTable } from '../finding.ts'
+import type { Reach, SchemaGraph } from './walk.ts'
+
+export interface SequenceUse {
+  readonly sequence: Relation
+  readonly label: string
+  readonly owner: PlacedTable
+  /** The columns of sharded tables that can get its numbers. */
+  readonly fills: readonly { readonly table: string; readonly column: string }[]
+  /** The code that draws. If it differs between databases, it can add the number of the shard. */
+  readonly text: string
+}
+
+/** Variables are not followed, so every column that a trigger sets counts. */
+function filledColumns({ objects }: SchemaGraph, code: Code, owner: PlacedTable, reach: Reach) {
+  const bodies = [...reach.bodies.values()]
+  const isSet = (name: string): boolean =>
+    code.kind === 'default'
+      ? name === fold(code.name)
+      : bodies.some((one) => one.assigned.has(name))
+  const own = objects.columns.filter(
+    ({ table, name }) => fold(table) === fold(owner.physical) && isSet(fold(name)),
+  )
+  const inserted = reach.tables.flatMap(({ source, placed }) => {
+    const all = objects.columns.filter(({ table }) => fold(table) === fold(placed?.physical ?? ''))
+    const names = source.columns ?? all.map(({ name }) => fold(name))
+    const draws = (name: string): boolean =>
+      source.rows.some((row) =>
+        /"next(val)?"/.test(JSON.stringify(row[names.indexOf(name)]?.items)),
+      )
+    return all.filter(({ name }) => draws(fold(name)))
+  })
+  return [...(owner.key.length > 0 ? own : []), ...inserted].map(({ table, name }) => ({
+    table,
+    column: name,
+  }))
+}
+
+export function sequenceUses(graph: SchemaGraph): SequenceUse[] {
+  return graph.attached.flatMap(([code, { placed: owner }]) => {
+    if (owner === undefined) return []
+    const reach = graph.reach(code)
+    return reach.sequences.flatMap(({ relation: sequence, label }) => {
+      if (sequence?.kind !== 'sequence') return []
+      // MariaDB prints a sequence with its database.
+      const text = [...reach.bodies.keys()]
+        .map(({ body }) => body?.replaceAll(`\`${sequence.schema}\`.`, '').replace(/\s+/g, ' '))
+        .join()
+      return { sequence, label, owner, fills: filledColumns(graph, code, owner, reach), text }
+    })
+  })
+}

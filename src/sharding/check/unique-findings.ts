@@ -1,0 +1,160 @@
+/**
+ * The rules for unique indexes. A database enforces each in one physical table, so one that lacks the keys needs another reason
+ * why its values do not repeat.
+ */
+import type { Definition } from '../definition.ts'
+import type { UniqueIndex } from '../guard/uniqueness.ts'
+import type { Sample, SchemaCatalog } from './catalog/catalog.ts'
+import type { TableColumn } from './catalog/objects.ts'
+import type { SchemaGraph } from './code/walk.ts'
+import { findingId, fold, type PlacedTable, type SchemaFinding } from './finding.ts'
+
+export interface CheckedDefinition extends Definition {
+  readonly guard?: boolean | undefined
+}
+
+export interface SpreadIndex extends UniqueIndex {
+  readonly owner: PlacedTable
+  /** The key columns that it lacks. */
+  readonly missing: readonly string[]
+}
+
+const randomCall = /(uuid\w*|ulid|cuid|nanoid|random\w*|\brand)["`]?\s*\(/i
+const uuidType = /^(uuid|ulid|binary\(16\))$/
+const integerType = /^((tiny|small|medium|big)?int(eger|\d)?\b|(numeric|decimal)\(\d+(,0)?\))/
+
+/** The unique indexes whose equal values can be in different physical tables. */
+export function spreadIndexes(
+  definition: Definition,
+  { indexes, references }: SchemaCatalog,
+  { resolve }: SchemaGraph,
+): SpreadIndex[] {
+  return indexes.flatMap((index) => {
+    const owner = resolve([index.table]).placed
+    if (owner === undefined) return []
+    const lacks = (column: string): boolean => !index.columns.map(fold).includes(fold(column))
+    // The children of one row are in its database.
+    const hasParent = references.some(
+      ({ child, parent, columns }) =>
+        resolve(child).placed === owner &&
+        (resolve(parent).placed?.key.length ?? 0) > 0 &&
+        !columns.some(lacks),
+    )
+    const shardKey = hasParent ? [] : (definition.logicalTables.get(owner.logical) ?? [])
+    const keys = new Set([...shardKey, ...(definition.tableShards.get(owner.logical)?.keys ?? [])])
+    const missing = [...keys].filter(lacks)
+    return missing.length > 0 ? { ...index, owner, missing } : []
+  })
+}
+
+export const hasGeneratedId = ({ generatedIds }: Definition, index: SpreadIndex): boolean =>
+  (generatedIds.get(index.owner.logical) ?? []).some((column) =>
+    index.columns.map(fold).includes(fold(column)),
+  )
+
+const columnsOf = ({ columns }: SchemaCatalog, index: UniqueIndex): TableColumn[] =>
+  columns.filter(
+    ({ table, name }) => fold(table) === fold(index.table) && index.columns.includes(name),
+  )
+
+/** Whether the pool asks the other shards before it writes a value. */
+const isCheckedByPool = (
+  { guard }: CheckedDefinition,
+  catalog: SchemaCatalog,
+  index: UniqueIndex,
+) => guard !== false && catalog.dialect !== 'sqlite' && !index.isPrimary && !index.isDeferrable
+
+/** The rule for sequences checks the offsets of a counter. */
+function isFilledByDatabase(catalog: SchemaCatalog, index: UniqueIndex): boolean {
+  const fills = (table = '', column = ''): boolean =>
+    fold(table) === fold(index.table) && index.columns.includes(column)
+  return (
+    catalog.allCounters.some(({ table, column }) => fills(table, column)) ||
+    catalog.code.some(
+      ({ kind, table, name, body }) =>
+        kind === 'default' && fills(table, name) && randomCall.test(body ?? ''),
+    )
+  )
+}
+
+function judgePrimaryKey(
+  catalog: SchemaCatalog,
+  index: SpreadIndex,
+  samples: readonly (Sample & { readonly logical: string })[],
+): SchemaFinding['severity'] | undefined {
+  const types = columnsOf(catalog, index).map(({ type }) => type)
+  if (types.length === 1 && uuidType.test(types[0] ?? '')) return undefined
+  if (types.length === 1 && integerType.test(types[0] ?? '')) return 'warning'
+  const looksGenerated = index.columns.some((column) => {
+    const own = samples.filter(
+      (one) => one.logical === index.owner.logical && one.column === column,
+    )
+    return own.length > 0 && own.every((one) => one.looksGenerated)
+  })
+  return looksGenerated || types.some((type) => uuidType.test(type)) ? 'warning' : 'error'
+}
+
+/** @param samples of all databases, because a new one has no rows. */
+export function uniqueFindings(
+  definition: CheckedDefinition,
+  catalog: SchemaCatalog,
+  graph: SchemaGraph,
+  samples: readonly Sample[],
+): SchemaFinding[] {
+  const spread = spreadIndexes(definition, catalog, graph)
+  const checked = spread.filter((index) => isCheckedByPool(definition, catalog, index))
+  const hasPool = definition.guard !== false && catalog.dialect !== 'sqlite'
+  const named = samples.map((one) => ({
+    ...one,
+    logical: graph.resolve([one.table]).placed?.logical ?? '',
+  }))
+  return spread.flatMap((index): SchemaFinding | [] => {
+    const { owner, columns, missing, isPrimary } = index
+    const isCovered = checked.some(
+      (other) =>
+        other === index ||
+        (other.owner === owner &&
+          other.isPlain &&
+          other.columns.every((column) => columns.includes(column))),
+    )
+    if (isCovered || hasGeneratedId(definition, index) || isFilledByDatabase(catalog, index))
+      return []
+    const unchecked = hasPool ? 'error' : 'warning'
+    const severity = isPrimary ? judgePrimaryKey(catalog, index, named) : unchecked
+    if (severity === undefined) return []
+    const table = owner.logical
+    const kind = isPrimary ? 'primary-key' : 'unique-index'
+    const second = `add a second unique index on (${columns}), which the pool checks`
+    const other = hasPool && isPrimary ? second : `add ${missing} to it`
+    return {
+      id: findingId(kind, `${table}.${columns}`),
+      kind,
+      severity,
+      table,
+      problem: `the ${isPrimary ? 'primary key' : 'unique index'} of ${table} (${columns}) lacks ${missing}, so another shard would accept the same value`,
+      remedy: `list "${table}.${columnsOf(catalog, index)[0]?.name ?? 'column'}" in generatedIds if its values never repeat, or ${other}`,
+    }
+  })
+}
+
+export function generatedIdFindings(
+  { generatedIds }: Definition,
+  { columns }: SchemaCatalog,
+  { resolve }: SchemaGraph,
+): SchemaFinding[] {
+  return [...generatedIds].flatMap(([table, names]) => {
+    const present = columns
+      .filter((column) => resolve([column.table]).placed?.logical === table)
+      .map(({ name }) => fold(name))
+    // A new database may not have the table yet.
+    const missing = present.length > 0 ? names.filter((name) => !present.includes(fold(name))) : []
+    return missing.map((name) => ({
+      id: findingId('generated-id', `${table}.${name}`),
+      kind: 'generated-id',
+      severity: 'error',
+      table,
+      problem: `generatedIds lists ${table}.${name}, and ${table} has no such column`,
+      remedy: 'correct or remove that entry',
+    }))
+  })
+}
