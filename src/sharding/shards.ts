@@ -39,6 +39,7 @@ import { createRouter, type Router } from './map/router.ts'
 import { canonicalKey, type ShardKey } from './map/shard-key.ts'
 import type { ShardSet } from './map/shard-map.ts'
 import { tableName } from './map/table-shards.ts'
+import { endCompleteHistory } from './migrate/history/end.ts'
 import { migrationMethods } from './migrate/methods.ts'
 import type { ShardMigrations } from './migrate/types.ts'
 import { createShardPool, type ShardPoolOptions } from './pool/pool.ts'
@@ -253,6 +254,7 @@ export function shards<Tx>(
       guard,
       rowsMax,
       timeoutMs,
+      beforeFirstStart: endCompleteHistory,
     })
   }).methods
 }

@@ -108,6 +108,9 @@ export const node: Section = {
   shardMigrationUnchecked: warn(
     '{name}: an interrupted migration could not be ruled out or completed[: {error}]; the next migration completes it',
   ),
+  shardTablesLeft: warn(
+    '{name}: other databases than the default one still have empty copies of its tables, because they could not be dropped[: {error}]; the next migration drops them',
+  ),
   searchCopyLost: warn(
     '{index}: replica {copy} of shard {shard} failed[: {error}]; the other replicas answer until it has caught up',
   ),

@@ -35,6 +35,8 @@ export interface ShardSet extends Definition {
   readonly rowsMax: number
   /** `false`: this process neither installs nor uses the triggers that refuse misplaced writes. */
   readonly guard?: boolean | undefined
+  /** Runs before the first map is made, and moves the rows that migrations have written to their shards. */
+  readonly beforeFirstStart?: (set: ShardSet) => Promise<void>
 }
 
 export interface ShardMap {
@@ -258,6 +260,7 @@ async function checkAllTableShards(
 
 /** Returns `undefined` if another process created the map first. */
 async function createMap(set: ShardSet): Promise<ShardMap | undefined> {
+  await set.beforeFirstStart?.(set)
   const ownerByBucket = new Map<number, string>()
   const placements: string[] = []
   let splits: Splits | undefined

@@ -10,7 +10,7 @@ import type { Shard } from '../database/shard.ts'
 import { guardSetting, readOnlyCopies } from '../guard/settings.ts'
 import { createRouter, type Router } from '../map/router.ts'
 import type { CanonicalKey } from '../map/shard-key.ts'
-import { bucketsAt, type ShardSet } from '../map/shard-map.ts'
+import { bucketsAt } from '../map/shard-map.ts'
 import { isLastValueCall } from '../pool/statement-facts.ts'
 import type { ReadShards, ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
@@ -23,7 +23,9 @@ import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
 import { completeCopies, withGuard, writeBroadcast } from './broadcast.ts'
 import { type ConnectedShard, engineOf } from './connections.ts'
-import { type Draft, requireDefaultDatabase } from './draft.ts'
+import { type Draft, openHistory, requireDefaultDatabase } from './draft.ts'
+import { firstTable } from './history/state.ts'
+import { sendToHistory } from './history/statements.ts'
 
 type Statement = ParsedStatement<Query | Write>
 
@@ -33,8 +35,6 @@ async function findKinds(shard: Shard, table: string, keys: readonly string[]) {
     .read(readKeyKinds(shard, new Map([[table, keys]]), []))
     .catch((error: unknown) => (error instanceof ConfigurationError ? [] : Promise.reject(error)))
 }
-
-const firstTable = (set: ShardSet, table: string) => set.tableShards.get(table)?.names[0] ?? table
 
 async function readRouter(draft: Draft): Promise<Router> {
   const { home, owners, splits, members } = draft
@@ -188,6 +188,8 @@ export async function executeData(
   statement: Statement,
   request: SqlRequest,
 ): Promise<SqlResult> {
+  if (openHistory(draft))
+    return sendToHistory(draft, { ...request, text: statement.text }, statement.tree)
   draft.requireNoResharding()
   const { set, home } = draft
   draft.router ??= await readRouter(draft)

@@ -15,13 +15,14 @@ import { findSplits, type Splits } from '../map/split-ranges.ts'
 import type { Send } from '../sql/pool/types.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
 import type { ConnectedShard } from './connections.ts'
-import { type Change, recordApplied, type Step, writeRecord } from './journal.ts'
+import { type Change, type History, recordApplied, type Step, writeRecord } from './journal.ts'
 import type { JournalState } from './recovery.ts'
 
 interface Layout {
   readonly map: ShardMap | undefined
   readonly owners: readonly string[]
   readonly splits: Splits | undefined
+  readonly wasStarted: boolean
   /** @throws {StoreBusyError} */
   requireNoResharding(): void
 }
@@ -33,6 +34,8 @@ export interface Draft extends Layout, JournalState {
   /** The databases with buckets, in the order of their names. */
   readonly holders: readonly ConnectedShard[]
   readonly steps: Step[]
+  /** As it will be after this change. */
+  history: History | undefined
   /** For the next steps. */
   settings?: Step['settings']
   /** For the schema as it is now. */
@@ -59,8 +62,10 @@ export async function readLayout(set: ShardSet, shards: readonly Shard[]): Promi
   const map = (await findMap(set))?.map
   const owners = [...(map?.owners ?? set.placement.assign([...set.shards.keys()], []))]
   let [splits, isMoving] = [map?.splits, map?.resharding !== undefined]
+  let wasStarted = map !== undefined
   for (const shard of map ? [] : shards) {
     const holdings = await findHoldings(shard)
+    wasStarted ||= holdings !== undefined
     isMoving ||= holdings?.isMoving === true
     for (const [number, bucket] of holdings?.buckets ?? []) {
       if (isHeld(bucket)) owners[number] = shard.name
@@ -76,10 +81,30 @@ export async function readLayout(set: ShardSet, shards: readonly Shard[]): Promi
         `a resharding of "${set.name}" is under way; wait for its end, or cancel it`,
       )
   }
-  return { map, owners, splits, requireNoResharding }
+  return { map, owners, splits, wasStarted, requireNoResharding }
 }
 
-export async function openDraft(set: ShardSet, state: JournalState): Promise<Draft> {
+function nextHistory(
+  state: JournalState,
+  { wasStarted }: Layout,
+  mayBegin: boolean,
+): History | undefined {
+  const { history, isEmpty, members } = state
+  // A process of an earlier release starts without ending it.
+  if (history) return wasStarted ? { ...history, isEnded: true } : history
+  if (!mayBegin || !isEmpty || wasStarted) return undefined
+  return { home: (members[0] as Shard).name, names: [] }
+}
+
+/** The history, if this change belongs to it. */
+export const openHistory = ({ history }: Draft): History | undefined =>
+  history?.isEnded ? undefined : history
+
+export async function openDraft(
+  set: ShardSet,
+  state: JournalState,
+  mayBeginHistory = true,
+): Promise<Draft> {
   const { members } = state
   const layout = await readLayout(set, members)
   for (const database of set.shards.keys()) {
@@ -98,6 +123,7 @@ export async function openDraft(set: ShardSet, state: JournalState): Promise<Dra
     ...layout,
     set,
     steps,
+    history: nextHistory(state, layout, mayBeginHistory),
     home: members[0] as ConnectedShard,
     holders: members
       .filter(({ name }) => layout.owners.includes(name))
@@ -120,13 +146,14 @@ export async function recordPending(
   isAtomic: boolean,
   file?: Change['file'],
 ): Promise<Change> {
-  const { position, isEmpty, members, steps, home } = draft
+  const { position, isEmpty, members, steps, home, history } = draft
   const change = {
     position: position + 1,
     isAtomic,
     isFromEmpty: isEmpty,
     databases: members.map(({ name }) => name),
     steps,
+    history,
     file,
   }
   await writeRecord(home, `pending ${change.position}`, change)

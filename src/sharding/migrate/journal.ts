@@ -14,12 +14,24 @@ import { runSteps, type Shard, type Steps } from '../database/shard.ts'
 export interface Step {
   readonly text: string
   readonly values?: readonly unknown[]
-  /** Names and SQL literals. The log has none. */
+  /** Names and SQL literals. The log keeps only those that DDL needs to succeed. */
   readonly settings?: readonly (readonly [string, string])[] | undefined
   readonly only?: string | undefined
   readonly except?: string | undefined
   readonly table?: string | undefined
   readonly index?: string | undefined
+  /** In the history, it concerns only tables that are not sharded. The other databases may lack a role or a type for it. */
+  readonly isOptional?: true | undefined
+}
+
+/** The state of the migrations that build empty databases, until nothing is left to do for their end. */
+export interface History {
+  /** The database that has all rows. */
+  readonly home: string
+  /** Includes the tables and views that they have created and that are neither sharded nor broadcast. */
+  readonly names: readonly string[]
+  /** The rows are in their shards, but the other databases still have these tables. */
+  readonly isEnded?: true
 }
 
 export interface Change {
@@ -30,6 +42,7 @@ export interface Change {
   readonly isFromEmpty: boolean
   readonly databases: readonly string[]
   readonly steps: readonly Step[]
+  readonly history?: History | undefined
   readonly file?: { readonly key: string; readonly parts: number } | undefined
 }
 
@@ -45,6 +58,8 @@ interface Records {
   [change: `${'pending' | 'log'} ${number}`]: Change
   [file: `file ${string}`]: number
 }
+
+const loggedSettings = ['foreign_key_checks', 'check_function_bodies']
 
 /** Fits MySQL's TEXT, because the JSON is ASCII. */
 const chunkLength = 60_000
@@ -159,7 +174,10 @@ export async function recordApplied(shard: Shard, change: Change): Promise<void>
     ...change,
     steps: steps
       .filter(({ only }) => only === undefined)
-      .map((step) => ({ ...step, settings: undefined })),
+      .map((step) => ({
+        ...step,
+        settings: step.settings?.filter(([name]) => loggedSettings.includes(name)),
+      })),
   })
   if (file) await writeRecord(shard, `file ${file.key}`, file.parts)
   await writeRecord(shard, 'head', { position })

@@ -26,6 +26,7 @@ import { findMap, getShard, migratingNodes, type ShardSet } from '../map/shard-m
 import { catalogOf } from '../query/query-catalog.ts'
 import { abortable } from '../reads/abortable.ts'
 import { sortedShards, typedError } from './connections.ts'
+import { endHistory } from './history/end.ts'
 import { migrate } from './migrate.ts'
 import type { ShardMigrationOptions, ShardMigrations } from './types.ts'
 
@@ -62,6 +63,7 @@ async function inEachDatabase<Result>(
 ) {
   for (const shard of set.shards.values())
     await abortable(set, signal, () => ensureShardTables(set.node, shard))
+  await abortable(set, signal, () => endHistory(set, signal))
   const versions = new Map<Shard, number>()
   for (const shard of sortedShards(set))
     versions.set(shard, await shard.write(lockVersion(set, shard), signal))

@@ -13,7 +13,7 @@ import { applySettings, noSettings, type Settings } from '../sql/pool/settings.t
 import { unsupportedSql } from '../sql/refusal.ts'
 import { loadLexer, parseStatement } from '../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../sql/syntax/tokens.ts'
-import type { ParsedStatement, Query, Setting, Write } from '../sql/syntax/tree.ts'
+import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
 import { repairCopies, skipDiscardedVersion, waitForBroadcasts } from './broadcast.ts'
 import {
@@ -27,7 +27,10 @@ import {
 } from './connections.ts'
 import { executeData } from './data.ts'
 import { useEach } from './ddl/context.ts'
-import { type Draft, openDraft, prepareCommit } from './draft.ts'
+import { type Draft, openDraft, openHistory, prepareCommit } from './draft.ts'
+import { settleHistory } from './history/end.ts'
+import { isBuilding } from './history/state.ts'
+import { isDataVerb, sendToHistory } from './history/statements.ts'
 import { type Change, readRecord, recordApplied } from './journal.ts'
 import {
   catchUp,
@@ -48,11 +51,17 @@ import {
 } from './statements.ts'
 import type { ShardMigrationOptions } from './types.ts'
 
-type Options = ShardMigrationOptions & { readonly settings?: Settings }
+type Options = ShardMigrationOptions & {
+  readonly settings?: Settings
+  readonly mayBeginHistory?: boolean
+}
 
 interface Statement {
   readonly source: TokenizedStatement
-  readonly parsed: ParsedStatement
+  /** Absent if the parser does not understand it. */
+  readonly parsed?: ParsedStatement | undefined
+  /** Why it can run only in the history. */
+  readonly refusal?: unknown
 }
 
 /** The statements of one change. */
@@ -63,15 +72,6 @@ interface Part {
   readonly altered?: readonly string[]
 }
 
-/** Each database evaluates a SET by itself. */
-function requireSameValue({ names }: Setting, { tokens }: TokenizedStatement): void {
-  if (names.some((name) => /^@[^@]/.test(name)) && tokens.some(({ key }) => key === '('))
-    throw unsupportedSql(
-      'A variable that is set by a function or a query could differ between the databases',
-      'Use a subquery in its place, or a constant',
-    )
-}
-
 function requireNoSetConfig({ tree }: ParsedStatement): void {
   if (descendants(tree).some((node) => node.kind === 'call' && node.name === 'set_config'))
     throw unsupportedSql(
@@ -80,29 +80,55 @@ function requireNoSetConfig({ tree }: ParsedStatement): void {
     )
 }
 
+function readStatement(set: ShardSet, source: TokenizedStatement): Statement {
+  const { tokens } = source
+  const verb = tokens[0]?.key ?? ''
+  let parsed: ParsedStatement | undefined
+  try {
+    parsed = parseStatement(source, engineOf(set))
+    if (['show', 'other'].includes(parsed.tree.kind) || isSavepointOrRollback(parsed))
+      throw unsupportedSql(
+        `A migration cannot contain this ${verb.toUpperCase()} statement`,
+        useEach,
+      )
+  } catch (refusal) {
+    if (!isDataVerb(set, verb)) throw refusal
+    return { source, refusal }
+  }
+  requireNoSetConfig(parsed)
+  // Each database evaluates a SET by itself.
+  const names = parsed.tree.kind === 'setting' ? parsed.tree.names : []
+  if (!names.some((name) => /^@[^@]/.test(name)) || !tokens.some(({ key }) => key === '('))
+    return { source, parsed }
+  const refusal = unsupportedSql(
+    'A variable that is set by a function or a query could differ between the databases',
+    'Use a subquery in its place, or a constant',
+  )
+  return { source, parsed, refusal }
+}
+
+const isSavepointOrRollback = ({ tree }: ParsedStatement): boolean =>
+  tree.kind === 'transaction' && tree.action !== 'begin' && tree.action !== 'commit'
+
+const findRefusal = (parts: readonly Part[]): unknown =>
+  parts.flatMap(({ statements }) => statements).find(({ refusal }) => refusal)?.refusal
+
 async function splitIntoParts(set: ShardSet, text: string): Promise<Part[]> {
   const parts: Part[] = []
   let open: Part | undefined
   for (const source of (await loadLexer(engineOf(set))).tokenize(text)) {
-    const parsed = parseStatement(source, engineOf(set))
-    const { tree } = parsed
-    requireNoSetConfig(parsed)
-    if (tree.kind === 'setting') requireSameValue(tree, source)
-    if (tree.kind === 'transaction' && tree.action === 'begin') continue
-    if (tree.kind === 'transaction' && tree.action === 'commit') open = undefined
-    else if (['transaction', 'show', 'other'].includes(tree.kind))
-      throw unsupportedSql(
-        `A migration cannot contain this ${source.tokens[0]?.key.toUpperCase()} statement`,
-        useEach,
-      )
-    else if (tree.kind === 'ddl' && !isTransactional(set, source)) {
+    const statement = readStatement(set, source)
+    const tree = statement.parsed?.tree
+    if (tree?.kind === 'transaction' && tree.action === 'begin') continue
+    if (tree?.kind === 'transaction') open = undefined
+    else if (tree?.kind === 'ddl' && !isTransactional(set, source)) {
       open = undefined
-      parts.push({ isAtomic: false, statements: [{ source, parsed }] })
+      parts.push({ isAtomic: false, statements: [statement] })
       const altered = alteredCopies(set, source)
       if (altered.length > 0) parts.push({ isAtomic: true, statements: [], altered })
     } else {
       open ??= { isAtomic: true, statements: [] }
-      if (open.statements.push({ source, parsed }) === 1) parts.push(open)
+      if (open.statements.push(statement) === 1) parts.push(open)
     }
   }
   return parts
@@ -116,11 +142,15 @@ async function applyPart(
   assigned: readonly string[],
 ): Promise<Change> {
   draft.settings = await readJournalSettings(draft.home, assigned)
+  const history = openHistory(draft)
+  const refusal = findRefusal([{ isAtomic, statements }])
+  if (refusal && !history) throw refusal
   if (!isAtomic) return applyStepByStep(draft, (statements[0] as Statement).source, file)
-  if (statements.some(({ parsed }) => parsed.tree.kind === 'ddl')) await waitForBroadcasts(draft)
-  if (altered) await repairCopies(draft, altered)
+  if (statements.some(({ parsed }) => parsed?.tree.kind === 'ddl')) await waitForBroadcasts(draft)
+  if (altered && !history) await repairCopies(draft, altered)
   for (const { source, parsed } of statements) {
-    if (parsed.tree.kind === 'ddl') await applyInTransaction(draft, source)
+    if (parsed === undefined) await sendToHistory(draft, { text: source.text, values: [] })
+    else if (parsed.tree.kind === 'ddl') await applyInTransaction(draft, source)
     else if (parsed.tree.kind === 'setting') {
       // SET CONSTRAINTS has no value that could be read, and ends with the transaction.
       const isStep = source.tokens[1]?.key === 'constraints'
@@ -142,7 +172,7 @@ async function skipPart(
   { statements }: Part,
 ): Promise<undefined> {
   for (const { parsed } of statements)
-    if (parsed.tree.kind === 'setting') for (const shard of shards) await ask(shard, parsed.text)
+    if (parsed?.tree.kind === 'setting') for (const shard of shards) await ask(shard, parsed.text)
 }
 
 async function countApplied({ unfinished, members }: JournalState, key: string): Promise<number> {
@@ -186,9 +216,11 @@ async function applyParts(
   shards: readonly ConnectedShard[],
   parts: readonly Part[],
   key: string,
-  { id, settings = noSettings }: Options,
+  { id, settings = noSettings, mayBeginHistory }: Options,
 ): Promise<void> {
-  const trees = parts.flatMap(({ statements }) => statements.map(({ parsed }) => parsed.tree))
+  const trees = parts.flatMap(({ statements }) =>
+    statements.flatMap(({ parsed }) => parsed?.tree ?? []),
+  )
   const assigned = [
     ...settings.keys(),
     ...trees.flatMap((tree) => (tree.kind === 'setting' ? tree.names : [])),
@@ -196,6 +228,8 @@ async function applyParts(
   const applied = await exclusively(set, shards, true, (state) => countApplied(state, key))
   // A text without an id can run again. Its count keeps growing, so that concurrent callers agree on what is done.
   const first = id !== undefined ? 0 : applied - (applied % parts.length)
+  const refusal = findRefusal(id === undefined ? parts : parts.slice(applied))
+  if (refusal && !(await isBuilding(set, true))) throw refusal
   if (parts.length === 0)
     await whenUpToDate(set, shards, { isAtomic: true }, (state) => openDraft(set, state))
   for (const [at, part] of parts.entries()) {
@@ -203,7 +237,7 @@ async function applyParts(
     const change = await whenUpToDate(set, shards, { ...part, key }, async (state) =>
       (await countApplied(state, key)) >= file.parts
         ? skipPart(shards, part)
-        : applyPart(await openDraft(set, state), part, file, assigned),
+        : applyPart(await openDraft(set, state, mayBeginHistory), part, file, assigned),
     ).catch((error: unknown) => {
       throw at > 0 && outcomeOf(typedError(error)) !== 'unknown' ? unfinishedError(error) : error
     })
@@ -258,8 +292,8 @@ async function createSchemaIn(
       let hasApplied = false
       try {
         for (const { source, parsed } of parts.flatMap(({ statements }) => statements)) {
-          if (parsed.tree.kind === 'setting') await ask(shard, parsed.text)
-          const expanded = parsed.tree.kind === 'ddl' ? await expand(set, shard, source) : []
+          if (parsed?.tree.kind === 'setting') await ask(shard, parsed.text)
+          const expanded = parsed?.tree.kind === 'ddl' ? await expand(set, shard, source) : []
           for (const { text } of expanded.filter(({ on }) => on !== 'default')) {
             await ask(shard, text)
             hasApplied = true
@@ -282,6 +316,7 @@ export async function migrate(set: ShardSet, text: string, options: Options = {}
   const parts = await abortable(set, signal, () => splitIntoParts(set, text))
   if (database !== undefined) return createSchemaIn(set, database, parts, signal)
   const { high, low } = textHash()(id === undefined ? `text ${text}` : `id ${id}`)
+  await abortable(set, signal, () => settleHistory(set, signal))
   await withMigrationConnections(set, options, async (shards) => {
     await requireDefaultQuoting(shards)
     if (discardUnfinished) await exclusively(set, shards, true, discard)

@@ -4,18 +4,21 @@
  */
 
 import { StoreBusyError } from '../../errors.ts'
+import { postgresProbe } from '../../primitives/join/open-check.ts'
 import { clearGuardSql } from '../guard/settings.ts'
 import { findMap, migratingNodes } from '../map/shard-map.ts'
 import { inTransaction, requireWritable, sendUnsharded } from '../pool/access/access.ts'
 import type { PoolContext } from '../pool/context.ts'
 import { databaseError, unknownCommitError } from '../pool/errors.ts'
 import type { LocalTransaction } from '../pool/local-transaction.ts'
+import { factsOf } from '../pool/statement-facts.ts'
 import type { PoolTransaction, SessionState } from '../pool/transaction.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { loadLexer } from '../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
+import { descendants } from '../sql/syntax/walk.ts'
 import { repairCopies, waitForBroadcasts } from './broadcast.ts'
 import {
   connectedShard,
@@ -26,7 +29,10 @@ import {
 } from './connections.ts'
 import { executeData } from './data.ts'
 import { checkDefaultOnly } from './ddl/default-only.ts'
-import { type Draft, openDraft, prepareCommit } from './draft.ts'
+import { type Draft, openDraft, openHistory, prepareCommit } from './draft.ts'
+import { settleHistory } from './history/end.ts'
+import { isBuilding, isShared, wordsIn } from './history/state.ts'
+import { isDataVerb, sendToHistory } from './history/statements.ts'
 import { migrate, refreshGuard } from './migrate.ts'
 import {
   commitInOrder,
@@ -56,6 +62,7 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   const hasOwnLevel = transaction.characteristics.isolation?.toLowerCase() !== 'read committed'
   await ensureJournal(set)
   await recover(set, await peekJournal(set), session.signal)
+  await settleHistory(set, session.signal)
   for (const shard of sortedShards(set)) {
     const local = await transaction.localOf(shard)
     const lock = (tx: unknown) =>
@@ -71,7 +78,7 @@ async function beginDraft(transaction: PoolTransaction): Promise<Draft> {
   const state = await readJournal(set, shards)
   if (state.missing)
     throw new StoreBusyError('another migration has just been interrupted; try again')
-  const draft = await openDraft(set, state)
+  const draft = await openDraft(set, state, context.forMigrations)
   draft.settings = journalSettings(progress.settings)
   if (progress.broadcast) await repairCopies(draft)
   delete progress.broadcast
@@ -157,8 +164,54 @@ export function executeInMigration(
   return inDraft(session, (draft) => executeData(draft, statement, request))
 }
 
+/** A runner must not start the shards in the middle of its history, when the tables happen to exist. */
+const isInHistory = async ({ set, open, forMigrations }: PoolContext): Promise<boolean> =>
+  !open.current && (await isBuilding(set, forMigrations))
+
+/** Locks and settings belong to the session. A call that only the pool refuses, such as `setval()`, does not. */
+function isAboutSession(statement: ParsedStatement): boolean {
+  try {
+    const { effect, tables } = factsOf(statement)
+    return effect !== undefined && tables.length === 0
+  } catch {
+    return false
+  }
+}
+
+/** @returns `undefined` if the statement is not a query or write of the history. */
+export async function executeInHistory(
+  session: SessionState,
+  statement: ParsedStatement,
+  request: SqlRequest,
+): Promise<SqlResult | undefined> {
+  const { context, transaction } = session
+  const { set } = context
+  const { tree } = statement
+  if (tree.kind === 'transaction' || tree.kind === 'setting' || statement.text === postgresProbe)
+    return undefined
+  if (('keyword' in tree && !isDataVerb(set, tree.keyword)) || isAboutSession(statement))
+    return undefined
+  const draft = transaction?.progress.migration?.draft
+  if (draft ? !openHistory(draft) : !(await isInHistory(context))) return undefined
+  const nodes = descendants(tree)
+  const isOwn = !wordsIn(statement.text).some(
+    (word) => isShared(set, word.toLowerCase()) || isShared(set, word),
+  )
+  // The runner's own tables need no lock.
+  if (!draft && isOwn && set.defaultDatabase !== undefined)
+    return sendUnsharded(
+      session,
+      request,
+      tree.kind !== 'select' || nodes.some((node) => 'returning' in node),
+    )
+  return inDraft(session, async (draft) => {
+    if (openHistory(draft)) return sendToHistory(draft, { ...request, text: statement.text }, tree)
+    throw new StoreBusyError('the shards have just been started; try again')
+  })
+}
+
 /** A runner's own tables need no lock, and no other database. */
-function isUnsharded(session: SessionState, ddl: TokenizedStatement): Promise<boolean> | boolean {
+async function isUnsharded(session: SessionState, ddl: TokenizedStatement): Promise<boolean> {
   const { set, home, engine } = session.context
   const isConcurrent = engine === 'postgres' && !isTransactional(set, ddl)
   if (isConcurrent && session.transaction)
@@ -169,6 +222,7 @@ function isUnsharded(session: SessionState, ddl: TokenizedStatement): Promise<bo
     )
   if (isConcurrent || session.transaction?.progress.migration || set.defaultDatabase === undefined)
     return false
+  if (await isInHistory(session.context)) return false
   return inTransaction(session, async (transaction) => {
     const shard = connected(await transaction.localOf(home))
     await requireDefaultQuoting([shard])
@@ -200,7 +254,8 @@ export async function applyDdl(session: SessionState, text: string): Promise<voi
         await waitForBroadcasts(draft)
         await applyInTransaction(draft, ddl)
       })
-    else await migrate(context.set, text, { signal, settings })
+    else
+      await migrate(context.set, text, { signal, settings, mayBeginHistory: context.forMigrations })
   } finally {
     if (!session.transaction?.progress.migration) invalidateCatalog(context)
   }

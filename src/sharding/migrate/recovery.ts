@@ -27,6 +27,7 @@ import {
   type Change,
   deletePending,
   findRecord,
+  type History,
   readRecord,
   recordApplied,
   type Step,
@@ -34,12 +35,13 @@ import {
   writeRecord,
 } from './journal.ts'
 import { dropInvalidIndex, existingTables, fingerprint } from './schema.ts'
-import { sendStep } from './settings.ts'
+import { withStepSettings } from './settings.ts'
 
 export interface JournalState<Member extends Shard = ConnectedShard> {
   readonly position: number
   readonly isEmpty: boolean
-  /** The default database first. Without the empty ones whose tables the journal cannot create. */
+  readonly history: History | undefined
+  /** The default database first, or that of the history. Without the empty ones whose tables the journal cannot create. */
   readonly members: readonly Member[]
   /** The change that was interrupted. */
   readonly unfinished: Change | undefined
@@ -69,12 +71,20 @@ export async function readJournal<Member extends Shard>(
     else if ((await findRecord(shards, 'log 1'))?.isFromEmpty) positions.set(shard, 0)
     else if (isEmpty || shard.name === set.defaultDatabase) positions.set(shard, position)
   }
-  const isDefault = ({ name }: Shard) => Number(name === set.defaultDatabase)
+  const history = (await findRecord(shards, `log ${position}`))?.history
+  const home = history && !history.isEnded ? history.home : set.defaultDatabase
+  const isDefault = ({ name }: Shard) => Number(name === home)
   const members = [...positions.keys()].sort((one, other) => isDefault(other) - isDefault(one))
   const isUnfinished = [...positions].some(
     ([{ name }, at]) => pending?.databases.includes(name) && at < pending.position,
   )
-  const state = { position, isEmpty, members, unfinished: isUnfinished ? pending : undefined }
+  const state = {
+    position,
+    isEmpty,
+    history,
+    members,
+    unfinished: isUnfinished ? pending : undefined,
+  }
   const oldest = Math.min(...positions.values())
   const behind = members.filter((shard) => positions.get(shard) === oldest)
   const change =
@@ -105,6 +115,21 @@ export function reportProgress(
 export const wasRejected = (error: unknown): boolean =>
   !isHoldfastError(error) && !isConnectionLost(error)
 
+export async function sendStep(
+  shard: ConnectedShard,
+  { text, values = [], isOptional }: Step,
+  { history, isAtomic }: Pick<Change, 'history' | 'isAtomic'>,
+): Promise<void> {
+  const mayFail = isOptional && shard.name !== history?.home
+  const needsSavepoint = mayFail && isAtomic && shard.dialect.name === 'postgres'
+  if (needsSavepoint) await ask(shard, 'SAVEPOINT holdfast_optional')
+  await shard.send({ text, values }).catch(async (error: unknown) => {
+    if (!mayFail || outcomeOf(typedError(error)) !== 'invalid') throw error
+    if (needsSavepoint) await ask(shard, 'ROLLBACK TO SAVEPOINT holdfast_optional')
+  })
+  if (needsSavepoint) await ask(shard, 'RELEASE SAVEPOINT holdfast_optional')
+}
+
 /** Continues where this database has stopped. */
 export async function applyChange(
   set: ShardSet,
@@ -121,10 +146,12 @@ export async function applyChange(
       await dropInvalidIndex(shard, step)
       await writeRecord(shard, 'head', { ...head, before })
     }
-    await sendStep(shard, step).catch(async (error: unknown) => {
-      if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
-      throw error
-    })
+    await withStepSettings(shard, step, () => sendStep(shard, step, change)).catch(
+      async (error: unknown) => {
+        if (!change.isAtomic && wasRejected(error)) await writeRecord(shard, 'head', head)
+        throw error
+      },
+    )
     reportProgress(set, shard, step, at + 1, steps.length)
   }
   await recordApplied(shard, change)

@@ -30,12 +30,25 @@ export async function readJournalSettings(
   return [...values].filter(([, value]) => engine === 'mysql' || !value.startsWith('NULL'))
 }
 
-/** After a failure, close the connection. */
-export async function sendStep(
+/** @returns a function that restores the settings. */
+export async function useSettings(
   shard: ConnectedShard,
-  { text, values = [], settings = [] }: Step,
-): Promise<void> {
+  settings: Settings,
+): Promise<() => Promise<unknown>> {
   const options = { isAutocommit: false }
+  const restore = await shard.use(
+    (tx) => applySettings(engineOfShard(shard), tx, settings),
+    options,
+  )
+  return () => shard.use(restore, options)
+}
+
+/** After a failure, close the connection. */
+export async function withStepSettings(
+  shard: ConnectedShard,
+  { settings = [] }: Step,
+  send: () => Promise<unknown>,
+): Promise<void> {
   // A literal lacks the collation of a user variable, so one that has the value already stays as it is.
   const present = new Map(
     await readJournalSettings(
@@ -44,10 +57,7 @@ export async function sendStep(
     ),
   )
   const differing = [...new Map(settings)].filter(([name, value]) => present.get(name) !== value)
-  const restore = await shard.use(
-    (tx) => applySettings(engineOfShard(shard), tx, new Map(differing)),
-    options,
-  )
-  await shard.send({ text, values })
-  await shard.use(restore, options)
+  const restore = await useSettings(shard, new Map(differing))
+  await send()
+  await restore()
 }

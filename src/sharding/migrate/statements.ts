@@ -14,10 +14,11 @@ import { checkDefaultOnly } from './ddl/default-only.ts'
 import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
 import { checkKeyColumns } from './ddl/key-columns.ts'
-import { type Draft, recordPending, requireDefaultDatabase } from './draft.ts'
+import { type Draft, openHistory, recordPending, requireDefaultDatabase } from './draft.ts'
+import { planInHistory } from './history/statements.ts'
 import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
 import { logicalName } from './names.ts'
-import { applyChange, reportProgress, unfinishedError, wasRejected } from './recovery.ts'
+import { applyChange, reportProgress, sendStep, unfinishedError, wasRejected } from './recovery.ts'
 import { dropInvalidIndex, readDdlContext } from './schema.ts'
 
 const hasKeyword = ({ tokens }: TokenizedStatement, keyword: string) =>
@@ -58,6 +59,9 @@ export async function expand(
 
 async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
   const { set, home } = draft
+  const history = openHistory(draft)
+  const unchanged = history && (await planInHistory(draft, history, ddl))
+  if (unchanged) return unchanged
   const sql = new TokenCursor(ddl, engineOf(set))
   const expanded = await expand(set, home, ddl)
   // ORMs send these two at each start, and no table depends on them yet.
@@ -102,13 +106,13 @@ async function repeatingColumns(
 export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement): Promise<void> {
   const planned = await plan(draft, ddl)
   const repeating = await repeatingColumns(draft, ddl)
-  const altered = alteredCopies(draft.set, ddl)
+  const altered = openHistory(draft) ? [] : alteredCopies(draft.set, ddl)
   if (altered.length > 0) await completeCopies(draft)
   draft.router = undefined
   for (const shard of draft.members) {
     const steps = stepsFor(planned, shard)
     for (const [at, step] of steps.entries()) {
-      await shard.send({ text: step.text, values: [] })
+      await sendStep(shard, step, { history: draft.history, isAtomic: true })
       reportProgress(draft.set, shard, step, at + 1, steps.length)
     }
   }
@@ -130,7 +134,8 @@ export async function applyStepByStep(
 ): Promise<Change> {
   const { set, home, steps } = draft
   steps.push(...(await plan(draft, ddl)))
-  if (engineOf(set) === 'mysql' && alteredCopies(set, ddl).length > 0) await compareNewTables(draft)
+  if (engineOf(set) === 'mysql' && !openHistory(draft) && alteredCopies(set, ddl).length > 0)
+    await compareNewTables(draft)
   let isUndone = false
   try {
     const change = await recordPending(draft, false, file)

@@ -5,7 +5,7 @@
 import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '../../errors.ts'
 import { postgresProbe } from '../../primitives/join/open-check.ts'
 import { introspect, readsOnlyCatalog } from '../migrate/introspection.ts'
-import { completeCommit, executeInMigration } from '../migrate/pool.ts'
+import { completeCommit, executeInHistory, executeInMigration } from '../migrate/pool.ts'
 import { executeStatement } from '../routing/execute.ts'
 import { noSettings } from '../sql/pool/settings.ts'
 import type { PoolSession, SqlRequest, SqlResult } from '../sql/pool/types.ts'
@@ -156,8 +156,22 @@ function executeOne(
   statement: ParsedStatement,
   request: SqlRequest,
 ): Promise<SqlResult> | SqlResult {
-  const { tree, text } = statement
+  const { tree } = statement
+  const { forMigrations, open } = session.context
   if (tree.kind !== 'transaction' || !/^(commit|rollback)/.test(tree.action)) requireUsable(session)
+  if (!forMigrations || open.current || readsOnlyCatalog(statement, session.context))
+    return executeByKind(session, statement, request)
+  return executeInHistory(session, statement, request).then(
+    (result) => result ?? executeByKind(session, statement, request),
+  )
+}
+
+function executeByKind(
+  session: SessionState,
+  statement: ParsedStatement,
+  request: SqlRequest,
+): Promise<SqlResult> | SqlResult {
+  const { tree, text } = statement
   switch (tree.kind) {
     case 'transaction':
       return executeControl(session, tree)

@@ -11,6 +11,8 @@ export async function openFavorites(engine, url, isStarted = true) {
     ALTER TABLE users ADD favorite int DEFAULT 1, ADD FOREIGN KEY (favorite) REFERENCES products (id) ON DELETE CASCADE`)
   // Without a started node, nothing completes copies in the background.
   if (isStarted) await node.start().then(() => node.stop())
+  // This too moves the rows of the first migration to their databases.
+  else await shop.each(() => {})
   const ids = async (name, table) =>
     (await rowsOf(real[name], `SELECT id FROM ${table} ORDER BY id`)).map(({ id }) => id)
   async function expectRows(products, users = range(8)) {

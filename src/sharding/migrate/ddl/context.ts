@@ -4,7 +4,13 @@ import type { Dialect } from '../../database/dialects.ts'
 import type { Definition } from '../../definition.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
-import { isName, type TokenCursor, type TokenizedStatement } from '../../sql/syntax/tokens.ts'
+import {
+  isName,
+  keywords,
+  type Token,
+  type TokenCursor,
+  type TokenizedStatement,
+} from '../../sql/syntax/tokens.ts'
 import type { Edit, Identifier, Span } from '../../sql/syntax/tree.ts'
 
 /** An index, constraint, trigger, sequence or partition of a table. `any sequence` also lists those that no table owns. */
@@ -20,6 +26,8 @@ export interface DdlContext {
   /** The names that the schema of the sharded tables has in the databases. */
   readonly schemas: readonly string[]
   readonly objects: readonly SchemaObject[]
+  /** The statement belongs to the history, of which only the result is checked. */
+  readonly isHistory?: true
 }
 
 export interface PhysicalDdl {
@@ -88,6 +96,28 @@ export function mentionedTables({ definition }: DdlContext, sql: TokenCursor): s
     .filter((token, at) => isName(token) && sql.peek(at - 1).key !== 'as')
     .map(({ value }) => value)
     .filter((name) => definition.logicalTables.has(name) || definition.tables.has(name))
+}
+
+const beforeTable = keywords('from join into update using table only')
+
+/**
+ * The history keeps all rows of a table in its first table shard. These edits name that one in a query or write.
+ * @param offsets of further names that are known to be tables.
+ */
+export function firstTableEdits(
+  { definition, dialect }: Pick<DdlContext, 'definition' | 'dialect'>,
+  tokens: readonly Token[],
+  offsets: readonly (number | undefined)[] = [],
+): Edit[] {
+  return tokens.flatMap((token, at) => {
+    const first = isName(token) ? definition.tableShards.get(token.value)?.names[0] : undefined
+    const before = tokens[at - (tokens[at - 1]?.key === '.' ? 3 : 1)]?.key ?? ''
+    const isTable =
+      beforeTable.has(before) || tokens[at + 1]?.key === '.' || offsets.includes(token.start)
+    return first && isTable
+      ? { start: token.start, end: token.end, text: dialect.quote(first) }
+      : []
+  })
 }
 
 export function edited(sql: TokenCursor, edits: readonly Edit[] = []): string {

@@ -213,6 +213,7 @@ function requireNoTable(context: DdlContext, sql: TokenCursor, kind: string): vo
 export function expandDdl(context: DdlContext, sql: TokenCursor): PhysicalDdl[] {
   const verb = sql.next().key
   if (verb === 'grant' || verb === 'revoke') return expandGrant(context, sql)
+  if (context.isHistory && sql.isPostgres) sql.skipAny('global', 'local', 'temp', 'temporary')
   const kind = verb === 'truncate' && !sql.at('table') ? 'table' : readObjectKind(sql)
   sql.take('concurrently')
   skipIfExists(sql)

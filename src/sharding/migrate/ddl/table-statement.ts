@@ -1,12 +1,13 @@
 /** Repeats a statement about one table for each of its physical tables. */
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { isName, type Token, type TokenCursor } from '../../sql/syntax/tokens.ts'
-import type { Identifier, Span } from '../../sql/syntax/tree.ts'
+import type { Edit, Identifier, Span } from '../../sql/syntax/tree.ts'
 import { physicalName } from '../names.ts'
 import { columnId } from './columns.ts'
 import {
   type DdlContext,
   edited,
+  firstTableEdits,
   isSplit,
   mentionedTables,
   type NamedTable,
@@ -25,6 +26,8 @@ export class TableStatement {
   readonly #names = new Map<Span, readonly string[]>()
   /** The columns of the definition that is being read. */
   #columns: readonly string[] = []
+  /** Those that are the same for each physical table. */
+  #edits: readonly Edit[] = []
 
   constructor(context: DdlContext, sql: TokenCursor, table: NamedTable) {
     this.#context = context
@@ -95,7 +98,7 @@ export class TableStatement {
       return {
         on,
         table,
-        text: edited(this.#sql, edits),
+        text: edited(this.#sql, [...edits, ...this.#edits]),
         index: index && this.#names.get(index)?.[at],
       }
     })
@@ -153,11 +156,15 @@ export class TableStatement {
   }
 
   #readQuery(): void {
-    if (this.#table.kind !== 'unsharded' || mentionedTables(this.#context, this.#sql).length > 0)
+    const { isHistory } = this.#context
+    const isCopy = !isHistory && mentionedTables(this.#context, this.#sql).length > 0
+    if (this.#table.kind !== 'unsharded' || isCopy)
       throw unsupportedSql(
         `The rows for ${this.#table.name} would have to move between databases`,
         'Create the table first, and then insert them',
       )
+    if (isHistory)
+      this.#edits = firstTableEdits(this.#context, this.#sql.tokens.slice(this.#sql.position))
     this.#sql.position = this.#sql.tokens.length
   }
 
@@ -172,8 +179,9 @@ export class TableStatement {
   #readReference(): void {
     const sql = this.#sql
     const parent = readTable(this.#context, sql)
-    requireLocalReference(this.#context, this.#table, parent)
     this.#nameTable(parent)
+    if (this.#context.isHistory) return
+    requireLocalReference(this.#context, this.#table, parent)
     const [from, to] = [this.#table, parent].map(({ name }) =>
       this.#context.definition.tableShards.get(name),
     )
@@ -230,7 +238,7 @@ export class TableStatement {
     const column = sql.next().value
     const keys = [...(logicalTables.get(name) ?? []), ...(tableShards.get(name)?.keys ?? [])]
     const key = keys.find((one) => columnId(sql, one) === columnId(sql, column))
-    if (kind !== 'sharded' || key === undefined) return
+    if (kind !== 'sharded' || key === undefined || this.#context.isHistory) return
     if (action === 'alter' && computesValues(sql, key))
       throw keyChangeError(name, key, 'USING may only cast it')
     // MODIFY stores the name as it is written.

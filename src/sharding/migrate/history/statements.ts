@@ -1,0 +1,161 @@
+/** The statements of the history. They change only where table shards need their physical names. */
+import type { ShardSet } from '../../map/shard-map.ts'
+import { textLiteral } from '../../resharding/rows/row-sql.ts'
+import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
+import { loadLexer } from '../../sql/syntax/parser.ts'
+import { render } from '../../sql/syntax/render.ts'
+import {
+  isName,
+  keywords,
+  type Token,
+  TokenCursor,
+  type TokenizedStatement,
+} from '../../sql/syntax/tokens.ts'
+import type { SqlStatement } from '../../sql/syntax/tree.ts'
+import { descendants } from '../../sql/syntax/walk.ts'
+import { engineOf } from '../connections.ts'
+import { type DdlContext, edited, firstTableEdits, type PhysicalDdl } from '../ddl/context.ts'
+import { expandDoBlock } from '../ddl/do-block.ts'
+import { expandDdl } from '../ddl/expand.ts'
+import type { Draft } from '../draft.ts'
+import type { History, Step } from '../journal.ts'
+import { readDdlContext } from '../schema.ts'
+import { isShared, readRelations, wordsIn } from './state.ts'
+
+const schemaVerbs = keywords('create alter drop comment grant revoke execute')
+const writeVerbs = keywords('insert merge select execute perform call')
+const dataVerbs = {
+  postgres: keywords('select with insert update delete merge call lock analyze refresh'),
+  mysql: keywords('select with insert replace update delete'),
+}
+
+/** Whether a statement that has no route on shards can run in the history, inside its transaction. */
+export const isDataVerb = (set: ShardSet, verb = ''): boolean =>
+  dataVerbs[engineOf(set)].has(verb.toLowerCase())
+
+/** @param tree if the parser understands the statement. */
+export async function sendToHistory(
+  { set, home }: Draft,
+  request: SqlRequest,
+  tree?: SqlStatement,
+): Promise<SqlResult> {
+  if (set.tableShards.size === 0) return home.send(request)
+  const tokens = (await loadLexer(engineOf(set))).scan(request.text)
+  const named = (tree ? descendants(tree) : []).flatMap((node) =>
+    node.kind === 'table' ? [node.name.start, node.alias?.start] : [],
+  )
+  const edits = firstTableEdits({ definition: set, dialect: home.dialect }, tokens, named)
+  return home.send({ ...request, text: render({ ...request, parameters: [] }, [], edits).text })
+}
+
+/** To the expansion, only tables with table shards differ from those of one database. */
+function historyContext(context: DdlContext): DdlContext {
+  const { tableShards } = context.definition
+  const split = [...tableShards.values()]
+  const definition = {
+    ...context.definition,
+    logicalTables: new Map(split.map(({ table }) => [table, []])),
+    tables: new Map(split.flatMap(({ names }) => names.map((name) => [name, []] as const))),
+    broadcast: [],
+  }
+  return { ...context, definition, isHistory: true }
+}
+
+/** Also the words in the body of a DO block, and in its dynamic SQL. */
+function wordsOf({ tokens }: TokenizedStatement): string[] {
+  if (tokens[0]?.key !== 'do') return tokens.filter(isName).map(({ value }) => value)
+  return tokens.flatMap(({ value }) => wordsIn(value)).flatMap((word) => [word, word.toLowerCase()])
+}
+
+/** A block that only reads and writes rows runs in one database. */
+async function expandBlock(
+  context: DdlContext,
+  sql: TokenCursor,
+  words: readonly string[],
+): Promise<{ expanded: PhysicalDdl[]; isData: boolean }> {
+  const isData = !words.some((word) => schemaVerbs.has(word))
+  if (!words.some((word) => context.definition.tableShards.has(word)))
+    return { isData, expanded: [{ on: 'default', text: edited(sql) }] }
+  const lexer = await loadLexer('postgres')
+  if (!isData) return { isData, expanded: expandDoBlock(context, sql, lexer) }
+  const { value: text, start, end } = sql.tokens.find(({ type }) => type === 'string') as Token
+  const body = render({ text, parameters: [] }, [], firstTableEdits(context, lexer.scan(text)))
+  const edit = { start, end, text: textLiteral(context.dialect, body.text) }
+  return { isData, expanded: [{ on: 'default', text: edited(sql, [edit]) }] }
+}
+
+/** DO blocks and CREATE TABLE AS can write rows. Only those of the first database count. */
+function emptyingSql(
+  { set, home: { dialect } }: Draft,
+  { names }: History,
+  table: string | undefined,
+): string {
+  if (table !== undefined) return `DELETE FROM ${dialect.quote(table)}`
+  const all = [...names, ...set.tables.keys(), ...set.broadcast]
+  const body = `BEGIN EXECUTE coalesce((SELECT 'TRUNCATE ' || string_agg(oid::regclass::text, ', ') FROM pg_class
+    WHERE relkind IN ('r', 'p') AND pg_table_is_visible(oid) AND relname = ANY (ARRAY[${all.map((name) => textLiteral(dialect, name))}])), '');
+    END`
+  return `DO ${textLiteral(dialect, body)}`
+}
+
+/**
+ * Also notes the names that the statement may create.
+ * @returns `undefined` if it names a table that the history has not created. Such a table can be missing in the other
+ * databases, or have rows there, so the statement follows the usual rules.
+ */
+export async function planInHistory(
+  draft: Draft,
+  history: History,
+  ddl: TokenizedStatement,
+): Promise<Step[] | undefined> {
+  const { set, home, members, settings } = draft
+  const context = historyContext(await readDdlContext(set, home))
+  const sql = new TokenCursor(ddl, engineOf(set))
+  const words = wordsOf(ddl)
+  const isBlock = sql.at('do')
+  const { expanded, isData } = isBlock
+    ? await expandBlock(context, sql, words)
+    : { expanded: expandDdl(context, sql), isData: false }
+  if (isData) return expanded.map(({ text }) => ({ text, settings, only: home.name }))
+
+  const { table } = expanded[0] ?? {}
+  const named = table === undefined ? words : [...words, table]
+  const relations = (await Promise.all(members.map(readRelations))).flat()
+  const existing = new Set(relations.map(({ name }) => name))
+  const created = history.names.filter((name) => existing.has(name))
+  const isForeign = (name: string): boolean =>
+    existing.has(name) && !created.includes(name) && !isShared(set, name)
+  const isElsewhere = ddl.tokens.some(
+    ({ value }, at) =>
+      value === table &&
+      ddl.tokens[at - 1]?.key === '.' &&
+      !context.schemas.includes(ddl.tokens[at - 2]?.value ?? ''),
+  )
+  const hasTables = isBlock || expanded.some(({ on }) => on === 'default')
+  if (hasTables && (isElsewhere || named.some(isForeign))) return undefined
+
+  const added = words.filter((word) => !existing.has(word) && !isShared(set, word))
+  draft.history = { ...history, names: [...new Set([...created, ...added])] }
+  const isNeeded = named.some((name) => isShared(set, name))
+  const steps = expanded
+    .filter(({ on }) => on !== 'others' || !expanded.some((one) => one.on === 'default'))
+    .map(
+      ({ on, text, table, index }): Step => ({
+        text,
+        table,
+        index,
+        settings,
+        except: on === 'others' ? home.name : undefined,
+        isOptional: (on === 'default' && !isNeeded) || undefined,
+      }),
+    )
+  const mayWrite = isBlock
+    ? words.some((word) => writeVerbs.has(word))
+    : ddl.tokens[0]?.key === 'create' &&
+      table !== undefined &&
+      !existing.has(table) &&
+      ddl.tokens.some(({ key }) => key === 'select' || key === 'values')
+  if (!mayWrite) return steps
+  const text = emptyingSql(draft, draft.history, isBlock ? undefined : table)
+  return [...steps, { text, except: home.name, isOptional: true }]
+}
