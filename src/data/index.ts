@@ -32,6 +32,7 @@ export {
   type ShardsOptions,
   shards,
 } from '../sharding/shards.ts'
+export type { DataFinding } from '../sharding/verify/finding.ts'
 export {
   type AuditEntry,
   type AuditLog,

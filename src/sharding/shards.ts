@@ -51,6 +51,8 @@ import { requireDatabases, requireMoverDatabases, serversOf } from './reads/data
 import { createReshardingPart, type Resharding } from './resharding/resharding.ts'
 import type { SqlPool } from './sql/pool/pool.ts'
 import { publishShards } from './status/publish.ts'
+import type { DataFinding } from './verify/finding.ts'
+import { verifyMethod } from './verify/verify.ts'
 
 export interface ShardsOptions<Tx> {
   /**
@@ -161,6 +163,13 @@ export interface Shards<Tx> extends ShardMigrations<Tx> {
    * @throws {UnavailableError} a database failed.
    */
   check(options?: Waiting): Promise<readonly SchemaFinding[]>
+  /**
+   * Reads all rows, a page at a time, and reports unequal copies of broadcast tables, rows in the wrong database or table shard,
+   * and values that repeat across shards in primary keys and unique indexes. It changes nothing, and can run beside writes.
+   * @throws {StoreBusyError} during a resharding. @throws {UnavailableError} a database cannot be read.
+   * @throws {ConfigurationError} row security hides rows from the role of `moverDatabases`, or else of `databases`.
+   */
+  verify(options?: Waiting): Promise<readonly DataFinding[]>
   /**
    * Moves buckets between databases online, and splits ranges. It compares counts and checksums before it deletes a row,
    * and refuses a schema that it cannot move safely.
@@ -280,6 +289,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   const methods: Shards<Tx> = {
     resharding,
     ...migrationMethods<Tx>(set, open, call),
+    verify: verifyMethod(set, open, call, stopping),
     pool: (options) => asView(createShardPool<Tx>(set, open, options)),
     shard(key) {
       canonicalKey(key, anyText)

@@ -49,7 +49,11 @@ export function visibleSql(plan: Plan, table: string, view: ShardView): string {
 }
 
 /** A condition that a stored row conflicts with the entry. */
-export function matchSql({ quote }: Schema, index: UniqueIndex, { values }: Entry): Parts {
+export function matchSql(
+  { quote }: Pick<Schema, 'quote'>,
+  index: Pick<UniqueIndex, 'elements' | 'condition'>,
+  { values }: Pick<Entry, 'values'>,
+): Parts {
   const tests = index.elements.map(({ sql, operator, prefix }, at): Parts => {
     const value = values[at]
     if (!value || value.isNull) return [`(${sql}) IS NULL`]

@@ -84,6 +84,12 @@ export function rowsSql(
   return [...separated(selects, ' UNION ALL '), ` LIMIT ${rows.length}`]
 }
 
+/** An output that `evaluatedValue` turns into a literal of the expression's own type. */
+export const literalOutputSql = (isPostgres: boolean, sql: string): string =>
+  isPostgres
+    ? `format('%L::%s', ${sql}, format_type(pg_typeof(${sql}), -1))`
+    : `CONCAT(CHARSET(${sql}), ' ', COLLATION(CONCAT(${sql})), ' ', HEX(CONCAT(${sql})))`
+
 function evaluationSql(schema: Schema, index: UniqueIndex, rows: readonly PlacedValues[]): Parts {
   const { inputs, generated, elements } = index
   const names = inputs.map(({ name }) => schema.quote(name))
@@ -108,10 +114,9 @@ function evaluationSql(schema: Schema, index: UniqueIndex, rows: readonly Placed
   }
   const condition = index.condition?.sql ?? 'true'
   // Postgres may compute an output before the condition, and an expression may fail for a row that is not in the index.
-  const outputs = elements.map(({ sql }, at) =>
-    schema.isPostgres
-      ? `CASE WHEN ${condition} THEN format('%L::%s', ${sql}, format_type(pg_typeof(${sql}), -1)) END AS holdfast_${at}`
-      : `CONCAT(CHARSET(${sql}), ' ', COLLATION(CONCAT(${sql})), ' ', HEX(CONCAT(${sql}))) AS holdfast_${at}`,
+  const outputs = elements.map(
+    ({ sql }, at) =>
+      `CASE WHEN ${condition} THEN ${literalOutputSql(schema.isPostgres, sql)} END AS holdfast_${at}`,
   )
   return [
     `SELECT CONCAT(holdfast_at), ${outputs} FROM (`,
@@ -130,7 +135,7 @@ function mysqlLiteral(output: string): string {
   return `(_${charset} X'${hex}' COLLATE ${collation})`
 }
 
-function evaluatedValue({ isPostgres }: Schema, output: string | null): Value {
+export function evaluatedValue(isPostgres: boolean, output: string | null): Value {
   const text = isPostgres || output === null ? (output ?? 'NULL') : mysqlLiteral(output)
   return { sql: [text], isNull: text.startsWith('NULL'), text }
 }
@@ -157,7 +162,7 @@ export async function entriesOf(
       for (const [at, ...outputs] of results)
         found.set(
           batch[Number(at)],
-          outputs.map((output) => evaluatedValue(schema, output)),
+          outputs.map((output) => evaluatedValue(schema.isPostgres, output)),
         )
     }
   }
