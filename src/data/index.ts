@@ -24,6 +24,12 @@ export {
   type SplitPoolOptions,
 } from '../sharding/read-write-split/read-write-split.ts'
 export type { Resharding, ReshardingInput } from '../sharding/resharding/resharding.ts'
+export type {
+  ExplainOptions,
+  PlannedStatement,
+  PlanStep,
+  StatementPlan,
+} from '../sharding/routing/explain/types.ts'
 export {
   type ShardDatabase,
   type ShardedSelect,

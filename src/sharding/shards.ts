@@ -42,13 +42,14 @@ import { tableName } from './map/table-shards.ts'
 import { endCompleteHistory } from './migrate/history/end.ts'
 import { migrationMethods } from './migrate/methods.ts'
 import type { ShardMigrations } from './migrate/types.ts'
-import { createShardPool, type ShardPoolOptions } from './pool/pool.ts'
+import { createShardPool, explainMethod, type ShardPoolOptions } from './pool/pool.ts'
 import { loadBuilder } from './query/builder.ts'
 import { createScatterGather, type Query } from './query/scatter-gather.ts'
 import type { ReadWriteSplit } from './read-write-split/read-write-split.ts'
 import { abortable } from './reads/abortable.ts'
 import { requireDatabases, requireMoverDatabases, serversOf } from './reads/databases.ts'
 import { createReshardingPart, type Resharding } from './resharding/resharding.ts'
+import type { ExplainOptions, StatementPlan } from './routing/explain/types.ts'
 import type { SqlPool } from './sql/pool/pool.ts'
 import { publishShards } from './status/publish.ts'
 import type { DataFinding } from './verify/finding.ts'
@@ -141,6 +142,18 @@ export interface Shards<Tx> extends ShardMigrations<Tx> {
    * @throws {CapabilityMissingError} on SQLite and postgres.js.
    */
   pool(options?: ShardPoolOptions): SqlPool<Tx>
+  /**
+   * Returns how `pool()` would run a query or write: its shard keys, its databases, the SQL for each, and the reason. It runs no
+   * part of the statement, so it cannot foresee a failure that depends on stored rows.
+   * @throws {InvalidArgumentError} the refusal that the statement would get. @throws {CapabilityMissingError} as `pool()`.
+   * @example
+   * const { databases, steps } = await shop.explain('SELECT * FROM orders WHERE user_id = $1', [7])
+   */
+  explain(
+    sql: string,
+    values?: readonly unknown[],
+    options?: ExplainOptions,
+  ): Promise<StatementPlan>
   /** The database of this shard key, wherever the key is when a transaction begins. */
   shard(key: ShardKey): ShardDatabase<Tx>
   /**
@@ -291,6 +304,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
     ...migrationMethods<Tx>(set, open, call),
     verify: verifyMethod(set, open, call, stopping),
     pool: (options) => asView(createShardPool<Tx>(set, open, options)),
+    explain: explainMethod(set, open),
     shard(key) {
       canonicalKey(key, anyText)
       return asView<ShardDatabase<Tx>>({

@@ -5,18 +5,18 @@
 import type { ReadRoute, ShardAccess } from '../pool/types.ts'
 import { isBeyondMerge, pickTarget } from '../query/merging/gather.ts'
 import { type QueryCatalog, withCatalog } from '../query/query-catalog.ts'
-import { raw } from '../query/tree.ts'
+import { type Node, raw } from '../query/tree.ts'
 import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
-import type { ParsedStatement, Query } from '../sql/syntax/tree.ts'
-import { resolveClauses } from './clauses.ts'
+import type { ParsedStatement, Query, Select } from '../sql/syntax/tree.ts'
+import { type Clauses, resolveClauses } from './clauses.ts'
 import { clockReplacements, repeatedParameterTypes } from './constants.ts'
 import { keepsRowsApart } from './locality.ts'
 import { byDatabase } from './partitions.ts'
-import { planMerge, type Step } from './plan.ts'
+import { type MergePlan, planMerge, type Step } from './plan.ts'
 import { spanNode } from './printer.ts'
 import { fieldsOf, mergeResult, send } from './result.ts'
 import { resolveScopes, type Scopes } from './scopes.ts'
-import { planBranches, type Run, shapeEdits, splitStep } from './step.ts'
+import { type Draft, planBranches, type Run, shapeEdits, splitStep } from './step.ts'
 import { findMatches, pinKeys, stageRows } from './subqueries.ts'
 
 const resolved = new WeakMap<Query, Scopes>()
@@ -37,6 +37,7 @@ export function executeMerged(
   statement: ParsedStatement<Query>,
   request: SqlRequest,
   given: ReadRoute,
+  planned: MergePlan,
 ): Promise<SqlResult> {
   const { router } = access
   const { tree } = statement
@@ -45,21 +46,24 @@ export function executeMerged(
     const merger = pickTarget({ set: router.set, targets })
     const { dialect } = merger.view.shard
     const isPostgres = dialect.name === 'postgres'
-    const starred = starredTables(scopesOf(tree, given.catalog, isPostgres))
+    const starred = starredTables(planned.partitions.scopes)
     return withCatalog(router, targets, starred, async (catalog) => {
       const route = catalog === given.catalog ? given : given.withCatalog(catalog)
-      const scopes = scopesOf(tree, catalog, isPostgres)
-      const { partitions, steps } = planMerge(
-        tree,
-        values,
-        scopes,
-        byDatabase(router, catalog, route),
-      )
+      const { partitions, steps } =
+        route === given
+          ? planned
+          : planMerge(
+              tree,
+              values,
+              scopesOf(tree, catalog, isPostgres),
+              byDatabase(router, catalog, route),
+            )
       // Each step sees only the subqueries that were staged before it.
       const staged = new Set<Query>()
       const replacements: Run['replacements'][number][] = []
       let run: Run = {
         access,
+        router,
         statement,
         request,
         values,
@@ -84,49 +88,81 @@ export function executeMerged(
   })
 }
 
-const wholeText = ({ statement }: Run) => spanNode({ start: 0, end: statement.text.length })
+export const wholeText = ({ statement }: Draft): Node =>
+  spanNode({ start: 0, end: statement.text.length })
 
-async function runResult(run: Run, step: Step): Promise<SqlResult> {
+/** MariaDB sorts by GROUP BY if there is no ORDER BY. MySQL allows any order. */
+const sortsGroups = ({ dialect }: Draft, { groups, order, distinct }: Select): boolean =>
+  dialect.name === 'mysql' && groups.length > 0 && order.length === 0 && !distinct
+
+/** The ways to get the result, best first. The next one applies if one finds that it cannot serve. */
+export function methodsOf(
+  run: Draft,
+  step: Step,
+  databaseCount: number,
+): readonly ('merge' | 'concatenate' | 'whole')[] {
   const { select, outerJoin } = step
   const hasBranches = planBranches(run, step) !== undefined
-  // MariaDB sorts by GROUP BY if there is no ORDER BY. MySQL allows any order.
-  const sortsGroups =
-    run.dialect.name === 'mysql' && !!select.groups[0] && !select.order[0] && !select.distinct
-  function merge(): Promise<SqlResult> {
-    const clauses = resolveClauses(run, run.partitions, select)
-    const order = clauses.groups
-      .slice(0, select.groups.length)
-      .map((orderBy) => ({ kind: 'OrderByItemNode', orderBy }) as const)
-    return mergeResult(run, step, sortsGroups ? { ...clauses, order } : clauses)
-  }
-  if (select.order.length === 0 && !outerJoin && keepsRowsApart(run.partitions, select)) {
-    try {
-      if (hasBranches || sortsGroups) return await merge()
-    } catch (error) {
-      if (!isBeyondMerge(error)) throw error
-    }
-    return (await concatenate(run, step)) ?? merge()
-  }
-  if (run.targets.length > 1 || hasBranches) return merge()
-  // What cannot be merged is refused even if its keys happen to be in one database.
-  splitStep(run, step, resolveClauses(run, run.partitions, select))
-  return send(run, run.merger, wholeText(run))
+  if (select.order.length > 0 || outerJoin || !keepsRowsApart(run.partitions, select))
+    return databaseCount > 1 || hasBranches ? ['merge'] : ['whole']
+  return hasBranches || sortsGroups(run, select)
+    ? ['merge', 'concatenate', 'merge']
+    : ['concatenate', 'merge']
 }
 
-/** Returns `undefined` if the databases differ in their columns, as during a migration. */
-async function concatenate(
+export function resultClauses(run: Draft, { select }: Step): Clauses {
+  const clauses = resolveClauses(run, run.partitions, select)
+  if (!sortsGroups(run, select)) return clauses
+  const order = clauses.groups
+    .slice(0, select.groups.length)
+    .map((orderBy) => ({ kind: 'OrderByItemNode', orderBy }) as const)
+  return { ...clauses, order }
+}
+
+/** What cannot be merged is refused even if its keys happen to be in one database. */
+export function requireSplittable(run: Draft, step: Step): void {
+  splitStep(run, step, resolveClauses(run, run.partitions, step.select))
+}
+
+async function runResult(
   run: Run,
-  { select: { limit, offset }, page }: Step,
-): Promise<SqlResult | undefined> {
-  const { client } = run.access
+  step: Step,
+  methods = methodsOf(run, step, run.targets.length),
+): Promise<SqlResult> {
+  const [method, ...others] = methods
+  if (method === 'whole') {
+    requireSplittable(run, step)
+    return send(run, run.merger, wholeText(run))
+  }
+  if (method === 'concatenate')
+    return (await concatenate(run, step)) ?? runResult(run, step, others)
+  try {
+    return await mergeResult(run, step, resultClauses(run, step))
+  } catch (error) {
+    if (others.length === 0 || !isBeyondMerge(error)) throw error
+    return runResult(run, step, others)
+  }
+}
+
+/** For a concatenation, each database gives all rows up to the end of the page. */
+export function withoutOffset<Some extends Draft>(run: Some, { select, page }: Step): Some {
+  const { limit, offset } = select
   const replacements = [...run.replacements]
   if (offset && page.start > 0) {
     replacements.push({ ...offset, node: raw`0` })
     if (limit && Number.isFinite(page.end))
       replacements.push({ ...limit, node: raw` ${String(page.end)} ` })
   }
+  return { ...run, replacements }
+}
+
+/** Returns `undefined` if the databases differ in their columns, as during a migration. */
+async function concatenate(run: Run, step: Step): Promise<SqlResult | undefined> {
+  const { client } = run.access
+  const { page } = step
+  const unpaged = withoutOffset(run, step)
   const results = await Promise.all(
-    run.targets.map((target) => send({ ...run, replacements }, target, wholeText(run))),
+    run.targets.map((target) => send(unpaged, target, wholeText(run))),
   )
   // Each database has its own numbers for the types that are not built in.
   const shapes = results.map((result) =>

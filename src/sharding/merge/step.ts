@@ -1,10 +1,14 @@
 /**
  * One step of a plan: splits its SELECT, gathers the partial rows, and returns the final query over them.
+ *
+ *     SELECT status, avg(cents) FROM orders GROUP BY status
+ *       → SELECT status, sum(cents), count(cents) FROM orders GROUP BY 1, in each database
+ *       → SELECT status, sum(sums) / sum(counts) FROM (their rows) GROUP BY status, in one of them
  */
 import type { SelectQueryNode } from 'kysely'
 import type { QueryResult } from '../database/dialects.ts'
 import type { Caller } from '../database/mariadb-literals.ts'
-import type { ShardView } from '../map/router.ts'
+import type { Router, ShardView } from '../map/router.ts'
 import type { ReadRoute, ReadTarget, ShardAccess } from '../pool/types.ts'
 import { gather, isBeyondMerge, type Scatter } from '../query/merging/gather.ts'
 import type { FinalQuery } from '../query/merging/select.ts'
@@ -22,14 +26,19 @@ import { leftmost, refusal, type Step, tableBehind } from './plan.ts'
 import { print, type Source, spanNode } from './printer.ts'
 import { isInside, relationsOf } from './scopes.ts'
 
-export interface Run extends Source {
+/** All that the SQL of a step depends on. */
+export interface Draft extends Source {
+  readonly router: Router
+  readonly route: ReadRoute
+  readonly partitions: Partitions
+}
+
+export interface Run extends Draft {
   readonly access: ShardAccess
   readonly request: SqlRequest
-  readonly route: ReadRoute
   readonly targets: readonly ReadTarget[]
   /** Runs the final queries. */
   readonly merger: ReadTarget
-  readonly partitions: Partitions
 }
 
 export interface Gathered {
@@ -59,7 +68,7 @@ interface Branches {
 }
 
 /** A union turns an ENUM into text. Routing refuses the orders that this does not restore. */
-function withEnumPositions({ route }: Run, clauses: Clauses): Clauses {
+function withEnumPositions({ route }: Draft, clauses: Clauses): Clauses {
   const order = clauses.order.map((item) => {
     let column = clauses.bindingOf(item.orderBy)
     while (column?.source) column = column.source
@@ -73,11 +82,8 @@ function withEnumPositions({ route }: Run, clauses: Clauses): Clauses {
 }
 
 /** MySQL materializes a union and changes its types, so each physical table gets a query of its own where that is proved right. */
-export function planBranches(run: Run, { select, outerJoin }: Step): Branches | undefined {
-  const {
-    route,
-    access: { router },
-  } = run
+export function planBranches(run: Draft, { select, outerJoin }: Step): Branches | undefined {
+  const { route, router } = run
   if (run.dialect.name !== 'mysql' || outerJoin) return undefined
   const partitions = { ...run.partitions, ...byTable(router, route) }
   const anchor = anchorOf(partitions, select)
@@ -95,7 +101,7 @@ export function planBranches(run: Run, { select, outerJoin }: Step): Branches | 
 }
 
 /** The WITH clause that the SELECT needs when it runs alone. */
-function withOf({ statement, partitions }: Run, select: Select): Query['with'] {
+function withOf({ statement, partitions }: Draft, select: Select): Query['with'] {
   const outside = descendants(select)
     .flatMap((node) => partitions.scopes.relations.get(node)?.body ?? [])
     .filter((body) => !isInside(body, select))
@@ -112,12 +118,12 @@ function withOf({ statement, partitions }: Run, select: Select): Query['with'] {
   return own ? { ...top, end: statement.text.lastIndexOf(')', own.name.start) + 1 } : top
 }
 
-export function standalone(run: Run, select: Select): Node {
+export function standalone(run: Draft, select: Select): Node {
   const common = withOf(run, select)
   return raw`${common && !select.with ? spanNode(common) : ''} ${spanNode(select)}`
 }
 
-export function splitStep(run: Run, step: Step, clauses: Clauses, tables?: Partitions): Split {
+export function splitStep(run: Draft, step: Step, clauses: Clauses, tables?: Partitions): Split {
   const { select, page, goal } = step
   const { from, where, distinct } = select
   const common = withOf(run, select)
@@ -131,7 +137,7 @@ export function splitStep(run: Run, step: Step, clauses: Clauses, tables?: Parti
   return splitQuery(query as unknown as SelectQueryNode, clauses, {
     dialect: run.dialect.name,
     page,
-    rowsMax: run.access.router.set.rowsMax,
+    rowsMax: run.router.set.rowsMax,
     isJoined: relationsOf(run.partitions.scopes, select).length > 1,
     isSubquery: goal !== 'result',
     isLocal: (nodes, ignoresNulls) =>
@@ -141,10 +147,10 @@ export function splitStep(run: Run, step: Step, clauses: Clauses, tables?: Parti
   })
 }
 
-function planOuterJoin(run: Run, { select, outerJoin }: Step): UnmatchedPlan | undefined {
+function planOuterJoin(run: Draft, { select, outerJoin }: Step): UnmatchedPlan | undefined {
   if (!outerJoin?.on || !select.from) return undefined
   const { scopes } = run.partitions
-  const { logicalTables, rowsMax } = run.access.router.set
+  const { logicalTables, rowsMax } = run.router.set
   const sources = relationsOf(scopes, select).map((relation) => ({
     ...relation,
     table: tableBehind(scopes, relation),
@@ -167,36 +173,46 @@ function planOuterJoin(run: Run, { select, outerJoin }: Step): UnmatchedPlan | u
   }
 }
 
-export async function gatherStep(run: Run, step: Step, clauses: Clauses): Promise<Gathered> {
-  const { route, merger } = run
+export interface Scattering {
+  readonly split: Split
+  readonly scatter: Omit<Scatter, 'targets'>
+  readonly unmatched: UnmatchedPlan | undefined
+}
+
+/** The split of a step, and the queries of each database. */
+export function planScatter(
+  run: Draft,
+  step: Step,
+  clauses: Clauses,
+  branches?: Branches,
+): Scattering {
+  const { route } = run
+  const sortable = branches ? clauses : withEnumPositions(run, clauses)
   const edited = (view: ShardView, choice: Choice) => (query: SelectQueryNode) => ({
     ...query,
     edits: route.edits(view, choice),
   })
+  const scatter: Omit<Scatter, 'targets'> = {
+    set: run.router.set,
+    branchesOf: (view) =>
+      branches?.choices.map((choice) => edited(view, choice)) ?? [(query) => query],
+    compile: (query, view) => print(run, query, branches ? [] : route.edits(view)),
+  }
+  const split = splitStep(run, step, sortable, branches?.partitions)
+  return { split, scatter, unmatched: planOuterJoin(run, step) }
+}
 
+export async function gatherStep(run: Run, step: Step, clauses: Clauses): Promise<Gathered> {
   async function attempt(branches?: Branches): Promise<Gathered> {
-    const split = splitStep(
-      run,
-      step,
-      branches ? clauses : withEnumPositions(run, clauses),
-      branches?.partitions,
-    )
-    const scatter: Scatter = {
-      set: run.access.router.set,
-      targets: isPartitioned(run.partitions, step.select) ? run.targets : [merger],
-      branchesOf: (view) =>
-        branches?.choices.map((choice) => edited(view, choice)) ?? [(query) => query],
-      compile: (query, view) => ({
-        ...print(run, query, branches ? [] : route.edits(view)),
-        caller: callerOf(run),
-      }),
-    }
-    const results = await gather(scatter, split, planOuterJoin(run, step))
-    return {
-      split,
-      results,
-      final: split.final(results, (query) => ({ ...query, edits: shapeEdits(run) })),
-    }
+    const { split, scatter, unmatched } = planScatter(run, step, clauses, branches)
+    const targets = isPartitioned(run.partitions, step.select) ? run.targets : [run.merger]
+    const compile: Scatter['compile'] = (query, view) => ({
+      ...scatter.compile(query, view),
+      caller: callerOf(run),
+    })
+    const results = await gather({ ...scatter, targets, compile }, split, unmatched)
+    const final = split.final(results, (query) => ({ ...query, edits: shapeEdits(run) }))
+    return { split, results, final }
   }
 
   const branches = planBranches(run, step)

@@ -1,7 +1,12 @@
 /**
  * The steps before a query. Each returns the SQL that takes the place of a subquery.
+ *
+ *     SELECT * FROM orders WHERE cents > (SELECT avg(cents) FROM orders)
+ *       → SELECT sum(cents), count(cents) FROM orders, in each database
+ *       → SELECT * FROM orders WHERE cents > (SELECT sum(sums) / sum(counts) FROM (their rows))
  */
 
+import type { SelectQueryNode } from 'kysely'
 import type { Row } from '../database/dialects.ts'
 import { queryShards, runOne } from '../query/merging/gather.ts'
 import { lostInLiterals } from '../query/merging/mysql-merge.ts'
@@ -15,19 +20,28 @@ import { refusal, type Step } from './plan.ts'
 import { print, spanNode } from './printer.ts'
 import { outputNames } from './result.ts'
 import { type Relation, relationsOf } from './scopes.ts'
-import { gatherStep, type Run, standalone } from './step.ts'
+import { type Draft, gatherStep, type Run, standalone } from './step.ts'
 
-export async function stageRows(run: Run, step: Step): Promise<Node> {
+/** The clauses of a step with the goal `rows` or `keys`. */
+export function stagedClauses(run: Draft, step: Step): Clauses {
   const clauses = resolveClauses(run, run.partitions, step.select)
+  if (step.goal === 'keys')
+    return { ...clauses, outputs: keyOutputs(run, relationsOf(run.partitions.scopes, step.select)) }
   if (run.dialect.name === 'mysql') requireExactColumns(run, step, clauses)
-  const names = await outputNames(run, step.select)
   const untyped = untypedOutputs(run, step)
   const outputs = clauses.outputs.map(({ node }, at) => ({
     name: `holdfast_out_${at}`,
     node: untyped[at] ? raw`null` : node,
   }))
-  const { final } = await gatherStep(run, step, { ...clauses, outputs })
-  const columns = outputs.map(
+  return { ...clauses, outputs }
+}
+
+export async function stageRows(run: Run, step: Step): Promise<Node> {
+  const clauses = stagedClauses(run, step)
+  const names = await outputNames(run, step.select)
+  const untyped = untypedOutputs(run, step)
+  const { final } = await gatherStep(run, step, clauses)
+  const columns = clauses.outputs.map(
     ({ name }, at) => raw`${untyped[at] ?? name} as ${identifier(names[at] ?? name)}`,
   )
   return raw`select ${joinNodes(columns, ', ')} from ${final.query} as merged`
@@ -35,7 +49,7 @@ export async function stageRows(run: Run, step: Step): Promise<Node> {
 
 /** On Postgres, a null, string or parameter takes its type from the other side of a set operation, so it must stay as written. */
 function untypedOutputs(
-  { statement, partitions: { scopes } }: Run,
+  { statement, partitions: { scopes } }: Draft,
   { select }: Step,
 ): (Node | undefined)[] {
   const isSide = descendants(statement.tree).some(
@@ -49,7 +63,7 @@ function untypedOutputs(
 
 /** A derived table on MySQL would pass such a column on with another type. */
 function requireExactColumns(
-  { partitions: { scopes }, statement }: Run,
+  { partitions: { scopes }, statement }: Draft,
   { select }: Step,
   { outputs, typeOf }: Clauses,
 ): void {
@@ -82,10 +96,10 @@ function requireExactColumns(
 
 type Outputs = Clauses['outputs']
 
-function keyOutputs({ access, partitions }: Run, relations: readonly Relation[]): Outputs {
+function keyOutputs({ router, partitions }: Draft, relations: readonly Relation[]): Outputs {
   const keysOf = (table: string) => [
     ...(partitions.scopes.catalog.primaryKeys.get(table) ?? []),
-    ...(access.router.set.logicalTables.get(table) ?? []),
+    ...(router.set.logicalTables.get(table) ?? []),
   ]
   return relations
     .flatMap(({ alias, table }) =>
@@ -127,9 +141,9 @@ function isAmong({ dialect }: Run, outputs: Outputs, rows: readonly Row[]): Node
 
 export async function pinKeys(run: Run, step: Step): Promise<Node> {
   const { start, end, from, where, order } = step.select
-  const outputs = keyOutputs(run, relationsOf(run.partitions.scopes, step.select))
-  const clauses = resolveClauses(run, run.partitions, step.select)
-  const { final } = await gatherStep(run, step, { ...clauses, outputs })
+  const clauses = stagedClauses(run, step)
+  const { outputs } = clauses
+  const { final } = await gatherStep(run, step, clauses)
   const literals = outputs.map(({ name }) => name)
   const { rows } = await runOne(run.merger, { ...print(run, final.query), literals })
   const terms = order.map((item) => raw`${spanNode(item)} ${item.direction}`)
@@ -138,10 +152,10 @@ export async function pinKeys(run: Run, step: Step): Promise<Node> {
     ${terms[0] ? raw`order by ${joinNodes(terms, ', ')}` : ''}`
 }
 
-export async function findMatches(run: Run, step: Step): Promise<Node> {
-  const { access, targets, route, partitions } = run
-  const { set } = access.router
-  const tested = testedBroadcast(partitions, step.select) as Relation
+/** The query for the broadcast rows for which the EXISTS holds in one database. */
+export function matchesQuery(run: Draft, step: Step): { query: SelectQueryNode; outputs: Outputs } {
+  const { set } = run.router
+  const tested = testedBroadcast(run.partitions, step.select) as Relation
   const outputs = keyOutputs(run, [tested])
   const query = select(
     { outputs, groups: [], having: undefined, order: [] },
@@ -154,8 +168,14 @@ export async function findMatches(run: Run, step: Step): Promise<Node> {
       limit: { kind: 'LimitNode', limit: raw`${String(set.rowsMax + 1)}` },
     },
   )
+  return { query, outputs }
+}
+
+export async function findMatches(run: Run, step: Step): Promise<Node> {
+  const { router, targets, route } = run
+  const { query, outputs } = matchesQuery(run, step)
   const results = await queryShards(
-    { set, targets, compile: (node, view) => print(run, node, route.edits(view)) },
+    { set: router.set, targets, compile: (node, view) => print(run, node, route.edits(view)) },
     () => [query],
     { literals: outputs.map(({ name }) => name) },
   )

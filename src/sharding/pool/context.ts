@@ -21,6 +21,8 @@ export interface PoolContext {
   readonly client: SqlClient
   readonly isAtomic: boolean
   readonly forMigrations: boolean
+  /** Whether its sessions return the plan of each statement, and run none. */
+  readonly isExplaining?: boolean
   hasRunDdl?: boolean
   journalCheck?: Promise<void> | undefined
   /** The default database, or else the first. */

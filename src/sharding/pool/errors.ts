@@ -6,6 +6,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import { guardError } from '../guard/errors.ts'
 import { logicalName } from '../migrate/names.ts'
+import { unsupportedSql } from '../sql/refusal.ts'
 import type { PoolContext } from './context.ts'
 
 const codes = {
@@ -84,3 +85,9 @@ export function toLogicalError({ set }: PoolContext, error: unknown, text: strin
   change('sql', () => text)
   return error
 }
+
+export const acrossShardsRefusal = (one: string, other: string): Error =>
+  unsupportedSql(
+    `One transaction cannot write or lock both ${one} and ${other}, because they can be in different databases`,
+    "Use a transaction for each, or pool({ acrossShards: 'atomic' })",
+  )

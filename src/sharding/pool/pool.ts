@@ -1,18 +1,26 @@
 /**
- * `shards().pool()`.
+ * `shards().pool()` and `shards().explain()`.
  */
 
-import { ClosedError } from '../../errors.ts'
-import { requireBoolean, requireOneOf, requireOptions } from '../../ports/arguments.ts'
+import { ClosedError, InvalidArgumentError } from '../../errors.ts'
+import {
+  requireBoolean,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { urgentSessions } from '../database/shard.ts'
 import type { Router } from '../map/router.ts'
 import { getShard, migratingNodes, type ShardSet } from '../map/shard-map.ts'
+import { abortable } from '../reads/abortable.ts'
+import type { ExplainOptions, StatementPlan } from '../routing/explain/types.ts'
 import { sqlClients } from '../sql/pool/clients.ts'
 import { createPool, type SqlPool } from '../sql/pool/pool.ts'
-import type { PoolSession } from '../sql/pool/types.ts'
+import type { PoolSession, SqlResult } from '../sql/pool/types.ts'
 import { loadParser } from '../sql/syntax/parser.ts'
 import { createRecoveryPart } from './commit/branches.ts'
 import { branchStoreOf, type PoolContext } from './context.ts'
@@ -71,6 +79,7 @@ export function createShardPool<Tx>(
   set: ShardSet,
   open: OpenOnce<Router>,
   options: ShardPoolOptions = {},
+  isExplaining = false,
 ): SqlPool<Tx> {
   const { node, name } = set
   requireOptions('options', options)
@@ -85,9 +94,10 @@ export function createShardPool<Tx>(
   const home = getShard(set, set.defaultDatabase ?? shards[0]?.name)
   const engine = home.dialect.name as PoolContext['engine']
   const isAtomic = acrossShards === 'atomic'
-  const recovery = isAtomic
-    ? node.part('shard commits', name, {}, () => createRecoveryPart(set))
-    : undefined
+  const recovery =
+    isAtomic && !isExplaining
+      ? node.part('shard commits', name, {}, () => createRecoveryPart(set))
+      : undefined
   const parser = openOnce(async () => {
     await recovery?.start() // the node may never be started
     return loadParser(engine)
@@ -101,6 +111,7 @@ export function createShardPool<Tx>(
     client,
     isAtomic,
     forMigrations,
+    isExplaining,
     home,
     movingBuckets: new Set(),
   }
@@ -109,4 +120,30 @@ export function createShardPool<Tx>(
     if (session) urgentSessions.set(shard.database, () => session('bounded'))
   }
   return pool
+}
+
+const explainNames = optionNames<ExplainOptions>({ acrossShards: true, signal: true })
+
+export type ExplainMethod = (
+  sql: string,
+  values?: readonly unknown[],
+  options?: ExplainOptions,
+) => Promise<StatementPlan>
+
+/** The statement passes through a pool, which reads its values as every other pool does, such as mysql2's lists. */
+export function explainMethod(set: ShardSet, open: OpenOnce<Router>): ExplainMethod {
+  const pools = new Map<string, { query(sql: string, values: unknown[]): Promise<SqlResult> }>()
+  return async (sql, values = [], options = {}) => {
+    requireText('sql', sql, Number.POSITIVE_INFINITY)
+    if (!Array.isArray(values))
+      throw new InvalidArgumentError(`values is ${shownValue(values)}; expected an array`)
+    requireOptions('options', options)
+    checkOptionNames(set.node, `explain() of the shards "${set.name}"`, options, explainNames)
+    const { acrossShards = 'refuse', signal } = options
+    const pool = pools.get(acrossShards) ?? createShardPool(set, open, { acrossShards }, true)
+    pools.set(acrossShards, pool)
+    const result = await abortable(set, signal, () => pool.query(sql, [...values]))
+    const engine = getShard(set, [...set.shards.keys()][0]).dialect.name as PoolContext['engine']
+    return sqlClients[engine].rowsOf(result)[0] as StatementPlan
+  }
 }

@@ -24,6 +24,7 @@ import type { PoolContext } from './context.ts'
 import { endTransaction, executeControl, executeDdl } from './control.ts'
 import { yieldingToMigrations } from './deadlocks.ts'
 import { databaseError, toLogicalError } from './errors.ts'
+import { explainInSession, planInSession } from './explain.ts'
 import { factsOf, findOwnTable } from './statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from './transaction.ts'
 
@@ -39,7 +40,7 @@ export function createSession(context: PoolContext): PoolSession {
     async execute(request) {
       isBusy = true
       try {
-        return await executeText(session, request)
+        return await (context.isExplaining ? planInSession : executeText)(session, request)
       } catch (error) {
         await afterError(session, error)
         throw toLogicalError(context, error, request.text)
@@ -192,11 +193,15 @@ function executeByKind(
 
 function executeCommand(
   session: SessionState,
-  { kind, keyword }: Command,
+  { kind, keyword, explain }: Command,
   request: SqlRequest,
 ): Promise<SqlResult> | SqlResult {
   const { context, transaction } = session
   const { text } = request
+  if (explain) return explainInSession(session, explain, request)
+  // On MySQL, EXPLAIN with a table is another name for DESCRIBE.
+  if (context.engine === 'mysql' && /^explain\s+(?!(for|format|analyze|into)\b)/i.test(text))
+    return executeText(session, { ...request, text: text.replace(/^explain/i, 'DESCRIBE') })
   // With these two, Holdfast's features check that a transaction is open.
   if (text === 'DO 0' || (text === postgresProbe && transaction))
     return context.client.empty('LOCK')

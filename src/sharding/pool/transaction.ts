@@ -11,7 +11,7 @@ import { unsupportedSql } from '../sql/refusal.ts'
 import { branchIdOf, newTransactionId, requireBranches } from './commit/branches.ts'
 import { firstBranchOnMysql } from './commit/first-branch.ts'
 import { type Connection, connect, type PoolContext } from './context.ts'
-import { databaseError } from './errors.ts'
+import { acrossShardsRefusal, databaseError } from './errors.ts'
 import { type Characteristics, LocalTransaction } from './local-transaction.ts'
 
 /** What outlasts a transaction. */
@@ -218,12 +218,7 @@ export class PoolTransaction {
         'Change broadcast tables in a transaction of their own',
       )
     }
-    if (other !== undefined && !this.context.isAtomic) {
-      throw unsupportedSql(
-        `One transaction cannot write or lock ${both}, because they can be in different databases`,
-        "Use a transaction for each, or pool({ acrossShards: 'atomic' })",
-      )
-    }
+    if (other !== undefined && !this.context.isAtomic) throw acrossShardsRefusal(one ?? '', other)
     this.progress.boundTo = one
   }
 

@@ -9,10 +9,16 @@ import { render } from '../sql/syntax/render.ts'
 import type { Edit, Span } from '../sql/syntax/tree.ts'
 import type { Plan } from './plan.ts'
 
-export interface RoutedCall {
-  readonly access: ShardAccess
+/** A statement with its values: all that routing decides by. */
+export interface BoundStatement {
   readonly plan: Plan
   readonly request: SqlRequest
+  /** What its views and functions may do to the tables that are not sharded. */
+  readonly hiddenUse?: 'none' | 'read' | 'write'
+}
+
+export interface RoutedCall extends BoundStatement {
+  readonly access: ShardAccess
   /** Routes another statement as a part of this one. It reads from primaries. */
   run(request: SqlRequest): Promise<SqlResult>
 }
@@ -22,7 +28,7 @@ export type TextRow = readonly (string | null)[]
 
 /** A query made of parts of the statement, with its WITH, and without the caller's row mode and type parsers. */
 export function compose(
-  { plan, request }: RoutedCall,
+  { plan, request }: BoundStatement,
   parts: Parts,
   edits: readonly Edit[] = [],
 ): SqlRequest {

@@ -1,5 +1,6 @@
 /**
- * Routes one query or write of the pool. It gives what one database would give, or is refused before it changes anything.
+ * Runs one query or write of the pool: resolves its names with the catalog, finds its route, and follows that. It gives what one
+ * database would give, or is refused before it changes anything.
  */
 
 import { guardError } from '../guard/errors.ts'
@@ -7,52 +8,48 @@ import { anyExists } from '../map/table-checks.ts'
 import type { ShardAccess } from '../pool/types.ts'
 import { catalogOf } from '../query/query-catalog.ts'
 import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
-import { quotingModeRefusal, unsupportedSql } from '../sql/refusal.ts'
-import { loadParser } from '../sql/syntax/parser.ts'
+import { loadedParser, loadParser } from '../sql/syntax/parser.ts'
 import { descendants } from '../sql/syntax/walk.ts'
-import { matchesOf, requireNoRelevance } from './analysis/relevance.ts'
 import type { RoutedCall } from './call.ts'
 import { checkDefinitions } from './definitions.ts'
 import { withIntegerTypes } from './integer-types.ts'
-import { executeLookup } from './lookup.ts'
-import { hasUnion, namesOf, rewritten } from './physical.ts'
+import { readRow } from './lookup.ts'
 import { type Plan, planOf } from './plan.ts'
-import { executeRead } from './read.ts'
-import { requireNoSequence } from './sequences.ts'
+import { executeSelect } from './read.ts'
+import { type Route, routeOf, type UnshardedRoute, unshardedName } from './route.ts'
 import { requireCurrentCopy, unlistedRefusal } from './stored-tables.ts'
 import { requireLocalEffects } from './unsharded-writes.ts'
 import { shardKeysOf } from './values.ts'
-import { executeCompound } from './writes/compound.ts'
-import { executeInsert } from './writes/insert.ts'
-import { executeLocking } from './writes/locking.ts'
-import { executeUpdateOrDelete } from './writes/update.ts'
+import { executeFenced } from './writes/execute.ts'
 
 export async function executeStatement(
   access: ShardAccess,
   statement: Plan['statement'],
   request: SqlRequest,
 ): Promise<SqlResult> {
+  const call = await resolveCall(access, statement, request)
+  return withIntegerTypes(call, routeAndExecute)
+}
+
+const routeAndExecute = (call: RoutedCall): Promise<SqlResult> => withRoute(call, executeRoute)
+
+/** Reads what the route depends on: the catalog, and the definitions of views and functions. */
+export async function resolveCall(
+  access: ShardAccess,
+  statement: Plan['statement'],
+  request: SqlRequest,
+): Promise<RoutedCall> {
   const plan = await loadPlan(access, statement)
-  const [mode] = plan.schema.catalog.quotingModes
-  if (mode) throw quotingModeRefusal(mode)
+  const dialect = plan.schema.isPostgres ? 'postgres' : 'mysql'
+  const parse = loadedParser(dialect) ?? (await loadParser(dialect))
   async function run(part: SqlRequest): Promise<SqlResult> {
-    const [parsed] = (await loadParser(plan.schema.isPostgres ? 'postgres' : 'mysql'))(part.text)
     const { keys, holdsConnections } = access
     const onPrimaries = { ...access, keys, holdsConnections, read: access.readPrimary }
-    return executeStatement(onPrimaries, parsed as Plan['statement'], part)
+    return executeStatement(onPrimaries, parse(part.text)[0] as Plan['statement'], part)
   }
   const call = { access, plan, request, run }
-  const hidden = plan.unsharded || plan.functions[0] ? await checkDefinitions(call) : 'none'
-  if (plan.unsharded || hidden !== 'none') return executeUnsharded(call, hidden === 'write')
-  if (plan.hasRowAddress) requireOneTable(call)
-  if (plan.sequenceCalls[0] && plan.sharded[0]) requireNoSequence(plan)
-  requireComparableScores(call)
-  const changes = plan.targets.size > 0 || plan.locking.length > 0
-  if (plan.sharded.length > 0) return withIntegerTypes(call, changes ? executeFenced : executePlain)
-  if (plan.sources.some(({ kind }) => kind === 'broadcast'))
-    return changes ? access.broadcast(asWritten(call)) : executeRead(call)
-  if (changes) return executeUnsharded(call, true)
-  return plan.sequenceCalls[0] ? access.unsharded(request, false) : access.tableless(request)
+  if (!plan.unsharded && plan.functions.length === 0) return call
+  return { ...call, hiddenUse: await checkDefinitions(call) }
 }
 
 /** Reads the catalog through the session, whose transaction may hold the last free connection. */
@@ -75,59 +72,85 @@ async function loadPlan(access: ShardAccess, statement: Plan['statement']): Prom
   }
 }
 
-function requireOneTable({ plan, request: { values } }: RoutedCall): void {
-  const keys = shardKeysOf(plan.schema, plan.sharded, values)
-  if (keys === undefined || keys.length > 1 || hasUnion(namesOf(plan, values)))
-    throw unsupportedSql('ctid identifies a row only in one physical table', 'Use the primary key')
+/** Passes the route of the call to the work. */
+export function withRoute<Result>(
+  call: RoutedCall,
+  work: (call: RoutedCall, route: Route) => Promise<Result>,
+): Promise<Result> {
+  let route: Route
+  try {
+    route = routeOf(call, call.access)
+  } catch (refusal) {
+    return reconsider(call, refusal).then((fresh) => withRoute(fresh, work))
+  }
+  return work(call, route)
 }
 
-function requireComparableScores({ plan, request: { values } }: RoutedCall): void {
-  for (const { call, table } of matchesOf(plan)) {
-    const keys = shardKeysOf(plan.schema, plan.sharded, values)
-    if (keys === undefined || keys.length > 1 || (table && namesOf(plan, values).get(table)?.[1]))
-      requireNoRelevance(plan, call)
-  }
-}
-
-const executePlain = (call: RoutedCall) => executeLookup(call) ?? executeRead(call)
-
-const asWritten = ({ plan, request }: RoutedCall): SqlRequest =>
-  rewritten(plan, request, { names: new Map(), values: request.values })
-
-const separately = 'Use a statement for each, and pass the values from one to the other'
-
-async function executeUnsharded(call: RoutedCall, isWrite: boolean): Promise<SqlResult> {
-  const { access, plan } = call
-  const { unsharded, statement } = plan
-  const other =
-    plan.sharded[0]?.source ?? [...plan.targets.values()].find(({ kind }) => kind === 'broadcast')
-  if (other === undefined) {
-    const wasSharded = await requireNotSharded(call)
-    await requireCurrentCopy(
-      access.router,
-      plan.sources.find(({ kind }) => kind === 'broadcast')?.table,
-    )
-    await requireLocalEffects(call)
-    const writes = isWrite || plan.targets.size > 0
-    return access
-      .unsharded(asWritten(call), writes || plan.locking.length > 0, writes && !wasSharded)
-      .catch((error: unknown) => {
-        const { tables, broadcast } = access.router.set
-        const refused = guardError(error)
-        const table = refused === error ? undefined : Object(refused).details.table
-        // The dynamic SQL of a trigger can write a table that this process knows.
-        throw !table || tables.has(table) || broadcast.includes(table)
-          ? error
-          : unlistedRefusal(table)
-      })
-  }
-  const name = unsharded && statement.text.slice(unsharded.reference.start, unsharded.reference.end)
+/** A read can be refused for the lack of a column or foreign key that is new. @returns the call with a newer catalog. */
+async function reconsider(call: RoutedCall, refusal: unknown): Promise<RoutedCall> {
+  const { access, plan, request } = call
+  const { router, catalog } = plan.schema
+  const name = unshardedName(plan)
   // A misspelled table gets the database's own error.
   if (name) await access.unsharded({ text: `SELECT 1 FROM ${name} WHERE 1 = 0`, values: [] }, false)
-  throw unsupportedSql(
-    `The statement combines the ${other.kind} table ${other.table} with ${name ?? `a table in ${plan.functions[0]}()`}, which is in only one database`,
-    `${separately}, or list that table in "tables" or "broadcast"`,
-  )
+  if (name || plan.targets.size > 0 || plan.locking.length > 0) throw refusal
+  const scope = shardKeysOf(plan.schema, plan.sharded, request.values) ?? 'all'
+  const current = await access
+    .read(scope, (targets) => catalogOf(router).current(targets, 0))
+    .catch(() => catalog)
+  if (current === catalog) throw refusal
+  return { ...call, plan: planOf(router, current, plan.statement) }
+}
+
+export function executeRoute(call: RoutedCall, route: Route): Promise<SqlResult> {
+  const { access } = call
+  switch (route.kind) {
+    case 'read':
+    case 'merge':
+      return executeSelect(access, route)
+    case 'row':
+      return readRow(access, route)
+    case 'tableless':
+      return access.tableless(route.request)
+    case 'sequence':
+      return access.unsharded(route.request, false)
+    case 'broadcast':
+      return access.broadcast(route.request)
+    case 'unsharded':
+      return executeUnsharded(call, route)
+    default:
+      return executeFenced(call, route)
+  }
+}
+
+/** Checks that the default database alone can answer. @returns whether one of the tables has been sharded before. */
+export async function checkUnsharded(call: RoutedCall): Promise<boolean> {
+  const wasSharded = await requireNotSharded(call)
+  const copy = call.plan.sources.find(({ kind }) => kind === 'broadcast')
+  await requireCurrentCopy(call.access.router, copy?.table)
+  await requireLocalEffects(call)
+  return wasSharded
+}
+
+async function executeUnsharded(
+  call: RoutedCall,
+  { request, isWrite }: UnshardedRoute,
+): Promise<SqlResult> {
+  const { access, plan } = call
+  const wasSharded = await checkUnsharded(call)
+  try {
+    return await access.unsharded(
+      request,
+      isWrite || plan.locking.length > 0,
+      isWrite && !wasSharded,
+    )
+  } catch (error) {
+    const { tables, broadcast } = access.router.set
+    const refused = guardError(error)
+    const table = refused === error ? undefined : Object(refused).details.table
+    // The dynamic SQL of a trigger can write a table that this process knows.
+    throw !table || tables.has(table) || broadcast.includes(table) ? error : unlistedRefusal(table)
+  }
 }
 
 /**
@@ -148,19 +171,4 @@ async function requireNotSharded({ access: { router }, plan }: RoutedCall): Prom
     wasSharded = true
   }
   return wasSharded
-}
-
-function executeFenced(call: RoutedCall): Promise<SqlResult> {
-  const { targets, sharded, statement } = call.plan
-  const { tree } = statement
-  for (const { kind, table } of targets.values()) {
-    if (kind !== 'sharded')
-      throw unsupportedSql(
-        `A write to the ${kind} table ${table} cannot use the sharded table ${sharded[0]?.table}`,
-        separately,
-      )
-  }
-  if (targets.size === 0) return executeLocking(call)
-  if (targets.size > 1 || !('table' in tree)) return executeCompound(call)
-  return tree.kind === 'insert' ? executeInsert(call, tree) : executeUpdateOrDelete(call, tree)
 }

@@ -74,7 +74,7 @@ export function withIntegerTypes(
   execute: (call: RoutedCall) => Promise<SqlResult>,
 ): Promise<SqlResult> {
   const { access, plan, request } = call
-  if (plan.schema.isPostgres) return execute(call)
+  if (plan.schema.isPostgres || plan.sharded.length === 0) return execute(call)
   if (!declaredTypes.has(plan)) declaredTypes.set(plan, findDeclared(plan))
   const declared = declaredTypes.get(plan)
   if (!declared?.size) return execute(call)

@@ -1,26 +1,38 @@
 /**
  * Reads of one table by primary key alone, with which ORMs reload the rows that they have written. No database keeps such a key from
  * repeating in another shard, so a statement that takes it for one row fails if it finds two.
+ *
+ *     SELECT * FROM orders WHERE id = 3 LIMIT 1
+ *       → SELECT * FROM orders WHERE id = 3 LIMIT 2, in all databases
  */
-import type { SqlResult } from '../sql/pool/types.ts'
+import type { ShardAccess } from '../pool/types.ts'
+import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
-import { loadParser } from '../sql/syntax/parser.ts'
 import { render } from '../sql/syntax/render.ts'
 import type { Expression, Item, Select } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
-import { queryPrimaries, type RoutedCall } from './call.ts'
+import { type BoundStatement, queryPrimaries } from './call.ts'
 import { insertAt, namesOf, replace, rewritten } from './physical.ts'
-import { type Plan, planOf, type TableUse } from './plan.ts'
-import { executeRead } from './read.ts'
+import { type Plan, planOfText, type TableUse } from './plan.ts'
+import { executeSelect, routeRead, type SelectRoute } from './read.ts'
 import { amongSql } from './schema.ts'
 import { aliasOf } from './unions.ts'
-import { constantOf } from './values.ts'
+import { constantOf, type Keys } from './values.ts'
 
 export interface Lookup {
   readonly use: TableUse
   readonly where: Item
   readonly primaryKey: readonly string[]
   readonly isList: boolean
+}
+
+/** A read that must find at most one row. */
+export interface RowRoute {
+  readonly kind: 'row'
+  readonly lookup: Lookup
+  /** Tried first. If the transaction's key has the row, the transaction needs no other database, and can be SERIALIZABLE. */
+  readonly own: { readonly keys: Keys; readonly request: SqlRequest } | undefined
+  readonly read: SelectRoute
 }
 
 const lookups = new WeakMap<Plan, Lookup | undefined>()
@@ -83,16 +95,41 @@ const qualified = (
 ) => columns.map((name) => `${quote(aliasOf(reference))}.${quote(name)}`)
 
 /** `undefined` if the read needs no special treatment. */
-export function executeLookup(call: RoutedCall): Promise<SqlResult> | undefined {
-  const { plan, access } = call
+export function routeLookup(
+  bound: BoundStatement,
+  caller: Pick<ShardAccess, 'keys'>,
+): RowRoute | SelectRoute | undefined {
+  const { plan, request } = bound
   if (!lookups.has(plan)) lookups.set(plan, findLookup(plan))
   const lookup = lookups.get(plan)
   if (lookup === undefined) return undefined
-  if (lookup.isList) return plan.schema.isPostgres ? undefined : readInKeyOrder(call, lookup)
+  if (lookup.isList)
+    return plan.schema.isPostgres ? undefined : routeRead(inKeyOrder(bound, lookup))
   const { keyBounds, tableBounds } = lookup.use
   const hasKey = !keyBounds.includes(undefined)
   if (hasKey && !tableBounds.includes(undefined)) return undefined
-  return readOneRow(call, lookup, access.keys.length === 1 && !hasKey)
+  const { limit } = plan.statement.tree as Select
+  if (limit && String(constantOf(limit.expression, request.values, 'integer')) === '1') {
+    // The limit would hide a second row.
+    const next = render(plan.statement, request.values, [replace(limit, ' 2 ')])
+    const wider = { plan: planOfText(plan.schema, next.text), request: { ...request, ...next } }
+    return routeLookup(wider, caller)
+  }
+  const { keys } = caller
+  const isOwnKeyFirst = keys.length === 1 && !hasKey
+  const own = isOwnKeyFirst ? { keys, request: underKeys(bound, lookup, keys) } : undefined
+  return { kind: 'row', lookup, own, read: routeRead(bound) }
+}
+
+export async function readRow(
+  access: ShardAccess,
+  { lookup, own, read }: RowRoute,
+): Promise<SqlResult> {
+  const { rowsOf } = access.client
+  let result = own && (await queryPrimaries(access, own.keys, () => own.request, access.read))
+  if (!result || rowsOf(result).length === 0) result = await executeSelect(access, read)
+  if (rowsOf(result).length > 1) throw repeatedKeyRefusal(read.plan, lookup)
+  return result
 }
 
 export function repeatedKeyRefusal(
@@ -106,52 +143,24 @@ export function repeatedKeyRefusal(
   )
 }
 
-async function planFor({ schema }: Plan, text: string): Promise<Plan> {
-  const [statement] = (await loadParser(schema.isPostgres ? 'postgres' : 'mysql'))(text)
-  return planOf(schema.router, schema.catalog, statement as Plan['statement'])
-}
-
-async function readOneRow(call: RoutedCall, lookup: Lookup, isOwnKeyFirst: boolean) {
-  const { access, plan, request } = call
-  const { limit } = plan.statement.tree as Select
-  const count = limit && constantOf(limit.expression, request.values, 'integer')
-  if (limit && String(count) === '1') {
-    // The limit would hide a second row.
-    const next = render(plan.statement, request.values, [replace(limit, ' 2 ')])
-    const wider = {
-      ...call,
-      plan: await planFor(plan, next.text),
-      request: { ...request, ...next },
-    }
-    return executeLookup(wider) ?? executeRead(call)
-  }
-  const result = await (isOwnKeyFirst ? readOwnKeyFirst(call, lookup) : executeRead(call))
-  if (access.client.rowsOf(result).length > 1) throw repeatedKeyRefusal(plan, lookup)
-  return result
-}
-
 /** InnoDB returns such rows in the order of the primary key, and TypeORM assigns them to its new entities by position. */
-async function readInKeyOrder(call: RoutedCall, { use, where, primaryKey }: Lookup) {
-  const { statement } = call.plan
-  const order = ` ORDER BY ${qualified(call.plan, use, primaryKey)} `
-  const text = statement.text.slice(0, where.end) + order + statement.text.slice(where.end)
-  const plan = await planFor(call.plan, text)
-  return executeRead({ ...call, plan, request: { ...call.request, text } })
+function inKeyOrder(
+  { plan, request }: BoundStatement,
+  { use, where, primaryKey }: Lookup,
+): BoundStatement {
+  const written = plan.statement.text
+  const order = ` ORDER BY ${qualified(plan, use, primaryKey)} `
+  const text = written.slice(0, where.end) + order + written.slice(where.end)
+  return { plan: planOfText(plan.schema, text), request: { ...request, text } }
 }
 
-/** If the transaction's key has the row, the transaction needs no other database, and can be SERIALIZABLE. */
-async function readOwnKeyFirst(call: RoutedCall, { use, where }: Lookup) {
-  const { access, plan, request } = call
-  const { keys } = access
+function underKeys(
+  { plan, request }: BoundStatement,
+  { use, where }: Lookup,
+  keys: Keys,
+): SqlRequest {
   const { values } = request
   const own = amongSql(plan.schema, qualified(plan, use, plan.schema.shardKey(use.table)), keys)
   const edits = [insertAt(where.start, '('), insertAt(where.end, `) AND ${own} `)]
-  const narrowed = rewritten(
-    plan,
-    request,
-    { names: namesOf(plan, values, keys), values, keys },
-    edits,
-  )
-  const result = await queryPrimaries(access, keys, () => narrowed, access.read)
-  return access.client.rowsOf(result).length > 0 ? result : executeRead(call)
+  return rewritten(plan, request, { names: namesOf(plan, values, keys), values, keys }, edits)
 }

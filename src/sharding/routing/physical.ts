@@ -13,6 +13,7 @@ import { descendants } from '../sql/syntax/walk.ts'
 import type { Source } from './analysis/model.ts'
 import { matchesOf } from './analysis/relevance.ts'
 import { qualifierOf } from './analysis/scope.ts'
+import type { BoundStatement } from './call.ts'
 import type { Plan } from './plan.ts'
 import { amongSql, literalSql } from './schema.ts'
 import {
@@ -64,6 +65,11 @@ export function namesOf(
     names.set(use.reference, earlier ? [...new Set([...earlier, ...own])] : own)
   }
   return names
+}
+
+/** For a statement whose shard keys are known. */
+export function namingOf({ plan, request: { values } }: BoundStatement, keys: Keys): Naming {
+  return { names: namesOf(plan, values, keys), values, keys }
 }
 
 export function hasUnion(names: Names): boolean {

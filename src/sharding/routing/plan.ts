@@ -1,12 +1,14 @@
 /**
  * A plan is what routing knows of a statement without its values. It is kept while the statement is cached and the catalog stays.
+ * `route.ts` adds the values of one call.
  */
 
 import type { Router } from '../map/router.ts'
 import type { TableShards } from '../map/table-shards.ts'
 import type { QueryCatalog } from '../query/logical-catalog.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
-import type { ParsedStatement, Query, TableReference, Write } from '../sql/syntax/tree.ts'
+import { loadedParser } from '../sql/syntax/parser.ts'
+import type { Parse, ParsedStatement, Query, TableReference, Write } from '../sql/syntax/tree.ts'
 import { descendants, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { type Analysis, analyze } from './analysis/analyze.ts'
 import type { Bound, Region, Source } from './analysis/model.ts'
@@ -51,6 +53,12 @@ export function planOf(router: Router, catalog: QueryCatalog, statement: Plan['s
   const plan = createPlan(createSchema(router, catalog), statement)
   plans.set(catalog, (plans.get(catalog) ?? new WeakMap()).set(statement, plan))
   return plan
+}
+
+/** The plan of another statement, such as a rewritten one, with the same catalog. */
+export function planOfText({ router, catalog, isPostgres }: Schema, text: string): Plan {
+  const parse = loadedParser(isPostgres ? 'postgres' : 'mysql') as Parse
+  return planOf(router, catalog, parse(text)[0] as Plan['statement'])
 }
 
 function createPlan(schema: Schema, statement: Plan['statement']): Plan {

@@ -33,6 +33,8 @@ export interface Split {
   readonly columns: Pick<Statement, 'literals' | 'merge'>
   /** Whether the result is a page of the shards' own results, in any order. */
   readonly isConcatenation: boolean
+  /** Whether the final query groups and aggregates again. */
+  readonly regroups: boolean
   /** Makes one query of the branches of a database, if that changes no type. */
   combine(branches: readonly SelectQueryNode[]): readonly SelectQueryNode[]
   /** @param physical names any physical tables, of which no row is read. */
@@ -211,6 +213,7 @@ export function splitQuery(
       ? { merge: mysql.columns }
       : { literals: clauses.outputs.map(({ name }) => name) },
     isConcatenation,
+    regroups,
     combine: (branches) =>
       canUnite && branches.length > 1 ? [unite(branches, partial)] : branches,
     final(results, physical) {

@@ -7,7 +7,7 @@ import { unsupportedSql } from '../../sql/refusal.ts'
 import type { Expression, Write } from '../../sql/syntax/tree.ts'
 import { fieldsOf } from '../analysis/conditions.ts'
 import { termsOf } from '../analysis/proof.ts'
-import type { RoutedCall } from '../call.ts'
+import type { BoundStatement } from '../call.ts'
 import type { Schema } from '../schema.ts'
 import { constantOf, type Keys, storedPart } from '../values.ts'
 import { targetOf } from './find-keys.ts'
@@ -29,7 +29,7 @@ function isProposed(
 
 /** @param keys and `tableKeys` are those that the changed rows can have. */
 export function requireSameKeys(
-  { plan, request }: RoutedCall,
+  { plan, request }: BoundStatement,
   write: Write,
   keys: Keys,
   tableKeys: Keys | undefined,

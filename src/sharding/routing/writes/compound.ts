@@ -1,45 +1,48 @@
 /**
  * A statement with writes in WITH cannot be split. So it must name one shard key, and one physical table for each write.
  */
-import type { SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { RoutedCall } from '../call.ts'
+import type { BoundStatement } from '../call.ts'
 import { namesOf, rewritten } from '../physical.ts'
 import { distinctKeys, type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { otherKeysRefusal, targetOf } from './find-keys.ts'
-import { checkUpsert, findStray } from './insert.ts'
+import { checksOfInsert, findStray } from './insert.ts'
 import { placeRows } from './new-rows.ts'
-import { requireUniqueInsert } from './unique/insert.ts'
+import type { Check, WriteRoute } from './routes.ts'
 
-export async function executeCompound(call: RoutedCall): Promise<SqlResult> {
-  const { access, plan, request } = call
+const unnamedRefusal = (table: string): Error =>
+  unsupportedSql(
+    `The statement has a write in WITH, and does not name one shard key and one physical table for ${table}`,
+    'Name the keys in each write, or use separate statements in a transaction',
+  )
+
+export function routeCompound(bound: BoundStatement): WriteRoute {
+  const { plan, request } = bound
   const { values } = request
   const names = namesOf(plan, values)
+  const checks: Check[] = []
   let keys: Keys = []
   for (const write of plan.targets.keys()) {
     const target = targetOf(plan, write)
     let own = shardKeysOf(plan.schema, [target], values)
     if (write.kind === 'insert') {
-      const placed = await placeRows(call, write)
-      if (placed) await checkUpsert(call, write, placed)
-      // Another write to the table may free the value.
-      const isOnly = [...plan.targets.keys()].every(
-        (other) => other === write || targetOf(plan, other).table !== target.table,
+      const placed = placeRows(bound, write)
+      if (typeof placed === 'string') throw unnamedRefusal(target.table)
+      // Another write to the table may free a unique value.
+      const isOnly = [...plan.targets].every(
+        ([other, { table }]) => other === write || table !== target.table,
       )
-      if (placed && isOnly) await requireUniqueInsert(call, write, placed.rows)
-      own = placed?.rows.map(({ key }) => key)
-      names.set(write.table, [...new Set(placed?.rows.map(({ table }) => table))])
-    } else requireSameKeys(call, write, own ?? [], tableKeysOf(plan.schema, target, values))
+      const all = checksOfInsert(bound, write, placed)
+      checks.push(...all.filter(({ kind }) => isOnly || kind !== 'unique insert'))
+      own = placed.rows.map(({ key }) => key)
+      names.set(write.table, [...new Set(placed.rows.map(({ table }) => table))])
+    } else requireSameKeys(bound, write, own ?? [], tableKeysOf(plan.schema, target, values))
     keys = distinctKeys([...keys, ...(own ?? [])])
-    if (!own || keys.length !== 1 || names.get(write.table)?.length !== 1) {
-      throw unsupportedSql(
-        `The statement has a write in WITH, and does not name one shard key and one physical table for ${target.table}`,
-        'Name the keys in each write, or use separate statements in a transaction',
-      )
-    }
+    if (!own || keys.length !== 1 || names.get(write.table)?.length !== 1)
+      throw unnamedRefusal(target.table)
   }
-  const stray = findStray(call, plan.sharded, keys)
+  const stray = findStray(bound, plan.sharded, keys)
   if (stray) throw otherKeysRefusal(plan, stray)
-  return access.writeOne(keys[0] ?? [], rewritten(plan, request, { names, values }))
+  return { kind: 'write', keys, checks, request: rewritten(plan, request, { names, values }) }
 }

@@ -1,22 +1,33 @@
 /**
  * A write or locking read must fence its shard keys. If it does not name them, the shards are asked for the keys of its rows.
  * The statement is then confined to these, so a row that begins to match meanwhile counts as written later.
+ *
+ *     DELETE FROM orders WHERE id = 3
+ *       → SELECT DISTINCT user_id FROM orders WHERE id = 3, in all databases
+ *       → DELETE FROM orders WHERE (id = 3) AND orders.user_id IN (7)
  */
 
 import type { ShardView } from '../../map/router.ts'
 import { canonicalKey, keySeparator } from '../../map/shard-key.ts'
+import type { SqlRequest } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { Edit, Select, UpdateOrDelete, Write } from '../../sql/syntax/tree.ts'
+import type { Edit, Write } from '../../sql/syntax/tree.ts'
 import { joinedItems } from '../../sql/syntax/walk.ts'
 import { hasVolatile } from '../../sql/volatile.ts'
-import { compose, type Parts, queryPrimaries, type RoutedCall, textRows } from '../call.ts'
-import { lookupOf, repeatedKeyRefusal } from '../lookup.ts'
+import {
+  type BoundStatement,
+  compose,
+  type Parts,
+  queryPrimaries,
+  type RoutedCall,
+  textRows,
+} from '../call.ts'
+import { type Lookup, lookupOf, repeatedKeyRefusal } from '../lookup.ts'
 import { columnsSql, insertAt, type Naming, namesOf, tableEdits, wholeSpan } from '../physical.ts'
 import { followsKey, type Plan, type TableUse } from '../plan.ts'
 import { amongSql } from '../schema.ts'
 import { distinctKeys, type Keys, keysMax, shardKeysOf } from '../values.ts'
-
-type Filtered = Select | UpdateOrDelete
+import type { Filtered, FindKeysRoute } from './routes.ts'
 
 export const targetOf = ({ sharded, targets }: Plan, write: Write): TableUse =>
   sharded.find(({ source }) => source === targets.get(write)) as TableUse
@@ -57,45 +68,54 @@ export function rowsOf(tree: Filtered): Parts {
 interface FoundKeys {
   readonly keys: Keys
   /** Whether MySQL's `sql_safe_updates` is on, for a write that names no keys. */
-  readonly isSafeMode?: boolean
+  readonly isSafeMode: boolean
 }
 
-export async function findKeys(
-  call: RoutedCall,
+/** The keys that the statement names for its leading table, or else the route that finds them. */
+export function keysOrProbe(
+  { plan, request }: BoundStatement,
   tree: Filtered,
   leader: TableUse,
-): Promise<FoundKeys> {
-  const { access, plan } = call
-  const { values } = call.request
+): Keys | FindKeysRoute {
   const stray = plan.sharded.find((use) => !followsKey(plan, use, leader))
   if (stray) throw otherKeysRefusal(plan, stray)
-  const named = shardKeysOf(plan.schema, [leader], values)
-  if (named) return { keys: named }
+  const named = shardKeysOf(plan.schema, [leader], request.values)
+  if (named) return named
   requireRepeatable(plan, tree, true)
-  const naming: Naming = { names: namesOf(plan, values), values, probe: 'plain' }
+  return { kind: 'find keys', tree, leader }
+}
+
+/** The query for the keys in one database. @param isAtomic whether the write may have several. */
+export function probeSql(
+  bound: BoundStatement,
+  { tree, leader }: FindKeysRoute,
+  view: ShardView,
+  isAtomic: boolean,
+): SqlRequest {
+  const { plan } = bound
+  const { values } = bound.request
+  const naming: Naming = { names: namesOf(plan, values), values, probe: 'plain', view }
   const columns = columnsSql(plan, leader.reference, plan.schema.shardKey(leader.table), naming)
   // One more, for the null of an outer join.
-  const limit = (access.isAtomic ? keysMax : 1) + 2
+  const limit = (isAtomic ? keysMax : 1) + 2
+  const select = [
+    `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
+    ...rowsOf(tree),
+    ` LIMIT ${limit}`,
+  ]
+  const withMode = [
+    'SELECT *, NULL FROM (',
+    ...select,
+    ") AS found UNION ALL SELECT NULL, 'on' FROM DUAL WHERE @@sql_safe_updates",
+  ]
   const asksMode = !plan.schema.isPostgres && tree.kind !== 'select'
-  const found = await queryPrimaries(
-    access,
-    'all',
-    (view) =>
-      compose(
-        call,
-        [
-          asksMode ? 'SELECT *, NULL FROM (' : '',
-          `SELECT DISTINCT ${view.shard.dialect.keyText(columns)} AS holdfast_key`,
-          ...rowsOf(tree),
-          ` LIMIT ${limit}`,
-          asksMode
-            ? ") AS found UNION ALL SELECT NULL, 'on' FROM DUAL WHERE @@sql_safe_updates"
-            : '',
-        ],
-        tableEdits(plan, { ...naming, view }),
-      ),
-    access.readKeys,
-  )
+  return compose(bound, asksMode ? withMode : select, tableEdits(plan, naming))
+}
+
+export async function findKeys(call: RoutedCall, route: FindKeysRoute): Promise<FoundKeys> {
+  const { access } = call
+  const probe = (view: ShardView) => probeSql(call, route, view, access.isAtomic)
+  const found = await queryPrimaries(access, 'all', probe, access.readKeys)
   const rows = textRows(access, found)
   const keys = rows.flatMap(([text]) =>
     text ? [canonicalKey(text.split(keySeparator), access.router.kinds)] : [],
@@ -108,6 +128,24 @@ export async function findKeys(
   )
 }
 
+/** The primary keys that the statement lists, if they can repeat among its physical tables. */
+export function repeatableIds(
+  plan: Plan,
+  tree: Filtered,
+  use: TableUse,
+  { keys = [], names }: Naming,
+): Lookup | undefined {
+  const { schema } = plan
+  const isAlone = tree.kind === 'select' ? plan.sources.length === 1 : !tree.from
+  const isSplit = names.get(use.reference)?.length !== 1
+  if (!isAlone || !tree.where || (keys.length <= 1 && !isSplit)) return undefined
+  const lookup = lookupOf(plan, use, tree.where)
+  if (!lookup) return undefined
+  const lacks = (key: readonly string[]) => key.some((name) => !lookup.primaryKey.includes(name))
+  const spansShards = keys.length > 1 && lacks(schema.shardKey(use.table))
+  return spansShards || (isSplit && lacks(schema.tableKey(use.table))) ? lookup : undefined
+}
+
 /** A statement that lists primary keys must not change or lock two rows for one. */
 export async function requireDistinctIds(
   call: RoutedCall,
@@ -117,14 +155,9 @@ export async function requireDistinctIds(
 ): Promise<void> {
   const { access, plan } = call
   const { schema } = plan
-  const { keys = [], names } = naming
-  const isAlone = tree.kind === 'select' ? plan.sources.length === 1 : !tree.from
-  const isSplit = names.get(use.reference)?.length !== 1
-  const lookup = isAlone && (keys[1] || isSplit) && tree.where && lookupOf(plan, use, tree.where)
+  const { keys = [] } = naming
+  const lookup = repeatableIds(plan, tree, use, naming)
   if (!lookup) return
-  const lacks = (key: readonly string[]) => key.some((name) => !lookup.primaryKey.includes(name))
-  const spansShards = keys.length > 1 && lacks(schema.shardKey(use.table))
-  if (!spansShards && !(isSplit && lacks(schema.tableKey(use.table)))) return
   const probe: Naming = { ...naming, probe: 'plain' }
   const columns = columnsSql(plan, use.reference, lookup.primaryKey, probe)
   const id = schema.isPostgres

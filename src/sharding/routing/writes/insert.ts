@@ -1,37 +1,38 @@
 /**
  * An INSERT becomes one statement for each physical table that gets rows.
+ *
+ *     INSERT INTO orders VALUES (1, 7), (2, 8), (3, 7)
+ *       → INSERT INTO orders VALUES (1, 7), (3, 7), in the database of 7
+ *       → INSERT INTO orders VALUES (2, 8), in the database of 8
  */
-import { InvalidArgumentError } from '../../../errors.ts'
 import { keyText } from '../../map/shard-key.ts'
-import type { WriteTarget } from '../../pool/types.ts'
 import type { MysqlHeader, MysqlResult } from '../../sql/pool/clients.ts'
-import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
+import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
-import type { Edit, Insert, Query, Span } from '../../sql/syntax/tree.ts'
+import type { Edit, Insert, Span } from '../../sql/syntax/tree.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
-import { compose, type RoutedCall, runWithoutRows, separated, textRows } from '../call.ts'
-import { insertAt, namesOf, replace, rewritten, tableEdits } from '../physical.ts'
+import { type BoundStatement, type RoutedCall, separated } from '../call.ts'
+import { namesOf, rewritten, tableEdits } from '../physical.ts'
 import { followsKey, type TableUse } from '../plan.ts'
-import { literalSql } from '../schema.ts'
 import { constantOf, distinctKeys, type Keys, shardKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
 import { otherKeysRefusal, requireRepeatable, targetOf } from './find-keys.ts'
+import { routeSelected } from './insert-selected.ts'
 import { isDefault, type NewRow, type NewRows, placeRows } from './new-rows.ts'
-import { globalArbiters, requireLocalConflicts } from './unique/conflicts.ts'
-import { requireUniqueInsert } from './unique/insert.ts'
-import { redirectUpsert } from './unique/redirected-upsert.ts'
+import type { Check, FencedRoute, SplitInsertRoute } from './routes.ts'
+import { globalArbiters } from './unique/conflicts.ts'
 
-interface Batch {
-  readonly send: Send
+interface Batch<Target = unknown> {
+  readonly target: Target
   readonly table: string
   readonly rows: NewRow[]
 }
 
 /** The first of these uses that may need rows of another key than the one that is written. */
 export function findStray(
-  { plan, request }: RoutedCall,
+  { plan, request }: BoundStatement,
   uses: readonly TableUse[],
   keys: Keys,
 ): TableUse | undefined {
@@ -43,104 +44,107 @@ export function findStray(
   })
 }
 
-export async function checkUpsert(
-  call: RoutedCall,
-  insert: Insert,
-  placed: NewRows,
-): Promise<void> {
-  const { rows } = placed
-  requireSameKeys(
-    call,
-    insert,
-    rows.map(({ key }) => key),
-    rows.map(({ tableKey }) => tableKey),
-  )
-  await requireLocalConflicts(call, insert, rows)
+/** @throws {InvalidArgumentError} an upsert may change a key. */
+export function checksOfInsert(bound: BoundStatement, insert: Insert, placed: NewRows): Check[] {
+  const check = (kind: 'new rows' | 'conflicts' | 'unique insert') => ({ kind, insert, placed })
+  if (!insert.conflict) return [check('new rows'), check('unique insert')]
+  const keys = placed.rows.map(({ key }) => key)
+  const tableKeys = placed.rows.map(({ tableKey }) => tableKey)
+  requireSameKeys(bound, insert, keys, tableKeys)
+  return [check('new rows'), check('conflicts'), check('unique insert')]
 }
 
-export async function executeInsert(call: RoutedCall, insert: Insert): Promise<SqlResult> {
-  const { access, plan, request } = call
-  const { values } = request
-  const target = targetOf(plan, insert)
-  const placed = await placeRows(call, insert)
-  const first = placed?.rows[0]
-  if (!placed || !first) return insertSelected(call, insert)
+export function routeInsert(bound: BoundStatement, insert: Insert): FencedRoute {
+  const placed = placeRows(bound, insert)
+  if (placed === 'computed') return { kind: 'compute keys', insert }
+  if (placed === 'selected') return routeSelected(bound, insert)
+  return routePlacedRows(bound, insert, placed)
+}
+
+export function routePlacedRows(
+  bound: BoundStatement,
+  insert: Insert,
+  placed: NewRows,
+): FencedRoute {
+  const { plan } = bound
   const { rows, edits } = placed
+  const first = rows[0] as NewRow
+  const target = targetOf(plan, insert)
   const keys = distinctKeys(rows.map(({ key }) => key))
-  const readers = plan.sharded.filter(
-    (use) =>
-      use !== target &&
-      !edits.some(({ start, end }) => start <= use.reference.start && use.reference.end <= end),
-  )
-  const stray = findStray(call, readers, keys)
-  const needsRows = stray || globalArbiters(plan, insert).length > 0
-  if (!first.row && needsRows && plan.schema.isPostgres) return insertSelected(call, insert)
+  const isReplaced = ({ reference }: TableUse) =>
+    edits.some(({ start, end }) => start <= reference.start && reference.end <= end)
+  const readers = plan.sharded.filter((use) => use !== target && !isReplaced(use))
+  const stray = findStray(bound, readers, keys)
+  const needsRows = stray !== undefined || globalArbiters(plan, insert).length > 0
+  if (!first.row && needsRows && plan.schema.isPostgres) return routeSelected(bound, insert)
   if (stray) throw otherKeysRefusal(plan, stray)
-  try {
-    if (insert.conflict) await checkUpsert(call, insert, placed)
-  } catch (error) {
-    const result =
-      error instanceof InvalidArgumentError && (await redirectUpsert(call, insert, rows))
-    return result || Promise.reject(error)
-  }
-  await requireUniqueInsert(call, insert, rows)
-  const names = readers[0] ? namesOf(plan, values) : new Map()
-  function physical(
-    table: string,
-    own: readonly NewRow[],
-    clock: readonly Edit[] = [],
-  ): SqlRequest {
-    const naming = { names: names.set(insert.table, [table]), values }
-    const isWhole = own.length === rows.length
-    if (isWhole && edits.length === 0) return rewritten(plan, request, naming, clock)
-    const parts = [
-      { start: 0, end: first?.row?.start ?? 0 },
-      ...separated(
-        own.map(({ row }) => [row as Span]),
-        ', ',
-      ),
-      { start: rows.at(-1)?.row?.end ?? 0, end: plan.statement.text.length },
-    ]
-    const all = [...tableEdits(plan, naming), ...edits, ...clock]
-    return { ...request, ...render(plan.statement, values, all, isWhole ? undefined : parts) }
-  }
+  const checks = checksOfInsert(bound, insert, placed)
+  const hasReaders = readers.length > 0
+  const split: SplitInsertRoute = { kind: 'split insert', keys, checks, insert, placed, hasReaders }
   if (keys.length === 1 && rows.every(({ table }) => table === first.table))
-    return access.writeOne(first.key, physical(first.table, rows))
+    return { kind: 'write', keys, checks, request: batchSql(bound, split, first.table, rows) }
   if (readers.some(({ table }) => table === target.table))
     throw unsupportedSql(
       `The INSERT reads ${target.table}, and its rows go to several shards of it`,
       'Select those values first',
     )
   requireRepeatable(plan, insert)
-  return access.write(keys, async (targets) => {
-    // RETURNING does not say which rows an upsert skipped, so only neighbours can share a statement.
-    const maySkip = insert.conflict?.action === 'ignore' || !!insert.conflict?.conditions[0]
-    const isInOrder = maySkip && insert.returning.length > 0
-    const batches = batchesOf(rows, targets, isInOrder)
-    const clock = batches[1] ? await clockEdits(call, insert, targets) : []
-    const results: SqlResult[] = []
-    for (const batch of batches)
-      results.push(await batch.send(physical(batch.table, batch.rows, clock)))
-    return combineBatches(call, insert, rows, batches, results)
-  })
+  return split
 }
 
-function batchesOf(
-  rows: readonly NewRow[],
-  targets: readonly WriteTarget[],
-  isInOrder: boolean,
-): Batch[] {
-  const senders = new Map(
-    targets.flatMap(({ keys, send }) => keys.map((key) => [keyText(key), send])),
-  )
-  const batches: Batch[] = []
-  for (const row of rows) {
-    const send = senders.get(keyText(row.key)) as Send
+/** The statement for some of the rows. */
+export function batchSql(
+  { plan, request }: BoundStatement,
+  { insert, placed: { rows, edits }, hasReaders }: SplitInsertRoute,
+  table: string,
+  own: readonly NewRow[],
+  clock: readonly Edit[] = [],
+): SqlRequest {
+  const { values } = request
+  const names = hasReaders ? namesOf(plan, values) : new Map()
+  const naming = { names: names.set(insert.table, [table]), values }
+  const isWhole = own.length === rows.length
+  if (isWhole && edits.length === 0) return rewritten(plan, request, naming, clock)
+  const tuples = own.map(({ row }) => [row as Span])
+  const parts = [
+    { start: 0, end: rows[0]?.row?.start ?? 0 },
+    ...separated(tuples, ', '),
+    { start: rows.at(-1)?.row?.end ?? 0, end: plan.statement.text.length },
+  ]
+  const all = [...tableEdits(plan, naming), ...edits, ...clock]
+  return { ...request, ...render(plan.statement, values, all, isWhole ? undefined : parts) }
+}
+
+/** @param targets the databases, each with its keys. */
+export function batchesOf<Target extends { readonly keys: Keys }>(
+  { insert: { conflict, returning }, placed }: SplitInsertRoute,
+  targets: readonly Target[],
+): Batch<Target>[] {
+  // RETURNING does not say which rows an upsert skipped, so only neighbours can share a statement.
+  const maySkip = conflict?.action === 'ignore' || (conflict?.conditions.length ?? 0) > 0
+  const isInOrder = maySkip && returning.length > 0
+  const byKey = new Map(targets.flatMap((one) => one.keys.map((key) => [keyText(key), one])))
+  const batches: Batch<Target>[] = []
+  for (const row of placed.rows) {
+    const target = byKey.get(keyText(row.key)) as Target
     const open = isInOrder ? batches.slice(-1) : batches
-    const batch = open.find((one) => one.send === send && one.table === row.table)
-    if (!batch?.rows.push(row)) batches.push({ send, table: row.table, rows: [row] })
+    const batch = open.find((one) => one.target === target && one.table === row.table)
+    if (batch) batch.rows.push(row)
+    else batches.push({ target, table: row.table, rows: [row] })
   }
   return batches
+}
+
+export function executeSplitInsert(call: RoutedCall, route: SplitInsertRoute): Promise<SqlResult> {
+  const { insert, placed } = route
+  return call.access.write(route.keys, async (targets) => {
+    const batches = batchesOf(route, targets)
+    const clock = batches.length > 1 ? await clockEdits(call, insert, targets) : []
+    const results: SqlResult[] = []
+    for (const { target, table, rows } of batches)
+      results.push(await target.send(batchSql(call, route, table, rows, clock)))
+    return combineBatches(call, insert, placed.rows, batches, results)
+  })
 }
 
 /** MySQL leaves out this text for a batch of one row. */
@@ -191,102 +195,4 @@ function combineBatches(
   )
   if (insertId) Object.assign(headerOf(combined), { insertId })
   return combined
-}
-
-const branchesOf = (query: Query): Query[] =>
-  query.kind === 'set operation' ? [query.left, query.right].flatMap(branchesOf) : [query]
-
-/** Outside of its INSERT, a selected parameter is a text, which would change the bytes of a `Buffer`. */
-const binaryCasts = ({ request }: RoutedCall, queries: readonly Query[]): Edit[] =>
-  queries
-    .flatMap((query) => (query.kind === 'select' ? query.outputs : []))
-    .filter(
-      ({ expression: node }) =>
-        node.kind === 'parameter' && ArrayBuffer.isView(request.values[node.index]),
-    )
-    .map(({ end }) => insertAt(end, '::bytea '))
-
-const lossySettings = [
-  [
-    /^(real|double precision|point|line|lseg|box|path|polygon|circle)\b/,
-    "current_setting('extra_float_digits')::int < 1",
-  ],
-  [/^(timestamp.* with time zone|tstz)/, "current_setting('DateStyle') NOT LIKE 'ISO%'"],
-] as const
-
-async function requireExactTexts({ access }: RoutedCall, types: readonly string[]): Promise<void> {
-  const tests = lossySettings.flatMap(([affected, test]) =>
-    types.some((type) => affected.test(type)) ? test : [],
-  )
-  const text = `SELECT 1 WHERE ${tests.join(' OR ')}`
-  if (tests[0] && textRows(access, await access.tableless({ text, values: [] }))[0])
-    throw unsupportedSql(
-      'The selected rows are passed as text, in which these settings change floats or times',
-      'First SET extra_float_digits = 1 and DateStyle = ISO',
-    )
-}
-
-/** Runs the query of an INSERT … SELECT first, and inserts its rows as values. On Postgres, every type survives as text. */
-async function insertSelected(call: RoutedCall, insert: Insert): Promise<SqlResult> {
-  const { access, plan, request } = call
-  const { schema } = plan
-  const { table } = targetOf(plan, insert)
-  const { rowsMax } = access.router.set
-  const source = insert.source as Span
-  const remedy = 'Select the rows first, and insert them with VALUES'
-  // A lock would end before the insert.
-  if (!schema.isPostgres || plan.locking[0] || !insert.source)
-    throw unsupportedSql(
-      `The SELECT does not fix one shard key and table key for the new rows of ${table}`,
-      remedy,
-    )
-  const branches = branchesOf(insert.source)
-  const selected = plan.results.get(branches[0] as Query)
-  const names = insertedColumns(schema, insert)
-  const count = selected?.isOpen === false ? selected.columns.length : names.length
-  const aliases = Array.from({ length: count }, (_, at) => `holdfast_${at}`)
-  const columns = schema.catalog.tables.get(table)
-  const types = aliases.map((_, at) => columns?.find(({ name }) => name === names[at])?.type ?? '')
-  await requireExactTexts(call, types)
-  const outputs = types.map((type, at) => {
-    // These types convert values of others in a way that their texts do not show.
-    const isConverted =
-      /^(smallint|integer|bigint|numeric|real|double precision|date|time|timestamp)\b/.test(type)
-    return `${aliases[at]}${isConverted ? `::${type}` : ''}::text`
-  })
-  const query = [
-    `SELECT ${outputs} FROM (`,
-    source,
-    `) AS holdfast_new (${aliases}) LIMIT ${rowsMax + 1}`,
-  ]
-  const rows = textRows(access, await call.run(compose(call, query, binaryCasts(call, branches))))
-  if (rows.length > rowsMax)
-    throw unsupportedSql(
-      `The SELECT gives more than ${rowsMax} rows to distribute`,
-      'Insert them in batches, or raise rowsMax',
-    )
-  const withSource = (text: string, edits = [] as ReturnType<typeof tableEdits>) => ({
-    ...request,
-    ...render(plan.statement, request.values, [replace(source, ` ${text} `), ...edits]),
-  })
-  if (rows.length === 0) {
-    const edits = tableEdits(plan, {
-      names: namesOf(plan, request.values, []),
-      values: request.values,
-    })
-    const outside = edits.filter(({ start }) => start < source.start || start > source.end)
-    return runWithoutRows(
-      access,
-      withSource(`SELECT ${aliases.map(() => 'NULL')} WHERE false`, outside),
-    )
-  }
-  const tuples = rows.map(
-    (row) => `(${row.map((cell) => (cell === null ? 'NULL' : literalSql(schema, cell)))})`,
-  )
-  const isNeeded = [...plan.subqueries.keys()].some(
-    (node) => node.kind === 'subquery' && node.start > source.end,
-  )
-  return call.run(
-    withSource(`VALUES ${tuples}`, insert.with && !isNeeded ? [replace(insert.with, '')] : []),
-  )
 }

@@ -1,27 +1,30 @@
 /**
  * Locking reads fence their shard keys like writes, so a locked row does not move.
+ *
+ *     SELECT * FROM orders WHERE id = 3 FOR UPDATE
+ *       → SELECT * FROM orders WHERE (id = 3) AND orders.user_id IN (7) FOR UPDATE, after its key has been found
  */
 
-import { keyText } from '../../map/shard-key.ts'
-import type { SqlResult } from '../../sql/pool/types.ts'
+import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type { Select } from '../../sql/syntax/tree.ts'
 import { termsOf } from '../analysis/proof.ts'
 import { outputMeant, shapeOf } from '../analysis/shape.ts'
-import { type RoutedCall, runWithoutRows } from '../call.ts'
-import { namesOf, rewritten } from '../physical.ts'
+import type { BoundStatement, RoutedCall } from '../call.ts'
+import { namesOf, namingOf, rewritten } from '../physical.ts'
 import { followsKey, type Plan, type TableUse } from '../plan.ts'
 import { type Keys, shardKeysOf } from '../values.ts'
-import { confine, findKeys, otherKeysRefusal, requireDistinctIds } from './find-keys.ts'
+import { confine, keysOrProbe, otherKeysRefusal } from './find-keys.ts'
+import type { Check, FencedRoute, KeyedRoute, SplitLockRoute } from './routes.ts'
 
-export async function executeLocking(call: RoutedCall): Promise<SqlResult> {
-  const { access, plan, request } = call
+export function routeLocking(bound: BoundStatement): FencedRoute {
+  const { plan, request } = bound
   const { values } = request
   const { tree } = plan.statement
   const named = shardKeysOf(plan.schema, plan.sharded, values)
   if (named && named.length <= 1) {
     const physical = rewritten(plan, request, { names: namesOf(plan, values), values })
-    return named[0] ? access.writeOne(named[0], physical) : runWithoutRows(access, physical)
+    return { kind: 'write', keys: named, checks: [], request: physical }
   }
   // A table of the outermost FROM that is in every row.
   const leader = plan.sharded.find(
@@ -31,33 +34,52 @@ export async function executeLocking(call: RoutedCall): Promise<SqlResult> {
   )
   if (!leader || tree.kind !== 'select')
     throw otherKeysRefusal(plan, plan.sharded.at(-1) as TableUse)
-  const namingOf = (keys: Keys) => ({ names: namesOf(plan, values, keys), values, keys })
-  const confined = (keys: Keys) => {
-    const naming = namingOf(keys)
-    return rewritten(plan, request, naming, confine(plan, tree, leader, naming))
-  }
-  const { keys } = await findKeys(call, tree, leader)
-  if (keys[0] === undefined) return runWithoutRows(access, confined(keys))
-  await requireDistinctIds(call, tree, leader, namingOf(keys))
-  if (keys.length === 1) return access.writeOne(keys[0], confined(keys))
-  const direction = keyDirection(plan, tree, leader)
-  return access.write(keys, async (targets) => {
-    const rank = new Map(
-      keys
-        .toSorted(([one = ''], [other = '']) => (one < other ? -direction : direction))
-        .map((key, at) => [keyText(key), at]),
-    )
-    const steps =
-      direction === 0
-        ? targets
-        : targets
-            .flatMap(({ keys: own, send }) =>
-              own.map((key) => ({ keys: [key], send, at: rank.get(keyText(key)) ?? 0 })),
-            )
-            .sort((one, other) => one.at - other.at)
+  const keys = keysOrProbe(bound, tree, leader)
+  return 'kind' in keys ? keys : routeLockOfKeys(bound, tree, leader, keys)
+}
+
+export function routeLockOfKeys(
+  bound: BoundStatement,
+  tree: Select,
+  leader: TableUse,
+  keys: Keys,
+): KeyedRoute {
+  const naming = namingOf(bound, keys)
+  const checks: Check[] =
+    keys.length > 0 ? [{ kind: 'distinct ids', tree, use: leader, naming }] : []
+  if (keys.length <= 1)
+    return { kind: 'write', keys, checks, request: lockSql(bound, { tree, leader }, keys) }
+  const direction = keyDirection(bound.plan, tree, leader)
+  return { kind: 'split lock', keys, checks, tree, leader, direction }
+}
+
+export function lockSql(
+  bound: BoundStatement,
+  { tree, leader }: Pick<SplitLockRoute, 'tree' | 'leader'>,
+  keys: Keys,
+): SqlRequest {
+  const naming = namingOf(bound, keys)
+  return rewritten(bound.plan, bound.request, naming, confine(bound.plan, tree, leader, naming))
+}
+
+/** One target for each statement: each database, or each key if their order matters. */
+export function inLockOrder<Target extends { readonly keys: Keys }>(
+  { direction }: SplitLockRoute,
+  targets: readonly Target[],
+): readonly Target[] {
+  if (direction === 0) return targets
+  const firstPart = ({ keys }: Target) => keys[0]?.[0] ?? ''
+  return targets
+    .flatMap((target) => target.keys.map((key) => ({ ...target, keys: [key] })))
+    .sort((one, other) => (firstPart(one) < firstPart(other) ? -direction : direction))
+}
+
+export function executeSplitLock(call: RoutedCall, route: SplitLockRoute): Promise<SqlResult> {
+  return call.access.write(route.keys, async (targets) => {
     const results: SqlResult[] = []
-    for (const step of steps) results.push(await step.send(confined(step.keys)))
-    return access.client.combine(results)
+    for (const { keys, send } of inLockOrder(route, targets))
+      results.push(await send(lockSql(call, route, keys)))
+    return call.access.client.combine(results)
   })
 }
 

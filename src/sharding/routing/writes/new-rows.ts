@@ -12,13 +12,20 @@ import { descendants } from '../../sql/syntax/walk.ts'
 import { equality, insertedColumns } from '../analysis/conditions.ts'
 import { prove } from '../analysis/proof.ts'
 import { ownCalls } from '../analysis/shape.ts'
-import { compose, queryPrimaries, type RoutedCall, separated, textRows } from '../call.ts'
+import {
+  type BoundStatement,
+  compose,
+  queryPrimaries,
+  type RoutedCall,
+  separated,
+  textRows,
+} from '../call.ts'
 import { insertAt, replace } from '../physical.ts'
-import type { TableUse } from '../plan.ts'
+import type { Plan, TableUse } from '../plan.ts'
 import { literalSql, type Schema } from '../schema.ts'
 import { constantOf, type KeyPart, partsOf, storedPart } from '../values.ts'
 import { requireRepeatable, targetOf } from './find-keys.ts'
-import { requireStoredAsGiven } from './stored-keys.ts'
+import { requireFit, requireNoAutoIncrement } from './stored-keys.ts'
 
 type Row = Values['rows'][number]
 
@@ -69,18 +76,30 @@ function newRow({ keyBounds, shards, table }: TableUse, parts: CanonicalKey, row
   return { row, key, tableKey, table: shards?.names[tableIndex(shards, tableKey)] ?? table }
 }
 
-/** @returns `undefined` if the rows come from a query that does not fix their keys. */
-export async function placeRows(call: RoutedCall, insert: Insert): Promise<NewRows | undefined> {
-  const placed = await findPlaces(call, insert)
-  if (call.plan.schema.catalog.counters.size > 0) await requireDistinctIds(call, insert)
-  const { isPostgres, shardKey, tableKey } = call.plan.schema
-  if (isPostgres || placed === undefined) return placed
-  const target = targetOf(call.plan, insert)
-  for (const [at, name] of [...shardKey(target.table), ...tableKey(target.table)].entries()) {
-    const parts = placed.rows.map((row) => [...row.key, ...row.tableKey][at] as KeyPart)
-    await requireStoredAsGiven(call, target, name, parts)
-  }
+const partsAt = (rows: readonly NewRow[], at: number): KeyPart[] =>
+  rows.map(({ key, tableKey }) => (key[at] ?? tableKey[at - key.length]) as KeyPart)
+
+function fitting({ plan }: BoundStatement, insert: Insert, placed: NewRows): NewRows {
+  const { schema } = plan
+  if (schema.isPostgres) return placed
+  const target = targetOf(plan, insert)
+  for (const [at, { name }] of keyColumns(schema, insert, target).entries())
+    requireFit(schema, target, name, partsAt(placed.rows, at))
   return placed
+}
+
+/** Refuses values that a database would generate, and that could repeat in another. */
+export async function checkNewRows(
+  call: RoutedCall,
+  insert: Insert,
+  rows: readonly NewRow[],
+): Promise<void> {
+  const { plan } = call
+  if (plan.schema.catalog.counters.size > 0) await requireDistinctIds(call, insert)
+  if (plan.schema.isPostgres) return
+  const target = targetOf(plan, insert)
+  for (const [at, { name }] of keyColumns(plan.schema, insert, target).entries())
+    if (partsAt(rows, at).includes(0n)) await requireNoAutoIncrement(call, target, name)
 }
 
 /** Whether a row leaves the column at this position to its counter. On MySQL, NULL and 0 do so too. */
@@ -117,37 +136,69 @@ async function requireDistinctIds(call: RoutedCall, insert: Insert): Promise<voi
   }
 }
 
-async function findPlaces(call: RoutedCall, insert: Insert): Promise<NewRows | undefined> {
-  const { plan, request } = call
-  const { schema } = plan
+/** The column's value in each row, where it is a plain one. */
+const givenParts = (rows: readonly Row[], { at, kind }: KeyColumn, values: readonly unknown[]) =>
+  rows.map(
+    ({ cells }) => cells[at] && storedPart(constantOf(cells[at].expression, values, kind), kind),
+  )
+
+/** @returns `selected` if the rows come from a query that does not fix their keys, and `computed` if `computeRows` must find them. */
+export function placeRows(
+  bound: BoundStatement,
+  insert: Insert,
+): NewRows | 'selected' | 'computed' {
+  const { plan, request } = bound
   const { source } = insert
   const target = targetOf(plan, insert)
-  const columns = keyColumns(schema, insert, target)
+  const columns = keyColumns(plan.schema, insert, target)
   if (source === undefined) throw missingKeyRefusal(target.table, columns[0]?.name ?? '')
   if (source.kind !== 'values' || source.limit || source.offset) {
-    const parts = columns.map((column) => selectedPart(call, insert, column))
-    return parts.every((part) => part !== undefined)
-      ? { rows: [newRow(target, parts)], edits: [] }
-      : undefined
+    const parts = columns.map((column) => selectedPart(bound, insert, column))
+    if (!parts.every((part) => part !== undefined)) return 'selected'
+    return fitting(bound, insert, { rows: [newRow(target, parts)], edits: [] })
   }
+  const byColumn = columns.map((column) => givenParts(source.rows, column, request.values))
+  if (!byColumn.some((parts) => parts.includes(undefined)))
+    return fitting(bound, insert, { rows: newRows(target, source.rows, byColumn), edits: [] })
+  for (const [at, column] of columns.entries()) {
+    const open = source.rows.filter((_, index) => byColumn[at]?.[index] === undefined)
+    const cells = open.map(({ cells }) => cells[column.at])
+    if (cells.length > 0) requireComputable(plan, insert, column.name, cells)
+  }
+  return 'computed'
+}
+
+const newRows = (
+  target: TableUse,
+  rows: readonly Row[],
+  byColumn: readonly (readonly (KeyPart | undefined)[])[],
+): NewRow[] =>
+  rows.map((row, index) =>
+    newRow(
+      target,
+      byColumn.map((parts) => parts[index] as KeyPart),
+      row,
+    ),
+  )
+
+/** Lets a database compute the keys that are not plain values. The edits put the results in their place. */
+export async function computeRows(call: RoutedCall, insert: Insert): Promise<NewRows> {
+  const { plan, request } = call
+  const { schema } = plan
+  const { rows } = insert.source as Values
+  const target = targetOf(plan, insert)
+  const columns = keyColumns(schema, insert, target)
   const edits: Edit[] = []
-  const byColumn = new Map<string, (KeyPart | undefined)[]>()
+  const byName = new Map<string, (KeyPart | undefined)[]>()
   for (const column of columns) {
-    const { name, kind, at } = column
-    if (byColumn.has(name)) continue
-    const parts = source.rows.map(
-      ({ cells }) =>
-        cells[at] && storedPart(constantOf(cells[at].expression, request.values, kind), kind),
-    )
-    byColumn.set(name, parts)
-    if (!parts.includes(undefined)) continue
-    const open = [...source.rows.entries()].filter(([index]) => parts[index] === undefined)
-    const results = await evaluate(
-      call,
-      insert,
-      column,
-      open.map(([, { cells }]) => cells[at]),
-    )
+    const { name, at } = column
+    if (byName.has(name)) continue
+    const parts = givenParts(rows, column, request.values)
+    byName.set(name, parts)
+    const open = [...rows.entries()].filter(([index]) => parts[index] === undefined)
+    if (open.length === 0) continue
+    const openCells = open.map(([, { cells }]) => cells[at])
+    const results = await evaluate(call, insert, column, openCells)
     if (at < 0) edits.push(insertAt(insert.columns.at(-1)?.end ?? 0, `, ${schema.quote(name)}`))
     for (const [position, [index, { cells, end }]] of open.entries()) {
       parts[index] = results[position]
@@ -155,12 +206,15 @@ async function findPlaces(call: RoutedCall, insert: Insert): Promise<NewRows | u
       edits.push(cells[at] ? replace(cells[at], literal) : insertAt(end - 1, `, ${literal}`))
     }
   }
-  const partsAt = (index: number) =>
-    columns.map(({ name }) => byColumn.get(name)?.[index] as KeyPart)
-  return { rows: source.rows.map((row, index) => newRow(target, partsAt(index), row)), edits }
+  const byColumn = columns.map(({ name }) => byName.get(name) ?? [])
+  return fitting(call, insert, { rows: newRows(target, rows, byColumn), edits })
 }
 
-function selectedPart({ plan, request }: RoutedCall, { source }: Insert, { at, kind }: KeyColumn) {
+function selectedPart(
+  { plan, request }: BoundStatement,
+  { source }: Insert,
+  { at, kind }: KeyColumn,
+) {
   const result = source && plan.results.get(source)
   if (source?.kind !== 'select' || !result || result.isOpen) return undefined
   const hasStar = source.outputs.slice(0, at).some(({ expression }) => expression.kind === 'star')
@@ -183,7 +237,6 @@ async function readDefault(
 ): Promise<string> {
   const { schema } = plan
   const { table, shards } = targetOf(plan, insert)
-  if (!schema.isPostgres || !insert.columns[0]) throw missingKeyRefusal(table, column)
   const found = await queryPrimaries(access, access.keys[0] ? [access.keys[0]] : 'any', () => ({
     text: `SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum
       WHERE adrelid = to_regclass($1) AND attname = $2 AND attgenerated = ''`,
@@ -194,13 +247,13 @@ async function readDefault(
   return text
 }
 
-async function evaluate(
-  call: RoutedCall,
+function requireComputable(
+  plan: Plan,
   insert: Insert,
-  { name, kind }: KeyColumn,
+  name: string,
   cells: readonly (Item | undefined)[],
-): Promise<KeyPart[]> {
-  const { schema, targets, statement } = call.plan
+): void {
+  const { schema, targets, statement } = plan
   const table = insert.table.name.name
   // Evaluating it would run the writes of WITH.
   if (targets.size > 1 || statement.tree !== insert) throw missingKeyRefusal(table, name)
@@ -219,7 +272,19 @@ async function evaluate(
       `The INSERT takes the key ${table}.${name} from a function that returns a set`,
       'Write SELECT in place of VALUES',
     )
-  requireRepeatable(call.plan, insert)
+  requireRepeatable(plan, insert)
+  const canReadDefault = schema.isPostgres && insert.columns.length > 0
+  if (cells.some(isDefault) && !canReadDefault) throw missingKeyRefusal(table, name)
+}
+
+async function evaluate(
+  call: RoutedCall,
+  insert: Insert,
+  { name, kind }: KeyColumn,
+  cells: readonly (Item | undefined)[],
+): Promise<KeyPart[]> {
+  const { schema } = call.plan
+  const table = insert.table.name.name
   const fallback = cells.some(isDefault) ? await readDefault(call, insert, name) : ''
   const declared = schema.catalog.tables.get(table)?.find((column) => column.name === name)?.type
   // Unlike an assignment, a cast cuts a long text, and on MySQL turns any text into a number.

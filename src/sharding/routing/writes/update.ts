@@ -1,87 +1,116 @@
 /**
  * UPDATE and DELETE run once for each physical table that can have their rows.
+ *
+ *     UPDATE orders SET paid = true WHERE user_id IN (7, 8)
+ *       → UPDATE orders SET paid = true WHERE (user_id IN (7, 8)) AND orders.user_id IN (7), in the database of 7
+ *       → the same for 8
  */
 
 import { dialects } from '../../database/dialects.ts'
-import { canonicalKey, keySeparator } from '../../map/shard-key.ts'
+import { canonicalKey, type KeyKind, keySeparator } from '../../map/shard-key.ts'
 import { type TableShards, tableIndex } from '../../map/table-shards.ts'
 import type { WriteTarget } from '../../pool/types.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { Edit, UpdateOrDelete } from '../../sql/syntax/tree.ts'
-import { compose, type RoutedCall, runWithoutRows, separated, textRows } from '../call.ts'
-import { columnsSql, type Naming, namesOf, replace, rewritten, tableEdits } from '../physical.ts'
+import { type BoundStatement, compose, type RoutedCall, separated, textRows } from '../call.ts'
+import { columnsSql, type Naming, namingOf, replace, rewritten, tableEdits } from '../physical.ts'
 import { followsTable, type Plan, type TableUse } from '../plan.ts'
 import { amongSql, kindOfType } from '../schema.ts'
 import { type Keys, shardKeysOf, tableKeysOf } from '../values.ts'
 import { requireSameKeys } from './assignments.ts'
 import { clockEdits } from './clock.ts'
-import {
-  andWhere,
-  confine,
-  findKeys,
-  requireDistinctIds,
-  requireRepeatable,
-  rowsOf,
-  targetOf,
-} from './find-keys.ts'
-import { requireUniqueUpdate } from './unique/update.ts'
+import { andWhere, confine, keysOrProbe, requireRepeatable, rowsOf, targetOf } from './find-keys.ts'
+import type { Check, Confinement, FencedRoute, KeyedRoute, SplitChangeRoute } from './routes.ts'
 
-export async function executeUpdateOrDelete(
-  call: RoutedCall,
+export function routeChange(bound: BoundStatement, tree: UpdateOrDelete): FencedRoute {
+  const { plan, request } = bound
+  const named = shardKeysOf(plan.schema, plan.sharded, request.values)
+  if (named !== undefined && named.length <= 1) {
+    // A key that was found through a foreign key is also stated, because only that key is fenced.
+    const isConfined = named.length === 1 && plan.sharded.length === 1
+    return routeChangeOfKeys(bound, tree, named, isConfined ? 'none' : 'added')
+  }
+  const keys = keysOrProbe(bound, tree, targetOf(plan, tree))
+  return 'kind' in keys ? keys : routeChangeOfKeys(bound, tree, keys, 'added')
+}
+
+export function routeChangeOfKeys(
+  bound: BoundStatement,
   tree: UpdateOrDelete,
-): Promise<SqlResult> {
-  const { access, plan, request } = call
-  const { values } = request
+  keys: Keys,
+  confinement: Confinement,
+): KeyedRoute {
+  const { plan, request } = bound
   const target = targetOf(plan, tree)
-  const named = shardKeysOf(plan.schema, plan.sharded, values)
-  const isNamed = named !== undefined && named.length <= 1
-  const { keys, isSafeMode } = isNamed ? { keys: named } : await findKeys(call, tree, target)
-  requireSameKeys(call, tree, keys, tableKeysOf(plan.schema, target, values))
+  requireSameKeys(bound, tree, keys, tableKeysOf(plan.schema, target, request.values))
   if (tree.limit && keys.length > 1)
     throw unsupportedSql(
       `LIMIT cannot choose among rows of several shard keys of ${target.table}`,
       'Select the rows first, and then change them by their keys',
     )
-  const namingOf = (own: Keys): Naming => ({ names: namesOf(plan, values, own), values, keys: own })
-  // A key that was found through a foreign key is also stated, because only that key is fenced.
-  const isConfined = isNamed && keys.length === 1 && plan.sharded.length === 1
-  const physical = (naming: Naming, clock: readonly Edit[] = []) =>
-    rewritten(
-      plan,
-      request,
-      naming,
-      isConfined ? clock : [...clock, ...confine(plan, tree, target, naming, isSafeMode)],
+  const naming = namingOf(bound, keys)
+  const isSplit = naming.names.get(target.reference)?.length !== 1
+  const checks: Check[] = []
+  if (keys.length > 0)
+    checks.push(
+      { kind: 'distinct ids', tree, use: target, naming },
+      { kind: 'unique update', tree, naming },
     )
-  const all = namingOf(keys)
-  const isSplit = all.names.get(target.reference)?.length !== 1
-  if (keys[0] === undefined) return runWithoutRows(access, physical(all))
-  await requireDistinctIds(call, tree, target, all)
-  await requireUniqueUpdate(call, tree, all)
-  if (keys.length === 1 && !isSplit) return access.writeOne(keys[0], physical(all))
-  if (tree.order[0] && tree.returning[0])
+  if (keys.length === 0 || (keys.length === 1 && !isSplit))
+    return { kind: 'write', keys, checks, request: changeSql(bound, { tree, confinement }, naming) }
+  if (tree.order.length > 0 && tree.returning.length > 0)
     throw unsupportedSql(
       `RETURNING cannot follow ORDER BY over several shard keys or physical tables of ${target.table}`,
       'Select the rows in that order first, or leave out ORDER BY',
     )
   const mustChoose = isSplit && mustChooseRows(plan, tree, target)
-  if (mustChoose && isSafeMode && !tree.limit)
+  if (mustChoose && confinement === 'hidden' && !tree.limit)
     throw splitRefusal(target, 'sql_safe_updates cannot check it')
   if (!mustChoose || keys.length > 1) requireRepeatable(plan, tree)
-  return access.write(keys, async (databases) => {
-    const clock = isSplit || databases[1] ? await clockEdits(call, tree, databases) : []
+  return { kind: 'split change', keys, checks, tree, confinement, isSplit, mustChoose }
+}
+
+function changeSql(
+  { plan, request }: BoundStatement,
+  { tree, confinement }: Pick<SplitChangeRoute, 'tree' | 'confinement'>,
+  naming: Naming,
+  clock: readonly Edit[] = [],
+): SqlRequest {
+  if (confinement === 'none') return rewritten(plan, request, naming, clock)
+  const condition = confine(plan, tree, targetOf(plan, tree), naming, confinement === 'hidden')
+  return rewritten(plan, request, naming, [...clock, ...condition])
+}
+
+/** The statements for the keys of one database, or `undefined` if their rows must be chosen first. */
+export function changesOfKeys(
+  bound: BoundStatement,
+  route: SplitChangeRoute,
+  keys: Keys,
+  clock: readonly Edit[] = [],
+): SqlRequest[] | undefined {
+  const target = targetOf(bound.plan, route.tree)
+  const naming = namingOf(bound, keys)
+  const tables = naming.names.get(target.reference) ?? []
+  if (route.mustChoose && tables.length > 1) return undefined
+  return tables.map((name) =>
+    changeSql(bound, route, inTable(bound.plan, target, naming, name), clock),
+  )
+}
+
+export function executeSplitChange(call: RoutedCall, route: SplitChangeRoute): Promise<SqlResult> {
+  const { tree, isSplit } = route
+  return call.access.write(route.keys, async (databases) => {
+    const clock = isSplit || databases.length > 1 ? await clockEdits(call, tree, databases) : []
     const results: SqlResult[] = []
     for (const database of databases) {
-      const naming = namingOf(database.keys)
-      const tables = naming.names.get(target.reference) ?? []
       const requests =
-        mustChoose && tables.length > 1
-          ? await chooseRows(call, tree, database, naming, clock)
-          : tables.map((name) => physical(inTable(plan, target, naming, name), clock))
+        changesOfKeys(call, route, database.keys, clock) ??
+        (await chooseRows(call, tree, database, clock))
       for (const each of requests) results.push(await database.send(each))
     }
-    return access.client.combine(results)
+    return call.access.client.combine(results)
   })
 }
 
@@ -133,12 +162,22 @@ function mustChooseRows(plan: Plan, tree: UpdateOrDelete, target: TableUse): boo
   return true
 }
 
+/** @throws {InvalidArgumentError} chosen rows cannot be named by their primary key. */
+export function primaryKeyKinds({ schema: { catalog } }: Plan, target: TableUse): KeyKind[] {
+  const columns = catalog.tables.get(target.table) ?? []
+  const primaryKey = catalog.primaryKeys.get(target.table) ?? []
+  const kinds = primaryKey.flatMap(
+    (name) => kindOfType(columns.find((column) => column.name === name)?.type ?? '') ?? [],
+  )
+  if (kinds.length > 0 && kinds.length === primaryKey.length) return kinds
+  throw splitRefusal(target, 'needs a primary key of integers, texts, UUIDs or dates')
+}
+
 /** Locks the matching rows of all tables in one query. @returns statements that change them by primary key. */
 async function chooseRows(
   call: RoutedCall,
   tree: UpdateOrDelete,
-  { send }: WriteTarget,
-  naming: Naming,
+  { keys, send }: WriteTarget,
   clock: readonly Edit[],
 ): Promise<SqlRequest[]> {
   const { access, plan, request } = call
@@ -147,13 +186,8 @@ async function chooseRows(
   const { table, reference } = target
   const shards = target.shards as TableShards
   const primaryKey = schema.catalog.primaryKeys.get(table) ?? []
-  const kinds = primaryKey.map((name) =>
-    kindOfType(
-      schema.catalog.tables.get(table)?.find((column) => column.name === name)?.type ?? '',
-    ),
-  )
-  if (!kinds[0] || kinds.includes(undefined))
-    throw splitRefusal(target, 'needs a primary key of integers, texts, UUIDs or dates')
+  const kinds = primaryKeyKinds(plan, target)
+  const naming = namingOf(call, keys)
   const probe: Naming = { ...naming, probe: 'locking' }
   const { keyText } = dialects[schema.isPostgres ? 'postgres' : 'mysql']
   const outputs = [shards.keys, ...primaryKey.map((name) => [name])].map(

@@ -1,7 +1,7 @@
 /** Statements other than queries and writes. A form that the tree cannot describe is `other`. */
 import { unsupportedSql } from '../refusal.ts'
 import { keywords, type TokenCursor } from './tokens.ts'
-import type { Command, Setting, Span, TransactionControl } from './tree.ts'
+import type { Command, ExplainClause, Setting, Span, TransactionControl } from './tree.ts'
 
 type Control = Omit<TransactionControl, 'kind' | keyof Span>
 
@@ -96,9 +96,52 @@ function commandKind(sql: TokenCursor, keyword: string): Command['kind'] {
   return isShow && !sql.tokens.some(({ key }) => queries.has(key)) ? 'show' : 'other'
 }
 
+const atStatement = (sql: TokenCursor, ahead = 0): boolean =>
+  sql.peek(ahead).key === '('
+    ? atStatement(sql, ahead + 1)
+    : queries.has(sql.peek(ahead).key) || sql.peek(ahead).key === 'values'
+
+function readPostgresOptions(sql: TokenCursor): Omit<ExplainClause, 'end'> {
+  if (!sql.at('(') || atStatement(sql)) {
+    const words = sql.skipAny('analyze', 'analyse', 'verbose')
+    return { isAnalyze: words.some((word) => word !== 'verbose'), format: undefined }
+  }
+  const options = sql.group(() => {
+    const { key, value } = sql.next()
+    const words = []
+    while (!sql.atAny(',', ')')) words.push(sql.next().value.toLowerCase())
+    // A quoted name can have escapes, and so counts as ANALYZE.
+    return { name: key || (value === 'format' ? value : 'analyze'), argument: words.join('') }
+  })
+  return {
+    isAnalyze: options.some(
+      ({ name, argument }) => /^analy[sz]e$/.test(name) && !/^(false|off|0)$/.test(argument),
+    ),
+    format: options.findLast(({ name }) => name === 'format')?.argument,
+  }
+}
+
+function readMysqlOptions(sql: TokenCursor, keyword: string): Omit<ExplainClause, 'end'> {
+  const words = [keyword, ...sql.skipAny('analyze', 'extended', 'partitions')]
+  const format = sql.take('format', '=') ? sql.next().value.toLowerCase() : undefined
+  return { isAnalyze: words.includes('analyze'), format }
+}
+
+/** `undefined` unless a query or write follows. */
+function readExplain(sql: TokenCursor): ExplainClause | undefined {
+  const offset = sql.start
+  const keyword = sql.takeAny('explain', ...(sql.isPostgres ? [] : ['describe', 'desc', 'analyze']))
+  if (keyword === undefined) return undefined
+  const options = sql.isPostgres ? readPostgresOptions(sql) : readMysqlOptions(sql, keyword)
+  return atStatement(sql) ? { ...options, end: sql.start - offset } : undefined
+}
+
 export function readCommand(sql: TokenCursor): TransactionControl | Setting | Command {
   const span = { start: sql.start, end: sql.text.length }
   const keyword = sql.peek().key
+  const explain = readExplain(sql)
+  if (explain) return { kind: 'other', ...span, keyword, explain }
+  sql.position = 0
   const control = readControl(sql)
   if (control && sql.isDone) return { kind: 'transaction', ...span, ...control }
   if (!control && (sql.take('set') || (sql.isPostgres && sql.take('reset')))) {

@@ -93,3 +93,6 @@ export async function loadParser(dialect: SqlDialect): Promise<Parse> {
   parsers[dialect] ??= cachedParser(dialect, await loadLexer(dialect))
   return parsers[dialect]
 }
+
+/** `undefined` until `loadParser` has resolved. */
+export const loadedParser = (dialect: SqlDialect): Parse | undefined => parsers[dialect]

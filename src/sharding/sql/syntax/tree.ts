@@ -269,6 +269,17 @@ export interface Command extends Span {
   readonly kind: 'ddl' | 'show' | 'other'
   /** Its first word, in lower case. */
   readonly keyword: string
+  readonly explain?: ExplainClause | undefined
+}
+
+/** What stands before the query or write of an EXPLAIN, of MySQL's DESCRIBE, or of MariaDB's ANALYZE. */
+export interface ExplainClause {
+  /** Where the explained statement starts in the text. */
+  readonly end: number
+  /** Whether the statement is executed. */
+  readonly isAnalyze: boolean
+  /** In lower case. */
+  readonly format: string | undefined
 }
 
 export type SqlStatement = Query | Write | TransactionControl | Setting | Command

@@ -1,8 +1,10 @@
 /**
  * Which indexes a write must check in other shards. A unique index without the keys holds in one physical table only.
  */
+
+import type { ShardAccess } from '../../../pool/types.ts'
 import type { UniqueIndex } from '../../../query/unique-indexes.ts'
-import type { RoutedCall } from '../../call.ts'
+import type { Plan } from '../../plan.ts'
 import type { Schema } from '../../schema.ts'
 
 /** Whether its entries are the values of stored columns. */
@@ -54,7 +56,10 @@ function spansShards(schema: Schema, table: string, index: UniqueIndex): boolean
 }
 
 /** Also has the indexes that can be checked for only some statements. */
-export function indexesToCheck({ access, plan }: RoutedCall, table: string): UniqueIndex[] {
+export function indexesToCheck(
+  { access, plan }: { readonly access: Pick<ShardAccess, 'isAutocommit'>; readonly plan: Plan },
+  table: string,
+): UniqueIndex[] {
   const { schema } = plan
   if (schema.router.set.guard === false) return []
   return (schema.catalog.uniqueIndexes.get(table) ?? []).filter(
