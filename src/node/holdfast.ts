@@ -11,6 +11,7 @@ import { drainMsOf } from '../ports/arguments.ts'
 import type { DriverContext, Port } from '../ports/driver.ts'
 import type { Events, HoldfastNode } from '../ports/node.ts'
 import { checkOptionNames } from '../ports/options/option-names.ts'
+import { createPoolHolds } from '../ports/options/pool-holds.ts'
 import { keyring } from '../primitives/encryption/keyring.ts'
 import type { Runtime, Timer } from '../runtime/index.ts'
 import { lazyModule } from '../runtime/lazy-module.ts'
@@ -73,6 +74,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
   const events = createNodeEvents<Events>(observer, strict)
   const parts = createParts(options, runtime, observer, ports)
   const alive = createKeepAlive(runtime)
+  const pools = createPoolHolds(runtime.timers)
   const reminder = createStartReminder(runtime, observer, parts)
   const stopController = sharedAbortController()
   let stopping: Promise<void> | undefined
@@ -88,7 +90,17 @@ function createNode(options: HoldfastOptions): ProcessNode {
   async function stopAll(drainMs: number, isDefault: boolean): Promise<void> {
     forgetNode(own)
     reminder.cancel()
-    const context = { runtime, observer, parts, callGate, tasks, ports, onStopped, closeRuntime }
+    const context = {
+      runtime,
+      observer,
+      parts,
+      callGate,
+      tasks,
+      ports,
+      pools,
+      onStopped,
+      closeRuntime,
+    }
     await withoutContext(runtime.timers, () => shutDown(context, drainMs, isDefault))
   }
 
@@ -124,6 +136,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
       const earlier =
         isStarted && typeof kind === 'string' && typeof name === 'string' && parts.find(kind, name)
       const part = parts.part(kind, name, partOptions, create)
+      pools.add(part, partOptions)
       if (part.role === undefined || part.role === 'tool') return part
       reminder.begin()
       if (isStarted && part !== earlier) onWorking()

@@ -5,6 +5,7 @@ import { errorFields } from '../errors/describe-error.ts'
 import { DeadlineExceededError } from '../errors.ts'
 import type { Observer } from '../observability/observer.ts'
 import type { Part } from '../ports/node.ts'
+import type { PoolHolds } from '../ports/options/pool-holds.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { scheduleTimeout } from '../runtime/sleep.ts'
 import type { BackgroundTasks } from './background-tasks.ts'
@@ -19,6 +20,7 @@ export interface ShutdownContext {
   readonly callGate: NodeCallGate
   readonly tasks: BackgroundTasks
   readonly ports: PortOpener
+  readonly pools: PoolHolds
   onStopped(): void
   closeRuntime(): Promise<void>
 }
@@ -40,7 +42,17 @@ const cleanup = { partsMs: 3_000, portsMs: 5_000, stepMinMs: 500 } as const
  * @param isDefault the caller did not pass `drainMs`.
  */
 export async function shutDown(
-  { runtime, observer, parts, callGate, tasks, ports, onStopped, closeRuntime }: ShutdownContext,
+  {
+    runtime,
+    observer,
+    parts,
+    callGate,
+    tasks,
+    ports,
+    pools,
+    onStopped,
+    closeRuntime,
+  }: ShutdownContext,
   drainMs: number,
   isDefault: boolean,
 ): Promise<void> {
@@ -91,7 +103,8 @@ export async function shutDown(
   await tools
   parts.clear()
   await tasks.waitForIdle(remainingMs())
-  const closing = ports.close().then((errors) => {
+  const releasing = pools.release().catch((error: unknown) => onFailure('port', error))
+  const closing = Promise.all([ports.close(), releasing]).then(([errors]) => {
     for (const error of errors) onFailure('port', error)
   })
   const isClosed = await awaitStep('port', closing, cleanup.portsMs)

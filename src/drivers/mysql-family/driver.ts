@@ -7,6 +7,7 @@ import type { BranchDatabase, DatabaseStore } from '../../ports/database-store.t
 import type { Driver } from '../../ports/driver.ts'
 import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { owningPools } from '../../ports/options/pool-holds.ts'
 import type { Database } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { locationOf } from '../shared/connection/location.ts'
@@ -61,6 +62,7 @@ export function createMysql2Driver(
     (await owned?.retain(timers)) ?? { pool: promisePool, release: async () => {} }
   return {
     ...mysqlTransactions(promisePool, product),
+    ...owningPools(owned?.hold),
     migrate,
     name,
     location: locationOf(server),

@@ -7,6 +7,7 @@ import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { BranchDatabase } from '../../ports/database-store.ts'
 import type { Driver, DriverContext } from '../../ports/driver.ts'
 import { checkOptionNames } from '../../ports/options/option-names.ts'
+import { owningPools } from '../../ports/options/pool-holds.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { locationOf } from '../shared/connection/location.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
@@ -45,6 +46,7 @@ export function postgres(
   const unpooled = direct === undefined || 'unsafe' in direct.client ? client : direct.client
   return {
     ...postgresTransactions(client),
+    ...owningPools(source.hold, direct?.hold),
     migrate,
     schema,
     name: 'postgres',

@@ -19,6 +19,7 @@ interface Mysql2 {
 
 export interface UrlPool extends Mysql2Pool {
   readonly unwrap: () => Promise<Mysql2Pool>
+  readonly hold: OwnedPool<Mysql2Pool>['hold']
   readonly retain: OwnedPool<Mysql2Pool>['retain']
 }
 
@@ -30,7 +31,7 @@ export function createUrlPool(url: string, driver: string): UrlPool {
     example: 'mysql://host:3306/database',
     path: /^\/[^/]+$/,
   })
-  const { pool, retain } = ownedPool(async () => {
+  const { pool, hold, retain } = ownedPool(async () => {
     const newPool = (await loadMysql2(driver)).createPool(href)
     // The pool drops a broken connection, and the statement on it fails.
     newPool.on('connection', (connection) => connection.on('error', () => {}))
@@ -42,6 +43,7 @@ export function createUrlPool(url: string, driver: string): UrlPool {
     query: async (text, values) => (await pool()).query(text, values),
     getConnection: async () => (await pool()).getConnection(),
     unwrap: pool,
+    hold,
     retain,
   }
 }

@@ -1,6 +1,8 @@
 /**
  * Wraps the argument of `postgres()`: a URL, whose pool the driver owns, or the user's client, whose errors it only reports.
  */
+
+import type { HoldPool } from '../../../ports/options/pool-holds.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
@@ -11,6 +13,8 @@ import { createUrlPool } from './url-pool.ts'
 export interface ClientSource {
   /** The client for features that need no node: transactions, two-phase commit branches and backups. */
   readonly client: PostgresClient
+  /** Absent for the user's client. */
+  readonly hold?: HoldPool
   /** Provides the client for one node, until `release` is called. */
   open(
     timers: Timers,
@@ -46,6 +50,7 @@ function createUrlSource(url: string): ClientSource {
   const owned = createUrlPool('postgres()', url)
   return {
     client: owned,
+    hold: owned.hold,
     async open(timers, outages) {
       const { pool, release } = await owned.retain(timers)
       const stopErrorReports = guardClient(pool, 'acquire')(outages(task))

@@ -43,7 +43,7 @@ export function createUrlPool(driver: string, url: string): UrlPool {
     hostsMax: 9,
   })
   const servers = parsed.hosts.length > 1 ? parseCandidates(driver, parsed) : undefined
-  const { pool, retain } = ownedPool<ClosablePool>(async () => {
+  const { pool, hold, retain } = ownedPool<ClosablePool>(async () => {
     const { Pool, Client } = await loadPg(driver)
     const newPool = new Pool({
       connectionString: servers?.[0]?.href ?? parsed.href,
@@ -60,6 +60,7 @@ export function createUrlPool(driver: string, url: string): UrlPool {
     query: async (statement) => (await pool()).query(statement),
     connect: async () => (await pool()).connect(),
     pool,
+    hold,
     retain,
   }
 }

@@ -2,13 +2,16 @@
  * A connection pool that a driver makes from a URL. Nodes that share the driver share the pool, and the last one to stop
  * closes it. A later call makes a new one, because `driver.transaction()` needs no node.
  */
+
+import type { HoldPool } from '../../../ports/options/pool-holds.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { type OpenOnce, openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 
 export interface OwnedPool<Pool> {
   readonly pool: OpenOnce<Pool>
-  /** Keeps the pool open until `release`, which is called once. */
+  readonly hold: HoldPool
+  /** Opens the pool, and keeps it open until `release`, which is called once. */
   retain(timers: Timers): Promise<{ readonly pool: Pool; release(): Promise<void> }>
 }
 
@@ -24,22 +27,26 @@ interface Closable {
 export function ownedPool<Pool extends Closable>(create: () => Promise<Pool>): OwnedPool<Pool> {
   const pool = openOnce(create)
   let users = 0
+  const hold: HoldPool = (timers) => {
+    users += 1
+    return async () => {
+      users -= 1
+      const { current } = pool
+      if (users > 0 || current === undefined) return
+      pool.forget()
+      await settledWithin(timers, endTimeoutMs, current.end())
+      current.destroySockets?.()
+    }
+  }
   return {
     pool,
+    hold,
     async retain(timers) {
-      users += 1
-      async function release(): Promise<void> {
-        users -= 1
-        const { current } = pool
-        if (users > 0 || current === undefined) return
-        pool.forget()
-        await settledWithin(timers, endTimeoutMs, current.end())
-        current.destroySockets?.()
-      }
+      const release = hold(timers)
       try {
         return { pool: await pool(), release }
       } catch (error) {
-        users -= 1
+        await release()
         throw error
       }
     },

@@ -1,0 +1,43 @@
+/** A stop closes the pools that Holdfast made from the URLs in a feature's options, and no others. */
+import { describe, expect, it, vi } from 'vitest'
+import { byHash, readWriteSplit } from '../../src/data/index.ts'
+import { mysql } from '../../src/drivers/mysql/index.ts'
+import { postgres } from '../../src/drivers/postgres/index.ts'
+import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { fixture } from './fixture.ts'
+
+vi.setConfig({ testTimeout: 120_000 })
+
+for (const [engine, driver] of Object.entries({ postgres, mysql })) {
+  engineSuiteWith(describe, { controlled: true })(engine, engine, () => {
+    const { databases, open } = fixture(engine)
+
+    it('closes shards, movers and replicas when their last node stops', async () => {
+      const { a, b } = await databases(['a', 'b'], 'CREATE TABLE visits (org int PRIMARY KEY)')
+      const [shard, mover, primary, replica] = [b, b, a, a].map(({ url }) => driver(url))
+      const options = { placement: byHash({ buckets: 2 }), tables: { visits: 'org' } }
+      const first = open({ ...options, databases: { a, b: shard }, moverDatabases: { b: mover } })
+      const second = open({ ...options, databases: { a, b: shard } })
+      const split = readWriteSplit(first.node, 'split', { primary, replicas: [replica] })
+      await first.verify()
+      await split.position()
+
+      /** The client's own pool, which the driver has opened. */
+      async function poolOf(database) {
+        await database.transaction(() => {})
+        const client = database.underlyingClient()
+        return client.unwrap ? client.unwrap() : client.pool()
+      }
+      const pools = await Promise.all([shard, mover, primary, replica].map(poolOf))
+      const areOpen = () =>
+        Promise.all(pools.map((pool) => pool.query('SELECT 1').then(Boolean, () => false)))
+
+      await first.node.stop()
+      expect(await areOpen()).toEqual([true, false, false, false])
+      expect(await second.verify()).toEqual([])
+      await second.node.stop()
+      expect(await areOpen()).toEqual([false, false, false, false])
+      expect(await a.ask('SELECT org FROM visits')).toEqual([])
+    })
+  })
+}
