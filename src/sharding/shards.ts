@@ -53,6 +53,7 @@ import type { ExplainOptions, StatementPlan } from './routing/explain/types.ts'
 import type { SqlPool } from './sql/pool/pool.ts'
 import { publishShards } from './status/publish.ts'
 import type { DataFinding } from './verify/finding.ts'
+import { publishFindings } from './verify/publish.ts'
 import { verifyMethod } from './verify/verify.ts'
 
 export interface ShardsOptions<Tx> {
@@ -364,6 +365,7 @@ function createShardsPart<Tx>(set: ShardSet): Part & { readonly methods: Shards<
   }
 
   publishShards(set, open, resharding, signal)
+  publishFindings(set, methods, signal)
   shardAccess.set(methods, {
     databases: [...set.shards.values()].map(({ database }) => database),
     async transaction(key, work, options) {

@@ -26,6 +26,14 @@ export interface DataFinding {
   readonly remedy: string
 }
 
+/** The output of the console's commands `shards/<name>/verify/status` and `…/read`. */
+export interface Verification {
+  readonly startedAtMs: number
+  readonly endedAtMs?: number
+  readonly findings?: readonly DataFinding[]
+  readonly error?: string
+}
+
 const examplesMax = 5
 const exampleLengthMax = 200
 

@@ -1,7 +1,7 @@
 /**
- * Shards: the buckets of each database, their sizes, and a running resharding.
+ * Shards: the buckets of each database, their sizes, a running resharding, and the findings in the schema and the data.
  */
-import type { JSX } from 'preact'
+import { Fragment, type JSX } from 'preact'
 import type { DatabaseStatus, ShardsStatus } from '../../../sharding/status/types.ts'
 import { findOffers, useCommand } from '../data/commands.ts'
 import { groupBy, readSections } from '../data/published.ts'
@@ -10,6 +10,7 @@ import { ActionButton } from '../parts/action-button.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { formatCount, formatTime, pluralize } from '../parts/quantity.tsx'
+import { DataFindings, SchemaFindings } from './findings.tsx'
 
 interface Definition {
   readonly name: string
@@ -27,7 +28,11 @@ export function Shards({ view }: { readonly view: ConsoleView }): JSX.Element {
       <Head title="Shards" />
       <div class="grid">
         {[...sets].map(([name, [{ part }]]) => (
-          <ShardsPanel key={name} view={view} {...part} />
+          <Fragment key={name}>
+            <ShardsPanel view={view} {...part} />
+            <SchemaFindings view={view} name={name} />
+            <DataFindings view={view} name={name} />
+          </Fragment>
         ))}
       </div>
       {sets.size === 0 && (
