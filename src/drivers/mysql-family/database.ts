@@ -79,8 +79,10 @@ export function mysqlTransactions(pool: Mysql2Pool, product: Product): Database<
       ),
     isRolledBack: (cause) => errnoOf(cause) === deadlock,
     async reset(query, hasFailed) {
-      // The fence of a shard sets the second variable, and clearing it here saves a round trip.
-      await query('SET autocommit = @holdfast_autocommit, @holdfast_guard_keys = NULL')
+      // The fence of a shard sets the other variables, and clearing them here saves a round trip.
+      await query(
+        'SET autocommit = @holdfast_autocommit, @holdfast_guard_keys = NULL, @holdfast_guard_moving = NULL',
+      )
       // After a failover, the pool would hand out this connection to the old primary again and again.
       if (
         hasFailed &&

@@ -86,6 +86,9 @@ export const node: Section = {
   reshardingStalled: warn(
     '{name}: the resharding "{id}" has made no progress for {stalledMs} ms: {reason}',
   ),
+  reshardingRowsUnlogged: warn(
+    '{name}: each pause of the resharding compares all rows of the keys that were written in "{database}", because {reason}',
+  ),
   reshardingUnclaimed: warn(
     '{name}: no process has taken the resharding "{id}"; call node.start() in one that has all its databases and tables',
   ),

@@ -14,6 +14,7 @@ import type { Router } from '../map/router.ts'
 import { type CanonicalKey, keyText } from '../map/shard-key.ts'
 import { getShard } from '../map/shard-map.ts'
 import { abortable } from '../reads/abortable.ts'
+import { startRowLogging } from '../row-log/moving-rows.ts'
 import { type Bucket, logWrite, unfreeze } from './ownership.ts'
 import { andThen, isContention, runSteps, type Shard, type Steps, shardError } from './shard.ts'
 
@@ -26,7 +27,7 @@ const fences = {
   postgres: (columns: string, bucket: number) =>
     `SELECT ${columns} FROM pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket}), ${bucketRow} FOR SHARE OF b`,
   mysql: (columns: string) => `SELECT ${columns} FROM ${bucketRow} LOCK IN SHARE MODE`,
-  sqlite: () => `SELECT state FROM ${bucketRow}`,
+  sqlite: () => `SELECT state, move_id FROM ${bucketRow}`,
 }
 
 /**
@@ -42,7 +43,7 @@ class Refused extends Error {}
  * A read-only transaction may neither lock a row on Postgres nor log a change. The mover takes the advisory lock too, and the
  * state is read after it, in the snapshot that the work will have.
  */
-function* readFence(shard: Shard, bucket: number): Steps<void> {
+function* readFence(shard: Shard, bucket: number): Steps<undefined> {
   const isPostgres = shard.dialect.name === 'postgres'
   if (isPostgres) yield shard.sql(`SELECT pg_advisory_xact_lock_shared(${advisoryKey}, ${bucket})`)
   const text = isPostgres ? `SELECT state FROM ${bucketRow}` : fences.mysql('state')
@@ -50,18 +51,36 @@ function* readFence(shard: Shard, bucket: number): Steps<void> {
   if (!['owned', 'leaving'].includes(String(rows[0]?.state))) throw new Refused()
 }
 
+/** @returns the id of the bucket's move, if it is leaving. */
 function* fence(
   { set }: Router,
   shard: Shard,
   bucket: number,
   key: CanonicalKey,
-  wallMs: number,
-): Steps<void> {
-  const columns = ['state', ...guardSettings(set, shard.dialect, [key], false)].join()
+): Steps<string | undefined> {
+  const columns = ['state', 'move_id', ...guardSettings(set, shard.dialect, [key], false)].join()
   const { rows } = yield shard.sql(fences[shard.dialect.name](columns, bucket), shard.scope, bucket)
   const state = rows[0]?.state as Bucket['state'] | undefined
-  if (state === 'leaving') yield logWrite(shard, bucket, keyText(key), wallMs)
-  else if (state !== 'owned') throw new Refused()
+  if (state === 'leaving') return String(rows[0]?.move_id)
+  if (state !== 'owned') throw new Refused()
+  return undefined
+}
+
+/** Makes sure that the mover learns what a transaction writes to a key of a leaving bucket. */
+export function* logTransaction(
+  { set }: Router,
+  shard: Shard,
+  bucket: number,
+  key: CanonicalKey,
+  moveId: string,
+): Steps<void> {
+  const hasRowLog = yield* startRowLogging(set, shard, moveId)
+  yield logWrite(
+    shard,
+    bucket,
+    hasRowLog ? undefined : keyText(key),
+    set.node.runtime.clock.wallMs(),
+  )
 }
 
 /** The waits of one writer for moving buckets. */
@@ -114,7 +133,6 @@ export async function fencedTransaction<Result>(
   onShard?: (shard: Shard) => void,
 ): Promise<Result> {
   const { set } = router
-  const { clock } = set.node.runtime
   let bucket: number
   const signal = options?.signal
   const pause = createPause(router, signal)
@@ -136,13 +154,16 @@ export async function fencedTransaction<Result>(
         return await shard.database.transaction((tx) => {
           // SQLite ignores the option, so the work may write there.
           const isReadOnly = options?.readOnly === true && shard.dialect.name !== 'sqlite'
-          const steps = isReadOnly
-            ? readFence(shard, bucket)
-            : fence(router, shard, bucket, key, clock.wallMs())
+          const steps = isReadOnly ? readFence(shard, bucket) : fence(router, shard, bucket, key)
           const passed = runSteps(shard.dialect, tx, steps)
-          return andThen(passed, () =>
-            isReadOnly ? begin(tx) : runGuarded(router, shard, key, tx, begin),
-          )
+          return andThen(passed, (moveId) => {
+            if (isReadOnly) return begin(tx)
+            if (moveId === undefined) return runGuarded(router, shard, key, tx, begin)
+            const log = logTransaction(router, shard, bucket, key, moveId)
+            return runGuarded(router, shard, key, tx, () =>
+              andThen(runSteps(shard.dialect, tx, log), () => begin(tx)),
+            )
+          })
         }, options)
       } catch (error) {
         if (hasBegun || !(error instanceof Refused)) throw error

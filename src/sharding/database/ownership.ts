@@ -185,16 +185,18 @@ export function logKeys(
 /**
  * Logs a transaction on a leaving bucket: its key, and under the bucket `~bucket` its start time on the writer's clock. That
  * time tells the mover how old the deduplication markers that the transaction writes can be.
+ * @param key none if triggers log the transaction's rows.
  */
 export function logWrite(
   { sql, scope }: Shard,
   bucket: number,
-  key: string,
+  key: string | undefined,
   wallMs: number,
 ): Statement {
-  const rows = `(?, ${bucket}, ?), (?, ${~bucket}, '${Math.floor(wallMs)}')`
-  const text = `INSERT INTO holdfast_shard_change (scope, bucket, shard_key) VALUES ${rows}`
-  return sql(text, scope, key, scope)
+  const insert = 'INSERT INTO holdfast_shard_change (scope, bucket, shard_key) VALUES'
+  const time = `(?, ${~bucket}, '${Math.floor(wallMs)}')`
+  if (key === undefined) return sql(`${insert} ${time}`, scope)
+  return sql(`${insert} (?, ${bucket}, ?), ${time}`, scope, key, scope)
 }
 
 /** Deletes entries of the change log, without waiting for those of open transactions. */

@@ -41,7 +41,7 @@ const lacks = ({ name }: Dialect, list: string, item: string): string =>
   `coalesce(${name === 'postgres' ? 'strpos' : 'instr'}(${list}, ${item}), 0) = 0`
 
 /** The canonical text of a key, whatever the session's settings are. It is NULL if a part is. */
-function keySql(
+export function keySql(
   dialect: Dialect,
   row: string,
   columns: readonly string[],

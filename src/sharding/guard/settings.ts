@@ -5,6 +5,7 @@
  *   tables   the table shards that the keys imply, or `*` if the caller has checked the table keys.
  *   recent   table keys whose table only JavaScript can compute. The triggers append to it, and move it to `earlier` when it
  *            grows long, so that a bulk insert does not copy the whole list for each row.
+ *   moving   the tag of the shards, if the triggers are to log the changed rows for the mover.
  */
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import type { Dialect } from '../database/dialects.ts'
@@ -13,13 +14,13 @@ import type { ShardSet } from '../map/shard-map.ts'
 import { tableIndex } from '../map/table-shards.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 
-export type Variable = 'keys' | 'tables' | 'recent' | 'earlier'
+export type Variable = 'keys' | 'tables' | 'recent' | 'earlier' | 'moving'
 
 /** No key contains this, because its parts are not empty. */
 export const listSeparator: string = keySeparator.repeat(2)
 
 /** An assignment for `SET` on MySQL, where variables outlast the transaction. The driver's own transactions end with it. */
-export const clearGuardOnMysql = '@holdfast_guard_keys = NULL'
+export const clearGuardOnMysql = '@holdfast_guard_keys = NULL, @holdfast_guard_moving = NULL'
 
 export const clearGuardSql = ({ name }: Dialect): string =>
   name === 'mysql'

@@ -7,6 +7,7 @@ import { textOf } from '../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../resharding/schema/engine.ts'
+import { planRowLoggingOnPostgres, readRowLogging } from '../row-log/moving-rows.ts'
 import { reportOf, type Violation } from './errors.ts'
 import {
   type CountedColumns,
@@ -78,7 +79,8 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
     ${branches.join('\n')} ELSE ${truncate} END IF; RETURN NULL; END`
 }
 
-function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): Steps<Plan> {
+function* planOnPostgres(shard: Shard, context: RuleContext): Steps<Plan> {
+  const { database, dialect } = shard
   const trigger = postgresTriggerName(context.set)
   const rows = yield* query(`SELECT name, relnamespace::regnamespace::text AS home, prosrc AS body
     FROM unnest(ARRAY[${quoteNames(guardedTables(context))}]) name JOIN pg_class c ON c.oid = to_regclass(quote_ident(name))
@@ -108,7 +110,7 @@ function* planOnPostgres({ database, dialect }: Shard, context: RuleContext): St
     }
     plan.set(table, install())
   }
-  return plan
+  return new Map([...plan, ...(yield* planRowLoggingOnPostgres(shard, context))])
 }
 
 const mysqlErrors = { noColumn: mysqlNoColumn, noTable: 1146, triggerExists: 1359 }
@@ -119,6 +121,7 @@ function mysqlBody(
   table: string,
   event: TriggerEvent,
   counted: CountedColumns | undefined,
+  logMovingRow: string,
 ): string {
   const { dialect } = context
   const { refusals, record } = rulesOf(context, table, event)
@@ -136,7 +139,7 @@ function mysqlBody(
       END IF; END IF;`)
   }
   // The mover of release 0.4 accepts a trigger that tests its variable.
-  const check = `IF @holdfast_resharding IS NULL AND ${isActive(context, table)} THEN ${steps.join('\n')} END IF`
+  const check = `IF @holdfast_resharding IS NULL AND ${isActive(context, table)} THEN ${steps.join('\n')}${logMovingRow} END IF`
   return counted ? `BEGIN ${countOnMysql(context, table, event, counted)} ${check}; END` : check
 }
 
@@ -192,6 +195,7 @@ function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
     }
     yield* query('SET lock_wait_timeout = @holdfast_wait')
   }
+  const logging = yield* readRowLogging(shard, context)
   const plan: Plan = new Map()
   for (const table of guardedTables(context)) {
     const counted = context.set.tables.has(table)
@@ -202,14 +206,19 @@ function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
       table,
       present,
       (event) =>
-        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, counted)}`,
+        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, counted, logging(table, event))}`,
     )
     if (changes.length > 0) plan.set(table, install(changes))
   }
   return plan
 }
 
-function sqliteBody(context: RuleContext, table: string, event: TriggerEvent): string {
+function sqliteBody(
+  context: RuleContext,
+  table: string,
+  event: TriggerEvent,
+  logMovingRow: string,
+): string {
   const { refusals, record } = rulesOf(context, table, event)
   const steps = refusals.map(
     ({ when, violation }) => `SELECT RAISE(ABORT, '${reportOf(violation, table)}') WHERE ${when};`,
@@ -219,11 +228,13 @@ function sqliteBody(context: RuleContext, table: string, event: TriggerEvent): s
     steps.push(`INSERT INTO holdfast_guard SELECT 'recent', ${record.entry}
       WHERE ${record.when} AND NOT EXISTS (SELECT 1 FROM holdfast_guard WHERE name = 'recent' AND value = ${record.entry});`)
   }
-  return `WHEN ${isActive(context, table)} BEGIN ${steps.join('\n')} END`
+  return `WHEN ${isActive(context, table)} BEGIN ${steps.join('\n')}${logMovingRow} END`
 }
 
 /** Temporary triggers belong to the connection and leave the file as it is, so they are created at once. */
-function* planOnSqlite({ dialect }: Shard, context: RuleContext): Steps<Plan> {
+function* planOnSqlite(shard: Shard, context: RuleContext): Steps<Plan> {
+  const { dialect } = shard
+  const logging = yield* readRowLogging(shard, context)
   yield* query(createSqliteVariables)
   const present = yield* readTriggers(
     context,
@@ -231,7 +242,7 @@ function* planOnSqlite({ dialect }: Shard, context: RuleContext): Steps<Plan> {
   )
   for (const table of guardedTables(context)) {
     const define = (event: TriggerEvent): string =>
-      `AFTER ${event} ON main.${dialect.quote(table)} ${sqliteBody(context, table, event)}`
+      `AFTER ${event} ON main.${dialect.quote(table)} ${sqliteBody(context, table, event, logging(table, event))}`
     for (const text of listChanges(context, table, present, define)) yield* query(text)
   }
   return new Map()

@@ -55,9 +55,13 @@ export const committed: End = { status: 'committed', results: undefined }
 
 /**
  * Fake entries among the required tables, which stop older releases from taking over. Release 0.2 deletes rows without verifying
- * them, and releases up to 0.4 delete misplaced ones.
+ * them, releases up to 0.4 delete misplaced ones, and 0.5 would miss the writes that only the row log has.
  */
-export const moverAbilities: readonly string[] = ['a mover that verifies', 'a mover that counts']
+export const moverAbilities: readonly string[] = [
+  'a mover that verifies',
+  'a mover that counts',
+  'a mover that reads the row log',
+]
 
 type Owned = Ownership<ReshardingState, End>
 

@@ -6,7 +6,6 @@ import { UnavailableError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { type Catalog, readCatalog } from '../database/catalog.ts'
-import type { Statement } from '../database/dialects.ts'
 import {
   addBuckets,
   bucketsByKey,
@@ -16,15 +15,20 @@ import {
   unfreeze,
 } from '../database/ownership.ts'
 import type { Steps } from '../database/shard.ts'
-import type { CanonicalKey } from '../map/shard-key.ts'
+import { type CanonicalKey, canonicalKey, keySeparator } from '../map/shard-key.ts'
+import { findRowLog } from '../row-log/log.ts'
+import { findUnloggedTable, rowLogMark } from '../row-log/moving-rows.ts'
+import { readIdColumns } from '../row-log/row-ids.ts'
 import { type AuxiliarySync, createAuxiliarySync } from './auxiliary/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
-import { type CopyContext, pageKeysMax, write } from './rows/copy.ts'
+import { type CopyContext, pageKeysMax } from './rows/copy.ts'
 import { selectReferencedValues } from './rows/referenced-values.ts'
 import { copyChanges } from './rows/row-copy.ts'
 import { cleanUp } from './rows/row-delete.ts'
+import { copyLoggedRows } from './rows/row-events.ts'
 import type { Layout } from './rows/row-sql.ts'
 import { verify } from './rows/verification.ts'
+import { statements } from './schema/engine.ts'
 import { columnList, type Side } from './schema/schema.ts'
 import { type MovingContext, waitForCopies, waitForStandbys } from './standbys.ts'
 
@@ -44,38 +48,30 @@ export interface Mover extends MovingContext, Pick<Layout, 'kinds'> {
 const relayMs = 2_000
 /** On SQLite nothing else in the process runs until the mover sleeps. */
 const busyMaxMs = 50
-
-export function* statements(...all: readonly Statement[]): Steps<void> {
-  for (const statement of all) yield statement
-}
+/** A database that keeps up takes less than this for a page. */
+const healthyPageMs = 250
+/** The least idle time after a write, as a share of its duration. */
+const idleShare = 0.1
 
 /** The id of a move begins with this, so rows that were copied before a change of the columns are copied again. */
 export const schemaStamp = (catalog: Catalog): string =>
   `${textHash()(columnList(catalog).join()).high}.`
 
-/**
- * Calls `page` until it returns `true`. After each call it sleeps as long as the call took, up to a second, so a slow database
- * gets more idle time.
- */
-export async function repeatThrottled(
-  { node, signal, progress }: Mover,
-  page: () => Promise<boolean>,
-): Promise<void> {
-  const { clock, timers } = node.runtime
-  for (;;) {
-    const startMs = clock.monotonicMs()
-    if (await page()) return
-    await progress.saveIfDue()
-    await sleep(timers, Math.min(1_000, clock.monotonicMs() - startMs), { signal })
-  }
+/** Calls `page` until it returns `true`, with the throttle in between. */
+export async function repeatThrottled(mover: Mover, page: () => Promise<boolean>): Promise<void> {
+  const throttle = createThrottle(mover)
+  while (!(await page())) await throttle(true)
 }
 
 export async function deleteMovedRows(mover: Mover, side: Side): Promise<void> {
   await waitForCopies(mover, side.shard)
-  await repeatThrottled(mover, () => write(side, (isEnforced) => cleanUp(side, mover, isEnforced)))
+  await cleanUp(side, mover, createThrottle(mover))
 }
 
-/** @param pauseEndMs by the monotonic clock, if writes are paused. Then there is no time to throttle. */
+/**
+ * Pages have a bounded size, so a long one shows a slow database, which then gets as much idle time as the page was late.
+ * @param pauseEndMs by the monotonic clock, if writes are paused. Then there is no time to throttle.
+ */
 function createThrottle(
   { node, signal, pauseMaxMs, progress }: Mover,
   pauseEndMs?: number,
@@ -88,11 +84,26 @@ function createThrottle(
     if (pauseEndMs === undefined) await progress.saveIfDue()
     const busyMs = clock.monotonicMs() - sinceMs
     if (busyMs < busyMaxMs) return
-    await sleep(timers, hasWritten && pauseEndMs === undefined ? Math.min(1_000, busyMs) : 1, {
-      signal,
-    })
+    const idleMs = Math.min(1_000, Math.max(busyMs * idleShare, busyMs - healthyPageMs))
+    await sleep(timers, hasWritten && pauseEndMs === undefined ? idleMs : 1, { signal })
     sinceMs = clock.monotonicMs()
   }
+}
+
+/** Returns why the writers of this database must log whole keys, if they must. */
+export function* findLoggingObstacle(
+  mover: Mover,
+  { shard, schema }: Side,
+): Steps<string | undefined> {
+  if (schema.firesTriggers)
+    return 'triggers of the sharded tables run for moved rows; on MySQL, let them test @holdfast_resharding'
+  if ((yield* findRowLog(shard)) === undefined)
+    return 'the mover cannot use holdfast_shard_row; apply the migrations, and grant SELECT, INSERT and DELETE on it'
+  const table = shard.dialect.name === 'sqlite' ? undefined : yield* findUnloggedTable(mover, shard)
+  return (
+    table &&
+    `${table} lacks the current triggers of the guard; start a process with guard: true that may create them`
+  )
 }
 
 export async function moveGroups(
@@ -112,6 +123,7 @@ export async function moveGroups(
   const source = sides.source.shard
   const referenced =
     broadcast.length > 0 ? await source.read(selectReferencedValues(source, broadcast)) : []
+  const idColumns = await source.read(readIdColumns(source, tables))
   for (const group of groups) {
     const copy = {
       ...sides,
@@ -120,6 +132,9 @@ export async function moveGroups(
       broadcast,
       referenced,
       page,
+      idColumns,
+      isLogged: group.moveId.endsWith(rowLogMark),
+      bucketOfKey: (key: string) => mover.bucketOf(canonicalKey(key.split(keySeparator), kinds)),
       buckets: group.buckets,
       onCopied: mover.progress.onCopied,
       throttle: createThrottle(mover),
@@ -148,21 +163,26 @@ async function moveGroup(
   await target.write(
     statements(addBuckets(target, buckets, 'left'), markArriving, incrementVersion(target)),
   )
-  await catchUp(mover, copy)
-  await verify(copy, () => catchUp(mover, copy))
+  await catchUp(copy)
+  await verify(copy, () => catchUp(copy))
   await waitForStandbys(mover, target)
   await shrinkBacklog(mover, async () => {
     await syncAuxiliary(copy, relayMs)
-    await catchUp(mover, copy)
+    await catchUp(copy)
   })
 
   const startMs = clock.monotonicMs()
   await transition(source, { ...move, from: 'leaving', state: 'frozen', pauseMaxMs })
   try {
     const paused = { ...copy, throttle: createThrottle(mover, startMs + pauseMaxMs) }
+    await copyLoggedRows(paused)
     while (!(await copyChanges(paused))) await paused.throttle(true)
     await syncAuxiliary(paused, (startMs + pauseMaxMs - clock.monotonicMs()) / 2)
-    await transition(source, { ...move, from: 'frozen', state: 'left', pauseMaxMs }, leave(copy))
+    await transition(
+      source,
+      { ...move, from: 'frozen', state: 'left', pauseMaxMs },
+      leave(mover, copy),
+    )
   } catch (error) {
     // If this fails too, the writers unfreeze the buckets.
     await source.write(unfreeze(source, buckets)).catch(() => {})
@@ -191,18 +211,23 @@ async function shrinkBacklog(
   }
 }
 
-function* leave({ source: { shard, schema }, tables }: CopyContext): Steps<void> {
-  if (schemaStamp(yield* readCatalog(shard, tables)) !== schemaStamp(schema.catalog)) {
+function* leave(mover: Mover, { source, isLogged }: CopyContext): Steps<void> {
+  const { shard, schema } = source
+  if (schemaStamp(yield* readCatalog(shard, mover.tables)) !== schemaStamp(schema.catalog)) {
     throw new UnavailableError(`the columns in "${shard.name}" have changed during the copy`)
   }
+  const obstacle = isLogged ? yield* findLoggingObstacle(mover, source) : undefined
+  if (obstacle !== undefined)
+    throw new UnavailableError(`"${shard.name}" has stopped logging rows: ${obstacle}`)
   yield incrementVersion(shard)
 }
 
-/** Copies what the log has now. Later entries wait for the next round, or a busy key would keep this one from ending. */
-async function catchUp(mover: Mover, copy: CopyContext): Promise<void> {
+/** Copies what the logs have now. Later entries wait for the next round, or a busy key would keep this one from ending. */
+async function catchUp(copy: CopyContext): Promise<void> {
   const source = copy.source.shard
+  await copyLoggedRows(copy)
   const { rows } = await source.run(
     source.sql('SELECT coalesce(max(id), 0) AS id FROM holdfast_shard_change'),
   )
-  await repeatThrottled(mover, () => copyChanges(copy, String(rows[0]?.id)))
+  while (!(await copyChanges(copy, String(rows[0]?.id)))) await copy.throttle(true)
 }

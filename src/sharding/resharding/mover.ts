@@ -4,7 +4,7 @@
  */
 import { outcomeOf } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { type Catalog, keysPerPage, readKeys } from '../database/catalog.ts'
+import { keysPerPage, readKeys } from '../database/catalog.ts'
 import type { Statement } from '../database/dialects.ts'
 import {
   bucketsByKey,
@@ -23,17 +23,20 @@ import type { Shard } from '../database/shard.ts'
 import { type CanonicalKey, canonicalKey, keyText } from '../map/shard-key.ts'
 import { bucketsAt, getShard, misplacedError } from '../map/shard-map.ts'
 import { splitPeer } from '../map/split-ranges.ts'
+import { rowLogMark } from '../row-log/moving-rows.ts'
 import {
   deleteMovedRows,
+  findLoggingObstacle,
   type Mover,
   moveGroups,
   repeatThrottled,
   schemaStamp,
-  statements,
 } from './group-move.ts'
 import { setMoving, transition } from './mover-fence.ts'
 import { withAllRowsVisible } from './rows/copy.ts'
 import { dropChanges } from './rows/row-copy.ts'
+import { dropEvents } from './rows/row-events.ts'
+import { statements } from './schema/engine.ts'
 import { readSide, requireMovable, requireSameSchema, type Side } from './schema/schema.ts'
 import { waitForStandbys } from './standbys.ts'
 
@@ -43,6 +46,16 @@ function splitIntoGroups({ groupSize }: Mover, move: Move): readonly Move[] {
     buckets: move.buckets.slice(at * groupSize, (at + 1) * groupSize),
   }))
 }
+
+/** What the id of a move says about it. A move that has another format than the present one begins again. */
+interface MoveFormat {
+  readonly stamp: string
+  /** Without one, writers log their rows. */
+  readonly rowLogObstacle: string | undefined
+}
+
+const hasFormat = ({ moveId }: Move, { stamp, rowLogObstacle }: MoveFormat): boolean =>
+  moveId.startsWith(stamp) && moveId.endsWith(rowLogMark) === (rowLogObstacle === undefined)
 
 export interface MoveResult {
   /** The database that holds each bucket, if any does. */
@@ -61,16 +74,30 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
   for (const shard of shards) sides.set(shard.name, await readSide(shard, mover.tables))
   // The schema may have changed since the preflight, and that of release 0.2 checked less.
   if (!mover.isRollback) requireMovable([...sides.values()])
-  for (const { shard, schema } of sides.values())
-    await cancelUnwantedMoves(mover, shard, schema.catalog)
+  const formats = new Map<string, MoveFormat>()
+  for (const side of sides.values()) {
+    const rowLogObstacle = await side.shard.read(findLoggingObstacle(mover, side))
+    const format = { stamp: schemaStamp(side.schema.catalog), rowLogObstacle }
+    formats.set(side.shard.name, format)
+    await cancelUnwantedMoves(mover, side.shard, format)
+  }
   for (const side of sides.values()) {
     await discardAbandoned(mover, side.shard)
     await deleteMovedRows(mover, side)
   }
   for (const source of sides.values()) {
-    await beginLogging(mover, source.shard, source.schema.catalog)
+    const format = formats.get(source.shard.name) as MoveFormat
+    await beginLogging(mover, source.shard, format)
     const moves = listMoves(await readHoldings(source.shard), 'leaving')
     if (moves.length === 0) continue
+    if (format.rowLogObstacle !== undefined) {
+      const fields = {
+        name: mover.name,
+        database: source.shard.name,
+        reason: format.rowLogObstacle,
+      }
+      node.observer.event('reshardingRowsUnlogged', fields)
+    }
     await scanKeys(mover, withAllRowsVisible(source))
     for (const move of moves) {
       const target = sides.get(getShard(mover, move.peer).name) as Side
@@ -89,7 +116,7 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
 async function stayInPlace(mover: Mover): Promise<MoveResult> {
   const shards = [...mover.shards.values()]
   let leftover: unknown
-  for (const shard of shards) await cancelUnwantedMoves(mover, shard, new Map())
+  for (const shard of shards) await cancelUnwantedMoves(mover, shard, undefined)
   for (const shard of shards) {
     await discardAbandoned(mover, shard)
     try {
@@ -118,6 +145,7 @@ async function readOwners(shards: readonly Shard[]): Promise<MoveResult['owners'
 
 async function finish(mover: Mover, shard: Shard): Promise<void> {
   await repeatThrottled(mover, () => shard.write(dropChanges(shard, 'times')))
+  await repeatThrottled(mover, () => shard.write(dropEvents(shard)))
   await shard.write(setMoving(shard, false))
 }
 
@@ -152,10 +180,14 @@ async function endPauses(mover: Mover, source: Shard): Promise<void> {
 }
 
 /** Cancels the moves out of this database that do not match the goal or the current schema. */
-async function cancelUnwantedMoves(mover: Mover, source: Shard, catalog: Catalog): Promise<void> {
+async function cancelUnwantedMoves(
+  mover: Mover,
+  source: Shard,
+  format: MoveFormat | undefined,
+): Promise<void> {
   const { goal, pauseMaxMs } = mover
   for (const move of listMoves(await readHoldings(source), 'leaving')) {
-    const isCurrent = move.moveId.startsWith(schemaStamp(catalog))
+    const isCurrent = format !== undefined && hasFormat(move, format)
     const buckets = move.buckets.filter((bucket) => !isCurrent || goal[bucket] !== move.peer)
     for (const group of splitIntoGroups(mover, { ...move, buckets })) {
       await transition(source, { ...group, from: 'leaving', state: 'owned', pauseMaxMs })
@@ -185,14 +217,15 @@ type ScanProgress = Map<string, readonly string[]>
 const saveScan = ({ sql, scope }: Shard, scanned: ScanProgress): Statement =>
   sql('UPDATE holdfast_shard SET scanned = ? WHERE scope = ?', JSON.stringify([...scanned]), scope)
 
-/** From here on, each transaction on a bucket that must go adds its key to the change log. */
-async function beginLogging(mover: Mover, source: Shard, catalog: Catalog): Promise<void> {
+/** From here on, each transaction on a bucket that must go logs its rows or its key. */
+async function beginLogging(mover: Mover, source: Shard, format: MoveFormat): Promise<void> {
   const { goal, pauseMaxMs, node } = mover
+  const mark = format.rowLogObstacle === undefined ? rowLogMark : ''
   const held = (await readHoldings(source)).buckets
   for (const peer of new Set(goal)) {
     if (peer === source.name) continue
     const buckets = bucketsAt(goal, peer).filter((bucket) => held.get(bucket)?.state === 'owned')
-    const moveId = schemaStamp(catalog) + node.runtime.random.id('resharding')
+    const moveId = format.stamp + node.runtime.random.id('resharding') + mark
     for (const group of splitIntoGroups(mover, { peer, moveId, buckets })) {
       const change = { ...group, from: 'owned', state: 'leaving', pauseMaxMs } as const
       await transition(source, change, statements(saveScan(source, new Map())))

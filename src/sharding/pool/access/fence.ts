@@ -5,8 +5,8 @@
 import { DeadlineExceededError } from '../../../errors.ts'
 import { withoutSnapshotCheck } from '../../../runtime/text/snapshot-check.ts'
 import type { Row } from '../../database/dialects.ts'
-import { advisoryKey, createPause } from '../../database/fenced-transaction.ts'
-import { bucketsByKey, isHeld, logWrite, unfreeze } from '../../database/ownership.ts'
+import { advisoryKey, createPause, logTransaction } from '../../database/fenced-transaction.ts'
+import { bucketsByKey, isHeld, unfreeze } from '../../database/ownership.ts'
 import { isContention, runSteps, type Shard } from '../../database/shard.ts'
 import { guardSettings } from '../../guard/settings.ts'
 import type { Router } from '../../map/router.ts'
@@ -34,7 +34,7 @@ export function lockBucketsSql(
       : `(SELECT count(pg_advisory_xact_lock_shared(${advisoryKey}, n)) FROM unnest(ARRAY[${buckets}]) n) locks,
         holdfast_shard_bucket b WHERE locks.count > 0 AND bucket IN (${buckets})`
   const lock = shard.dialect.name === 'mysql' ? 'LOCK IN SHARE MODE' : 'FOR SHARE OF b'
-  return `SELECT ${['bucket', 'state', ...columns]} ${shard.sql(`FROM ${from}`).text} AND scope = ${textLiteral(shard.dialect, shard.scope)} ${lock}`
+  return `SELECT ${['bucket', 'state', 'move_id', ...columns]} ${shard.sql(`FROM ${from}`).text} AND scope = ${textLiteral(shard.dialect, shard.scope)} ${lock}`
 }
 
 const statesOf = (rows: readonly Row[]) =>
@@ -141,8 +141,9 @@ function createFence(
         movingBuckets.delete(bucket)
         if (states.get(bucket) === 'owned') continue
         movingBuckets.add(bucket)
-        const log = logWrite(shard, bucket, keyText(key), set.node.runtime.clock.wallMs())
-        await local.use((tx) => shard.dialect.run(tx, log))
+        const moveId = String(rows.find((row) => Number(row.bucket) === bucket)?.move_id)
+        const log = logTransaction(router, shard, bucket, key, moveId)
+        await local.use((tx) => runSteps(shard.dialect, tx, log))
       }
       for (const key of keys) transaction.progress.keys.set(keyText(key), { key, local })
     },

@@ -4,6 +4,7 @@
 import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import type { QueryResult, Statement } from '../../database/dialects.ts'
 import { isContention, type Shard, type Steps } from '../../database/shard.ts'
+import type { IdColumns } from '../../row-log/row-ids.ts'
 import { engines, type Side } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
 
@@ -11,6 +12,10 @@ export interface CopyContext extends Layout {
   readonly source: Side
   readonly target: Side
   readonly buckets: readonly number[]
+  readonly idColumns: IdColumns
+  /** Whether writers may log their rows in place of their keys. */
+  readonly isLogged: boolean
+  bucketOfKey(key: string): number
   /** From `selectReferencedValues`. */
   readonly referenced: readonly Selection[]
   /** How many keys the next page takes. It adapts to their size. */
@@ -35,14 +40,22 @@ export function withAllRowsVisible(side: Side): Shard {
   return { ...side.shard, run: (statement) => read(side, single(statement)) }
 }
 
-/** Retries a transaction that lost a lock conflict. After the last attempt, the controller reports the error. */
+/** Whether Postgres has refused a write for a foreign key. */
+export const isMissingParent = (error: unknown): boolean =>
+  isHoldfastError(error) && Object(error.cause).code === '23503'
+
+/**
+ * Retries a transaction that lost a lock conflict. After the last attempt, the controller reports the error.
+ * @param updated the tables in which the work may also update rows, where foreign keys are enforced.
+ */
 export async function write<Result>(
   { shard, schema }: Side,
   work: (isEnforced: boolean) => Steps<Result>,
+  updated: readonly string[] = [],
 ): Promise<Result> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await shard.write(engines[shard.dialect.name].writing(shard, schema, work))
+      return await shard.write(engines[shard.dialect.name].writing(shard, schema, work, updated))
     } catch (error) {
       const cause = isHoldfastError(error) ? error.cause : undefined
       const isLockTimeout = (cause as { code?: string } | undefined)?.code === '55P03'

@@ -1,25 +1,31 @@
 /**
- * Copies a key whose rows fill more than a page. Source and target compare checksums chunk by chunk, and only differing rows
- * are written. The chunks come from different snapshots, so a pass is exact only if the key was not written meanwhile. Such a
- * write logs the key again, and no writes happen during the final pass in the pause.
+ * Copies a key whose rows fill more than a page, chunk by chunk. Where the target has rows already, the two compare checksums, and
+ * only differing rows are written. The chunks come from different snapshots, so a pass is exact only together with the writes that
+ * were logged meanwhile.
  */
 
-import { CorruptDataError, outcomeOf } from '../../../errors.ts'
-import type { Dialect } from '../../database/dialects.ts'
+import { outcomeOf } from '../../../errors.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import type { Steps } from '../../database/shard.ts'
+import { idSql } from '../../row-log/row-ids.ts'
 import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
-import { type CopyContext, changedByTargetError, read, selectKeys, write } from './copy.ts'
-import { countOrphans, requireParentRows } from './references.ts'
-import { countRows } from './row-counts.ts'
-import { deleteKeys, deleteSql, readRowIdColumns, rowid } from './row-delete.ts'
+import { appendChunk, type ChunkRows, hasRows, readChunkRows } from './append.ts'
+import { type ChangedRow, copyRows } from './changed-rows.ts'
+import { chooseCursor, walkChunks } from './chunks.ts'
 import {
-  escapeForCondition,
-  type Field,
-  joinBalanced,
-  type Selection,
-  tupleSql,
-} from './row-sql.ts'
+  type CopyContext,
+  changedByTargetError,
+  isMissingParent,
+  read,
+  selectKeys,
+  write,
+} from './copy.ts'
+import { countOrphans, requireParentRows } from './references.ts'
+import { deleteKeys, readRowIdColumns } from './row-delete.ts'
+import { copyLoggedRows } from './row-events.ts'
+import { isReferenced, selectRows, TooManyRowsError } from './row-sets.ts'
+import { type Field, type Selection, tupleSql } from './row-sql.ts'
 import {
   type Checksum,
   checksum,
@@ -34,9 +40,10 @@ import {
   readTuples,
   startWalk,
 } from './row-steps.ts'
+import { countRows, forgetTotals, saveTotals } from './row-totals.ts'
 
-/** `compare` writes nothing. `drop` only deletes the rows that the source does not have. */
-type Mode = 'compare' | 'drop' | 'copy'
+/** `drop` only deletes the rows that the source does not have. */
+type Mode = 'drop' | 'copy'
 
 interface Pass {
   readonly copy: CopyContext
@@ -46,184 +53,177 @@ interface Pass {
   readonly whole: Selection
 }
 
-/** Foreign keys are enforced, and other rows refer to one that must be replaced. */
-class MustRestart extends CorruptDataError {}
-
-const idsMax = 200
-
-/** The columns by which both databases sort the rows of a key alike. */
-function* chooseCursor({ copy, table, whole }: Pass): Steps<readonly Field[] | undefined> {
-  const { shard, schema } = copy.source
-  const primary = schema.primaryKeys.get(table) ?? []
-  const rest = primary.filter((name) => !copy.tables.get(table)?.includes(name))
-  const names = rest.length > 0 ? rest : primary
-  const fields = names.flatMap(
-    (name) => schema.catalog.get(table)?.find((column) => column.name === name) ?? [],
-  )
-  // MySQL compares an ENUM in another order than it sorts it.
-  if (fields.length === 0 || fields.some(({ type }) => /^(enum|set)\(/.test(type))) return undefined
-  if (shard.dialect.name !== 'sqlite') return fields
-  const isNull = names.map((name) => `${shard.dialect.quote(name)} IS NULL`).join(' OR ')
-  const nulls = yield* query(
-    `SELECT 1 FROM ${whole.table} WHERE ${whole.where} AND (${isNull}) LIMIT 1`,
-  )
-  return nulls.length > 0 ? undefined : fields
-}
-
-/** Returns whether the chunk exceeds a page and has more than one row. */
-function* isOversized(dialect: Dialect, chunk: Selection): Steps<boolean> {
-  if ((yield* measure(dialect, [chunk])) <= 1) return false
-  return (yield* query(`SELECT 1 FROM ${chunk.table} WHERE ${chunk.where} LIMIT 2`)).length > 1
+/** A chunk of the source, with its rows if the target is expected to have none of them. */
+interface Chunk {
+  readonly selection: Selection
+  readonly rows?: ChunkRows
+  readonly fingerprint?: string
 }
 
 /** A text that is the same on both sides if their rows are. On SQLite the rows themselves cost less than their hashes. */
 function* fingerprint(
-  { shard: { dialect } }: Side,
+  { shard: { dialect, name } }: Side,
   chunk: Selection,
   cursor: readonly Field[],
-  isMeasured: boolean,
 ): Steps<string> {
   if (dialect.name !== 'sqlite') return Object.values(yield* checksum(dialect, chunk)).join()
-  if (!isMeasured && (yield* isOversized(dialect, chunk))) return 'more than a page'
   const columns = cursor.map(({ name }) => dialect.quote(name))
+  if ((yield* measure(dialect, [chunk])) > 2) return `too much to compare in ${name}`
   const [row] =
     yield* query(`SELECT length(CAST(joined AS BLOB)) AS bytes, joined FROM (SELECT group_concat(tuple, ';') AS joined
     FROM (SELECT ${tupleSql(dialect, chunk.fields)} AS tuple FROM ${chunk.table} WHERE ${chunk.where} ORDER BY ${columns} LIMIT -1))`)
   return `${row?.bytes}:${row?.joined}`
 }
 
-const isReferenced = ({ copy, whole }: Pass): boolean =>
-  copy.target.schema.foreignKeys.some(({ parent }) => parent === whole.table)
-
-async function deleteAtTarget(pass: Pass, selection: Selection): Promise<void> {
-  const { copy, table } = pass
+/** @throws {TooManyRowsError} foreign keys are enforced, and other rows may refer to these. */
+async function deleteAtTarget({ copy, table, key }: Pass, selection: Selection): Promise<void> {
   const { target } = copy
   function* page(isEnforced: boolean): Steps<boolean> {
-    if ((yield* measure(target.shard.dialect, [selection])) === 0) return true
-    if (isEnforced && isReferenced(pass))
-      throw new MustRestart(`rows of ${pass.table} cannot be replaced`)
+    if (!(yield* hasRows(selection))) return true
+    if (isEnforced && isReferenced(copy, table))
+      throw new TooManyRowsError(`rows of ${table} cannot be replaced`)
+    yield forgetTotals(target.shard, [key])
     const id = yield* readRowIdColumns(target, table)
     return (yield* deletePage(target.shard.dialect, selection, id)) < pageRowsMax
   }
   while (!(await write(target, page))) await copy.throttle(true)
 }
 
-/** @returns `false` if the chunk has outgrown a page since its bounds were chosen. */
+/** Copies the rows that differ. @returns whether there were any. */
 async function repairChunk(
   pass: Pass,
   cursor: readonly Field[],
-  chunk: Selection,
+  whole: Selection,
 ): Promise<boolean> {
-  const { copy, mode } = pass
+  const { copy, mode, table, key } = pass
   const { source, target } = copy
   const { dialect } = source.shard
-  function* readChunk() {
-    if (yield* isOversized(dialect, chunk)) return undefined
-    const tuples = yield* readTuples(dialect, chunk)
-    return {
-      tuples,
-      sum: yield* checksum(dialect, chunk),
-      orphans: yield* countOrphans(source, copy, [chunk]),
-    }
-  }
-  const expected = await read(source, readChunk())
-  if (expected === undefined) return false
-  if ((await read(target, measure(dialect, [chunk]))) > 2) await deleteAtTarget(pass, chunk)
-  await write(target, function* (isEnforced) {
-    const texts = new Set(expected.tuples.map(({ text }) => text))
-    let kept = yield* readTuples(dialect, chunk, cursor)
-    const stale = kept.filter(({ text }) => !texts.has(text))
-    if (stale.length > 0 && isEnforced && isReferenced(pass))
-      throw new MustRestart(`rows of ${pass.table} cannot be replaced`)
-    if (stale.length > idsMax) {
-      yield* query(deleteSql(chunk))
-      kept = []
-    } else if (stale.length > 0) {
-      const columns = cursor.map(({ name }) => dialect.quote(name))
-      const ids = stale.map(({ id }) => `(${columns}) = (${escapeForCondition(dialect, id)})`)
-      yield* query(`${deleteSql(chunk)} AND ${joinBalanced(ids, 'OR')}`)
-    }
-    if (mode === 'drop') return
-    for (const { text } of kept) texts.delete(text)
-    yield* insertTuples(
-      dialect,
-      chunk,
-      expected.tuples.filter(({ text }) => texts.has(text)),
+  function* readById(chunk: Selection): Steps<Map<string, string>> {
+    const id = idSql(dialect, copy.idColumns.get(table) ?? [])
+    const rows = yield* query(
+      `SELECT ${id} AS id, ${tupleSql(dialect, chunk.fields)} AS tuple FROM ${chunk.table} WHERE ${chunk.where}`,
     )
-    if (!isSameChecksum(yield* checksum(dialect, chunk), expected.sum))
-      throw changedByTargetError(copy, pass.table)
-    yield* requireParentRows(target, copy, [chunk], expected.orphans)
+    return new Map(rows.map((row) => [textOf(row.id ?? 'NULL'), textOf(row.tuple ?? '')]))
+  }
+  function* readSource(chunk: Selection) {
+    return { chunk, expected: yield* readById(chunk) }
+  }
+  let hasDiffered = false
+  // The chunk may have outgrown a page since its bounds were chosen.
+  await walkChunks(source, whole, cursor, readSource, async ({ chunk, expected }) => {
+    const isOversized = (await read(target, measure(dialect, [chunk]))) > 2 && expected.size !== 1
+    if (isOversized) await deleteAtTarget(pass, chunk)
+    const present = await read(target, readById(chunk))
+    const changes: ChangedRow[] = []
+    for (const [id, text] of present) {
+      if (text !== expected.get(id))
+        changes.push({ table, key, id, change: expected.has(id) ? 'updated' : 'removed' })
+    }
+    if (mode === 'drop') {
+      for (const stale of selectRows(copy, changes)) await deleteAtTarget(pass, stale)
+      return
+    }
+    for (const id of expected.keys())
+      if (!present.has(id)) changes.push({ table, key, id, change: 'inserted' })
+    hasDiffered ||= isOversized || changes.length > 0
+    if (changes.length > 0) await copyRows(copy, changes)
   })
-  copy.onCopied(expected.tuples.length, pass.key)
-  return true
+  return hasDiffered
 }
 
-/** @returns whether the table differed. */
+/** @returns whether it has succeeded. Otherwise the chunk needs a repair. */
+async function append(pass: Pass, chunk: Selection, rows: ChunkRows): Promise<boolean> {
+  const { copy, key, table } = pass
+  const { order } = copy.target.schema
+  const insert = () => write(copy.target, () => appendChunk(copy, key, chunk, rows))
+  try {
+    const isAppended = await insert().catch(async (error: unknown) => {
+      const tables = order.slice(0, order.indexOf(table))
+      if (isMissingParent(error) && (await copyLoggedRows(copy, { key, tables }))) return insert()
+      throw error
+    })
+    if (isAppended) copy.onCopied(rows.sums.get(key)?.count ?? 0, key)
+    return isAppended
+  } catch (error) {
+    if (outcomeOf(error) !== 'invalid') throw error
+    return false
+  }
+}
+
+/** Reads each chunk from the source while the target works on the one before. @returns whether the table differed. */
 async function passByCursor(pass: Pass, cursor: readonly Field[]): Promise<boolean> {
-  const { copy, mode } = pass
+  const { copy, mode, key, table, whole } = pass
   const { source, target } = copy
-  const { dialect } = source.shard
-  const walk = startWalk(pass.whole, cursor)
+  const { order } = target.schema
+  const walk = startWalk(whole, cursor)
+  const isEmpty = async (selection: Selection): Promise<boolean> =>
+    mode === 'copy' && !(await read(target, hasRows(selection)))
+  let isAppending = await isEmpty(whole)
   let hasDiffered = false
-  while (!walk.isDone) {
-    const { after } = walk
-    const chunk = await read(source, nextChunk(dialect, walk))
-    const [atSource, atTarget] = await Promise.all(
-      [source, target].map((side) => read(side, fingerprint(side, chunk, cursor, side === source))),
+
+  function* readChunk(selection: Selection): Steps<Chunk> {
+    if (isAppending) return { selection, rows: yield* readChunkRows(copy, selection) }
+    return { selection, fingerprint: yield* fingerprint(source, selection, cursor) }
+  }
+  function* readNext(): Steps<Chunk> {
+    return yield* readChunk(yield* nextChunk(source.shard.dialect, walk))
+  }
+  /** @returns `false` if the target has got newer rows, which a chunk that was read ahead could overwrite. */
+  async function transfer({ selection, rows, fingerprint: expected }: Chunk): Promise<boolean> {
+    const atTarget = () => read(target, fingerprint(target, selection, cursor))
+    if (rows && (await append(pass, selection, rows))) {
+      hasDiffered ||= rows.sums.size > 0
+      return true
+    }
+    if (!rows && expected === (await atTarget())) return true
+    isAppending = !rows && (await isEmpty(selection))
+    if (isAppending) {
+      await transfer(await read(source, readChunk(selection)))
+      return false
+    }
+    // Most differences are writes that the log names.
+    const tables = order.slice(0, order.indexOf(table) + 1)
+    if (mode === 'copy' && (await copyLoggedRows(copy, { key, tables }))) {
+      const again = [read(source, fingerprint(source, selection, cursor)), atTarget()]
+      if (new Set(await Promise.all(again)).size === 1) return false
+    }
+    if (await repairChunk(pass, cursor, selection)) hasDiffered = true
+    return false
+  }
+
+  let chunk: Chunk | undefined = await read(source, readNext())
+  while (chunk !== undefined) {
+    const [next, isCurrent]: [Chunk | undefined, boolean] = await both(
+      walk.isDone ? undefined : read(source, readNext()),
+      transfer(chunk),
     )
-    const differs = atSource !== atTarget
-    hasDiffered ||= differs
-    if (differs && mode === 'compare') return true
-    if (differs && !(await repairChunk(pass, cursor, chunk)))
-      Object.assign(walk, { after, isDone: false })
-    await copy.throttle(differs)
+    await copy.throttle(chunk.rows !== undefined || !isCurrent)
+    chunk = next?.rows && !isCurrent ? await read(source, readChunk(next.selection)) : next
   }
   return hasDiffered
 }
 
-/** Visits a table without a usable primary key in its physical order, which only this database knows. */
-async function walkPhysically<Result>(
-  { copy, whole }: Pass,
-  side: Side,
-  steps: (chunk: Selection) => Steps<Result>,
-  visit: (result: Result) => unknown,
-): Promise<void> {
-  const { dialect } = side.shard
-  const walk = startWalk(whole, dialect.name === 'sqlite' ? rowid : [{ name: 'ctid', type: 'tid' }])
-  let offset = 0
-  function* nextByOffset(): Steps<Selection> {
-    for (; ; walk.rows = Math.ceil(walk.rows / 4)) {
-      const columns = side.schema.catalog
-        .get(whole.table.slice(1, -1))
-        ?.map(({ name }) => dialect.quote(name))
-      const table = `(SELECT ${columns} FROM ${whole.table} WHERE ${whole.where} LIMIT ${walk.rows} OFFSET ${offset}) AS chunk`
-      const filled = yield* measure(dialect, [{ ...whole, table }])
-      if (filled > 1 && walk.rows > 1) continue
-      offset += walk.rows
-      walk.isDone = filled === 0
-      if (filled < 0.5) walk.rows = Math.min(pageRowsMax, 2 * walk.rows)
-      return { ...whole, table }
-    }
-  }
-  function* next(): Steps<Result> {
-    return yield* steps(yield* dialect.name === 'mysql' ? nextByOffset() : nextChunk(dialect, walk))
-  }
-  while (!walk.isDone) {
-    await visit(await read(side, next()))
-    await copy.throttle(false)
-  }
+/** Fails only after both have ended, so that no write continues behind the handling of the error. */
+async function both<One, Other>(
+  one: Promise<One> | undefined,
+  other: Promise<Other>,
+): Promise<[One | undefined, Other]> {
+  await Promise.allSettled([one, other])
+  return [await one, await other]
 }
 
-async function checksumOfAll(pass: Pass, side: Side): Promise<Checksum> {
+async function checksumOfAll({ copy, whole }: Pass, side: Side): Promise<Checksum> {
   const { dialect } = side.shard
-  if (dialect.name !== 'sqlite') return read(side, checksum(dialect, pass.whole))
+  if (dialect.name !== 'sqlite') return read(side, checksum(dialect, whole))
   let total = noRows
-  await walkPhysically(
-    pass,
+  await walkChunks(
     side,
+    whole,
+    undefined,
     (chunk) => checksum(dialect, chunk),
     ({ count, sum }) => {
       total = { count: total.count + count, sum: total.sum + sum }
+      return copy.throttle(false)
     },
   )
   return total
@@ -231,7 +231,7 @@ async function checksumOfAll(pass: Pass, side: Side): Promise<Checksum> {
 
 /** Without a common order there are no common chunks, so any difference makes it copy the whole table of the key. */
 async function passWhole(pass: Pass): Promise<boolean> {
-  const { copy, mode, whole } = pass
+  const { copy, mode, whole, table, key } = pass
   const { source, target } = copy
   const { dialect } = source.shard
   const isEqual = async () =>
@@ -239,15 +239,24 @@ async function passWhole(pass: Pass): Promise<boolean> {
       ...(await Promise.all([checksumOfAll(pass, source), checksumOfAll(pass, target)])),
     )
   if (await isEqual()) return false
-  if (mode !== 'compare') await deleteAtTarget(pass, whole)
-  if (mode !== 'copy') return true
-  await walkPhysically(
-    pass,
+  const sizes = await Promise.all(
+    [source, target].map((side) => read(side, measure(dialect, [whole]))),
+  )
+  if (mode === 'copy' && Math.max(...sizes) <= 1 && copy.idColumns.get(table)?.length === 0) {
+    await copyRows(copy, [{ table, key, id: '', change: 'updated' }])
+    return true
+  }
+  await deleteAtTarget(pass, whole)
+  if (mode === 'drop') return true
+  await target.shard.write(saveTotals(target.shard, [key], new Map()))
+  await walkChunks(
     source,
+    whole,
+    undefined,
     (chunk) => readTuples(dialect, chunk),
     async (tuples) => {
       await write(target, () => insertTuples(dialect, whole, tuples))
-      copy.onCopied(tuples.length, pass.key)
+      copy.onCopied(tuples.length, key)
       await copy.throttle(true)
     },
   )
@@ -283,7 +292,7 @@ async function tablesToVisit(copy: CopyContext, key: string): Promise<readonly s
 }
 
 /** @returns a table that differed. */
-export async function passOverKey(
+async function passOverKey(
   copy: CopyContext,
   key: string,
   mode: Mode,
@@ -291,35 +300,39 @@ export async function passOverKey(
   let differing: string | undefined
   for (const table of await tablesToVisit(copy, key)) {
     const pass = { copy, key, mode, table, whole: selectKeys(copy.source, copy, table, [key]) }
-    const cursor = await read(copy.source, chooseCursor(pass))
+    const cursor = await read(copy.source, chooseCursor(copy.source, copy, table, pass.whole))
     if (await (cursor ? passByCursor(pass, cursor) : passWhole(pass))) differing = table
-    if (differing !== undefined && mode === 'compare') break
   }
   return differing
 }
 
-/** @throws an `invalid` error, which may be due to a write during the pass. */
-export async function copyLargeKey(copy: CopyContext, key: string): Promise<void> {
+/** @returns a table that differed. @throws an `invalid` error, which may be due to a write during the pass. */
+export async function copyLargeKey(copy: CopyContext, key: string): Promise<string | undefined> {
   const { target } = copy
-  async function copyUntilEqual(): Promise<void> {
-    for (let round = 0; ; round++) {
-      const table = await passOverKey(copy, key, 'copy')
-      // A trigger may have changed a table that was copied before.
-      if (table === undefined || !target.schema.firesTriggers) return
+  async function copyUntilEqual(): Promise<string | undefined> {
+    const first = await passOverKey(copy, key, 'copy')
+    // A trigger may have changed a table that was copied before.
+    for (
+      let [round, table] = [0, first];
+      table !== undefined && target.schema.firesTriggers;
+      round++
+    ) {
       if (round > copy.tables.size) throw changedByTargetError(copy, table)
-      if (round > 0) await copy.throttle(true)
+      await copy.throttle(true)
+      table = await passOverKey(copy, key, 'copy')
     }
+    return first
   }
   try {
     return await copyUntilEqual()
   } catch (error) {
-    if (!(error instanceof MustRestart) && outcomeOf(error) !== 'invalid') throw error
+    if (outcomeOf(error) !== 'invalid') throw error
     // An outdated row in a later chunk can hold a unique value that an earlier row has now.
     await passOverKey(copy, key, 'drop').catch(async (cause: unknown) => {
-      if (!(cause instanceof MustRestart)) throw cause
+      if (!(cause instanceof TooManyRowsError)) throw cause
       while (!(await write(target, (isEnforced) => deleteKeys(target, copy, [key], isEnforced))))
         await copy.throttle(true)
     })
   }
-  await copyUntilEqual()
+  return copyUntilEqual()
 }

@@ -3,10 +3,10 @@
  * place of those that it had. The first copy goes through the same log, so it cannot overwrite a newer change.
  */
 
-import { isHoldfastError, outcomeOf } from '../../../errors.ts'
+import { outcomeOf } from '../../../errors.ts'
 import { deleteChanges, logKeys } from '../../database/ownership.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
-import { query } from '../schema/engine.ts'
+import { query, statements } from '../schema/engine.ts'
 import {
   type CopyContext,
   changedByTargetError,
@@ -18,15 +18,8 @@ import {
 import { copyLargeKey } from './large-key.ts'
 import { requireReferencedValues } from './referenced-values.ts'
 import { countOrphans, requireParentRows } from './references.ts'
-import {
-  countRows,
-  forgetCounts,
-  type RowCount,
-  requireOnlyCopies,
-  saveCounts,
-} from './row-counts.ts'
 import { deleteKeys, deleteSql, requireNoCascade, runTogether } from './row-delete.ts'
-import { digestScope, readDigests } from './row-digests.ts'
+import { copyLoggedRows, findKeysWithEvents, logKeysWithEvents } from './row-events.ts'
 import { insertSql, type Selection } from './row-sql.ts'
 import {
   type Checksum,
@@ -38,6 +31,17 @@ import {
   readTuplesOfEach,
   type Tuple,
 } from './row-steps.ts'
+import {
+  addRows,
+  countOf,
+  countRows,
+  emptyDigest,
+  readTotals,
+  requireOnlyCopies,
+  saveTotals,
+  type Totals,
+  tally,
+} from './row-totals.ts'
 
 /** The bucket of each key. */
 type Keys = ReadonlyMap<string, number>
@@ -54,8 +58,7 @@ interface Page {
   readonly changeIds: readonly unknown[]
   /** `undefined` if the page has a single key whose rows exceed the page size. */
   readonly rows: readonly TableRows[] | undefined
-  readonly counts: readonly RowCount[]
-  readonly digests?: ReadonlyMap<string, number> | undefined
+  readonly totals: Totals
   readonly orphans: ReadonlyMap<string, number>
   readonly referencedSums: readonly Checksum[]
   readonly isLast: boolean
@@ -64,22 +67,29 @@ interface Page {
 const pageChangesMax = 1_000
 
 /** Copies one page of the change log, up to `lastId`. @returns whether the log had no more. */
-export async function copyChanges(copy: CopyContext, lastId?: string): Promise<boolean> {
+export async function copyChanges(
+  copy: CopyContext,
+  lastId?: string,
+  isRetry = false,
+): Promise<boolean> {
   const { source, target } = copy
   const page = await read(source, readPage(copy, lastId))
   if (page === undefined) return true
   const { keys, rows } = page
   if (rows === undefined) return (await copyLarge(copy, page)) && page.isLast
   const replace = () => write(target, (isEnforced) => replaceRows(copy, page, isEnforced))
-  await replace().catch(async (error: unknown) => {
-    if (outcomeOf(error) !== 'invalid' || !(await dropOutdated(copy, keys))) throw error
+  try {
     await replace()
-  })
+  } catch (error) {
+    if (outcomeOf(error) !== 'invalid') throw error
+    // A unique value may have passed between keys. The catch-up drops the events of this page's keys, so it is read again.
+    if (!isRetry && (await copyLoggedRows(copy))) return copyChanges(copy, lastId, true)
+    if (!(await dropOutdated(copy, keys))) throw error
+    await replace()
+  }
   await source.shard.write(acknowledge(source.shard, page))
-  copy.onCopied(
-    rows.reduce((sum, { tuples }) => sum + tuples.length, 0),
-    [...keys.keys()].at(-1),
-  )
+  const count = rows.reduce((sum, { tuples }) => sum + tuples.length, 0)
+  copy.onCopied(count, [...keys.keys()].at(-1))
   return page.isLast
 }
 
@@ -124,10 +134,11 @@ function* readPage(copy: CopyContext, lastId: string | undefined): Steps<Page | 
     const at = filled.indexOf(table)
     return { table, selection: select(table), tuples: tuples[at] ?? [], sum: sums[at] ?? noRows }
   })
+  const empty = { count: 0, digest: emptyDigest(source, copy) }
+  const tallied = yield* tally(source, copy, selections)
   return {
     keys,
-    counts,
-    digests: taken.isLarge ? undefined : yield* readDigests(source, copy, taken.keys),
+    totals: new Map(taken.keys.map((key) => [key, addRows(empty, tallied.get(key))])),
     orphans: yield* countOrphans(source, copy, selections),
     referencedSums: yield* checksumOfEach(dialect, copy.referenced),
     changeIds: changes.filter((row) => keys.has(String(row.shard_key))).map(({ id }) => id),
@@ -139,18 +150,17 @@ function* readPage(copy: CopyContext, lastId: string | undefined): Steps<Page | 
 /** Deletes by id rather than by range, because a change with a lower id can commit after the page was read. */
 function* acknowledge(
   source: Shard,
-  { keys, changeIds, counts, digests }: Pick<Page, 'keys' | 'changeIds' | 'counts' | 'digests'>,
+  { keys, changeIds, totals }: Pick<Page, 'keys' | 'changeIds' | 'totals'>,
 ): Steps<void> {
   yield logKeys(source, 'copied', keys)
-  yield* saveCounts(source, [...keys.keys()], counts)
-  if (digests?.size) yield logKeys({ ...source, scope: digestScope(source) }, 'copied', digests)
+  yield* saveTotals(source, [...keys.keys()], totals)
   if (changeIds.length > 0) yield deleteChanges(source, changeIds)
 }
 
 /** Commits only if the target has the count and checksum of the source in each table. */
 function* replaceRows(
   copy: CopyContext,
-  { keys, rows: all = [], counts, orphans, referencedSums }: Page,
+  { keys, rows: all = [], totals, orphans, referencedSums }: Page,
   isEnforced: boolean,
 ): Steps<void> {
   const { target } = copy
@@ -158,7 +168,7 @@ function* replaceRows(
   yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
   const present = yield* countRows(target, copy, [...keys.keys()])
   yield* requireOnlyCopies(target, copy, [...keys.keys()], present)
-  yield* acknowledge(target.shard, { keys, counts, changeIds: [] })
+  yield* acknowledge(target.shard, { keys, totals, changeIds: [] })
   const filled = all.filter(({ tuples }) => tuples.length > 0)
   const occupied = new Set(present.map(({ table }) => table))
   const used = all.filter(({ table, tuples }) => tuples.length > 0 || occupied.has(table))
@@ -205,6 +215,7 @@ function* replaceRows(
 /** A unique value may have passed between keys, so this deletes the copies that the log says are outdated. @returns whether there were any. */
 async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> {
   const { source, target, buckets } = copy
+  await logKeysWithEvents(copy)
   const { rows } = await source.shard.run(
     source.shard.sql(
       `SELECT DISTINCT shard_key FROM holdfast_shard_change JOIN holdfast_shard_copied USING (scope, bucket, shard_key)
@@ -220,7 +231,7 @@ async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> 
 }
 
 /** @returns `false` if a concurrent write invalidated the pass. The key then stays in the log. */
-async function copyLarge(copy: CopyContext, { keys, referencedSums }: Page): Promise<boolean> {
+async function copyLarge(copy: CopyContext, { keys }: Page): Promise<boolean> {
   const source = copy.source.shard
   const [[key, bucket] = ['', 0]] = keys
   const keyStatement = (head: string, tail = '') =>
@@ -236,29 +247,48 @@ async function copyLarge(copy: CopyContext, { keys, referencedSums }: Page): Pro
     return (yield keyStatement('SELECT id', 'LIMIT 1')).rows[0]?.id
   }
   const id = await source.write(compact())
-  const { target } = copy
-  await write(target, function* () {
-    yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
-    yield* requireOnlyCopies(target, copy, [key])
-    yield logKeys(target.shard, 'copied', keys)
-    yield forgetCounts(target.shard, [key])
-  })
   try {
-    await copyLargeKey(copy, key)
+    await synchronizeLargeKey(copy, key)
   } catch (error) {
-    const wasWritten =
-      isHoldfastError(error) &&
-      error.outcome === 'invalid' &&
-      (await source.run(keyStatement('SELECT id', 'LIMIT 2'))).rows.length > 1
-    if (!wasWritten) throw error
+    if (outcomeOf(error) !== 'invalid') throw error
+    const entries = await source.run(keyStatement('SELECT id', 'LIMIT 2'))
+    if (entries.rows.length < 2 && (await findKeysWithEvents(copy, [key])).length === 0) throw error
     return false
   }
-  for (const side of copy.referenced.length > 0 ? [copy.source, target] : [])
-    await write(side, () => requireReferencedValues(side.shard, copy.referenced, referencedSums))
-  const counts = await read(target, countRows(target, copy, [key]))
-  await target.shard.write(saveCounts(target.shard, [key], counts))
-  await source.write(acknowledge(source, { keys, counts, changeIds: [id] }))
+  await source.write(statements(deleteChanges(source, [id])))
   return true
+}
+
+/** Makes one pass over a key that exceeds a page, and stores its totals. @returns a table that differed. */
+export async function synchronizeLargeKey(
+  copy: CopyContext,
+  key: string,
+): Promise<string | undefined> {
+  const { source, target } = copy
+  const keys = new Map([[key, copy.bucketOfKey(key)]])
+  const referencedSums = await read(source, checksumOfEach(source.shard.dialect, copy.referenced))
+  await write(target, function* () {
+    yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
+    const count = yield* requireOnlyCopies(target, copy, [key])
+    yield logKeys(target.shard, 'copied', keys)
+    // The rows that a trigger adds are not counted.
+    if (target.schema.firesTriggers) yield* saveTotals(target.shard, [key], new Map())
+    else if (count === 0)
+      yield* saveTotals(
+        target.shard,
+        [key],
+        new Map([[key, { count, digest: emptyDigest(source, copy) }]]),
+      )
+  })
+  await source.shard.write(statements(logKeys(source.shard, 'copied', keys)))
+  const differing = await copyLargeKey(copy, key)
+  for (const side of copy.referenced.length > 0 ? [source, target] : [])
+    await write(side, () => requireReferencedValues(side.shard, copy.referenced, referencedSums))
+  const count = countOf(await read(target, countRows(target, copy, [key])), key)
+  const summed = (await target.shard.read(readTotals(target.shard, [key]))).get(key)
+  const totals = new Map([[key, summed?.count === count ? summed : { count }]])
+  for (const { shard } of [target, source]) await shard.write(saveTotals(shard, [key], totals))
+  return differing
 }
 
 /** Deletes one page of the logged times, or of the keys of moves that were given up. @returns whether that was all. */

@@ -3,17 +3,29 @@
  */
 
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
+import type { Row } from '../../database/dialects.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import { query } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
-import { pageKeysMax, selectKeys } from './copy.ts'
+import { chooseCursor, walkChunks } from './chunks.ts'
+import { type CopyContext, pageKeysMax, read, selectKeys, write } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
-import { forgetCounts, requireOnlyCopies } from './row-counts.ts'
-import { requireUnchanged } from './row-digests.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
-import { deletePage, pageRowsMax } from './row-steps.ts'
+import { type Checksum, deletePage, measure, noRows, pageRowsMax, rowid } from './row-steps.ts'
+import {
+  addRows,
+  countRows,
+  emptyDigest,
+  forgetTotals,
+  isUpdated,
+  readTotals,
+  requireOnlyCopies,
+  type Tally,
+  tally,
+} from './row-totals.ts'
 
-export const rowid: readonly Field[] = [{ name: '_rowid_', type: 'integer' }]
+type Throttle = CopyContext['throttle']
 
 /** Only SQLite needs these. Its primary keys may contain NULL, except in a table without rowid. */
 export function* readRowIdColumns({ shard, schema }: Side, table: string): Steps<readonly Field[]> {
@@ -54,10 +66,9 @@ export function* deleteKeys(
   const all = schema.order.map((table) => selectKeys(side, layout, table, keys))
   const atOnce = isEnforced ? schema.cyclic : 0
   const counted = yield* requireOnlyCopies(side, layout, keys)
-  yield* requireUnchanged(side, layout, keys)
   // The rows that a trigger adds cannot be told from those of another writer.
   let left = counted === undefined || schema.firesTriggers ? Number.POSITIVE_INFINITY : counted
-  yield forgetCounts(shard, keys)
+  yield forgetTotals(shard, keys)
   if (isEnforced) yield* requireNoCascade(side, layout, keys)
   const exists = all.map(
     ({ table, where }, at) =>
@@ -87,25 +98,92 @@ export function* deleteKeys(
   }
 }
 
-/**
- * Deletes one page of the rows of buckets that have left, or of the copy records of those that stay.
- * @returns whether it was the last page.
- */
-export function* cleanUp(side: Side, layout: Layout, isEnforced: boolean): Steps<boolean> {
-  const { sql, scope } = side.shard
-  const { rows } = yield sql(
-    `SELECT shard_key, state FROM holdfast_shard_copied JOIN holdfast_shard_bucket USING (scope, bucket)
-     WHERE scope = ? AND state IN ('left', 'owned') LIMIT ${pageKeysMax}`,
-    scope,
-  )
-  if (rows.length === 0) return true
-  const gone = rows.filter(({ state }) => state === 'left').map((row) => String(row.shard_key))
-  if (gone.length > 0 && !(yield* deleteKeys(side, layout, gone, isEnforced))) return false
-  const text = `DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key IN (${rows.map(() => '?')})`
-  yield sql(text, scope, ...rows.map((row) => row.shard_key))
-  yield forgetCounts(
-    side.shard,
-    rows.map((row) => String(row.shard_key)),
-  )
-  return rows.length < pageKeysMax
+/** Sums up a key of any size. */
+async function tallyLargeKey(
+  side: Side,
+  layout: Layout,
+  key: string,
+  throttle: Throttle,
+): Promise<Checksum> {
+  let total = noRows
+  function add(sums: Tally): Promise<void> {
+    const { count, sum } = sums.get(key) ?? noRows
+    total = { count: total.count + count, sum: total.sum + sum }
+    return throttle(false)
+  }
+  const steps = (chunk: Selection) => tally(side, layout, [chunk])
+  for (const { table, count } of await read(side, countRows(side, layout, [key]))) {
+    const whole = selectKeys(side, layout, table, [key])
+    const cursor = await read(side, chooseCursor(side, layout, table, whole))
+    const isAtOnce = side.shard.dialect.name !== 'sqlite' && (!cursor || count <= pageRowsMax)
+    if (isAtOnce) await add(await read(side, steps(whole)))
+    else await walkChunks(side, whole, cursor, steps, add)
+  }
+  return total
+}
+
+/** @throws {ConfigurationError} a key's rows differ from those that were copied. */
+async function requireUnchanged(
+  side: Side,
+  layout: Layout,
+  keys: readonly string[],
+  throttle: Throttle,
+): Promise<void> {
+  const { shard, schema } = side
+  function* readPage() {
+    const stored = yield* readTotals(shard, keys)
+    const summed = keys.filter((key) => stored.get(key)?.digest !== undefined)
+    if (summed.length === 0) return undefined
+    const selections = schema.order.map((table) => selectKeys(side, layout, table, summed))
+    const fits = (yield* measure(shard.dialect, selections)) <= 1
+    return { stored, summed, sums: fits ? yield* tally(side, layout, selections) : undefined }
+  }
+  const page = await read(side, readPage())
+  if (page === undefined) return
+  const { stored, summed, sums } = page
+  if (sums === undefined && summed.length > 1) {
+    for (const half of [summed.slice(0, summed.length >> 1), summed.slice(summed.length >> 1)])
+      await requireUnchanged(side, layout, half, throttle)
+    return
+  }
+  const empty = { count: 0, digest: emptyDigest(side, layout) }
+  for (const key of summed) {
+    const present = sums ? sums.get(key) : await tallyLargeKey(side, layout, key, throttle)
+    if (!isUpdated(stored.get(key) ?? empty, addRows(empty, present))) continue
+    throw new ConfigurationError(
+      `"${shard.name}" has rows of the key "${key}" that were updated outside its shard(key) after the resharding copied them; repeat that update through shard(key), and delete the key's rows there`,
+    )
+  }
+  await throttle(false)
+}
+
+/** Deletes the rows of buckets that have left, and the copy records of those that stay. */
+export async function cleanUp(side: Side, layout: Layout, throttle: Throttle): Promise<void> {
+  const { shard } = side
+  const { sql, scope } = shard
+  for (let isLast = false; !isLast; ) {
+    const { rows } = await shard.run(
+      sql(
+        `SELECT shard_key, state, move_id FROM holdfast_shard_copied JOIN holdfast_shard_bucket USING (scope, bucket)
+       WHERE scope = ? AND state IN ('left', 'owned') LIMIT ${pageKeysMax}`,
+        scope,
+      ),
+    )
+    if (rows.length === 0) return
+    const keyOf = (row: Row): string => textOf(row.shard_key)
+    const gone = rows.filter(({ state }) => state === 'left')
+    // The other ones are abandoned copies.
+    const moved = gone.filter((row) => row.move_id !== '').map(keyOf)
+    if (moved.length > 0) await requireUnchanged(side, layout, moved, throttle)
+    function* deletePageOfKeys(isEnforced: boolean): Steps<boolean> {
+      if (gone.length > 0 && !(yield* deleteKeys(side, layout, gone.map(keyOf), isEnforced)))
+        return false
+      const text = `DELETE FROM holdfast_shard_copied WHERE scope = ? AND shard_key IN (${rows.map(() => '?')})`
+      yield sql(text, scope, ...rows.map(keyOf))
+      yield forgetTotals(shard, rows.map(keyOf))
+      return true
+    }
+    while (!(await write(side, deletePageOfKeys))) await throttle(true)
+    isLast = rows.length < pageKeysMax
+  }
 }

@@ -20,6 +20,7 @@ import {
 export const pageRowsMax = 5_000
 /** A single row may be larger. */
 export const pageBytesMax = 2_000_000
+export const rowid: readonly Field[] = [{ name: '_rowid_', type: 'integer' }]
 const insertLengthMax = 500_000
 
 /** @returns the share of a page that the selections fill. Above 1 it is a lower bound. */
@@ -203,7 +204,7 @@ export const startWalk = (whole: Selection, cursor: readonly Field[]): Walk => (
   whole,
   cursor,
   after: undefined,
-  rows: 64,
+  rows: 1_000,
   isDone: false,
 })
 

@@ -2,7 +2,7 @@
  * What the mover knows about the schema of one database, and what each engine has to tell it.
  */
 import type { Catalog, Tables } from '../../database/catalog.ts'
-import type { Row } from '../../database/dialects.ts'
+import type { Row, Statement } from '../../database/dialects.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 
 export interface ForeignKey {
@@ -62,17 +62,23 @@ export interface Engine {
   /**
    * The same for writes, with triggers, rules and foreign keys switched off as far as the engine allows.
    * @param work is told whether foreign keys are still enforced.
+   * @param updated the tables in which it then updates rows. In the others it only inserts and deletes.
    */
   writing<Result>(
     shard: Shard,
     schema: Schema,
     work: (isEnforced: boolean) => Steps<Result>,
+    updated?: readonly string[],
   ): Steps<Result>
 }
 
 /** The text is sent as it is, so it may contain the user's values as literals. */
 export function* query(text: string): Steps<readonly Row[]> {
   return (yield { text, values: [] }).rows
+}
+
+export function* statements(...all: readonly Statement[]): Steps<void> {
+  for (const statement of all) yield statement
 }
 
 /** SQLite allows no more in a union. */

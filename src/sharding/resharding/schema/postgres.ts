@@ -90,15 +90,17 @@ const sequences = `SELECT DISTINCT name AS "table", attname::text AS "column", s
   WHERE atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)
     AND EXISTS (SELECT FROM pg_index WHERE indrelid = id AND indisunique AND attnum = ANY (indkey))`
 
-/** The triggers and rules on INSERT or DELETE that would run. */
+/** The triggers and rules on INSERT or DELETE that would run, and those on UPDATE of the `updated` tables. */
 const hooks = (
   isReplica: boolean,
+  updated: readonly string[] = [],
 ): string => `SELECT id::regclass::text AS relation, hook, mode::text,
     pg_has_role(relowner, 'USAGE')::int AS owned
   FROM part JOIN pg_class c ON c.oid = id JOIN (
-    SELECT tgrelid, 'TRIGGER ' || quote_ident(tgname), tgenabled FROM pg_trigger WHERE ${isUserTrigger} AND tgtype & 12 > 0
-    UNION ALL SELECT ev_class, 'RULE ' || quote_ident(rulename), ev_enabled FROM pg_rewrite WHERE ev_type IN ('3', '4')
-  ) found (relation, hook, mode) ON relation = id WHERE mode IN ('A', '${isReplica ? 'R' : 'O'}') ORDER BY 1, 2`
+    SELECT tgrelid, 'TRIGGER ' || quote_ident(tgname), tgenabled, tgtype & 12 = 0 FROM pg_trigger WHERE ${isUserTrigger} AND tgtype & 28 > 0
+    UNION ALL SELECT ev_class, 'RULE ' || quote_ident(rulename), ev_enabled, ev_type = '2' FROM pg_rewrite WHERE ev_type IN ('2', '3', '4')
+  ) found (relation, hook, mode, on_update) ON relation = id
+  WHERE mode IN ('A', '${isReplica ? 'R' : 'O'}') AND (NOT on_update OR name = ANY ('{${updated.map((name) => `"${name}"`)}}')) ORDER BY 1, 2`
 
 const describeUnskippable = (rows: readonly Row[]): string[] =>
   rows
@@ -205,9 +207,11 @@ export const postgresEngine: Engine = {
     yield* query(settings)
     return yield* steps
   },
-  *writing(shard, { isReplica = false, order }, work) {
+  *writing(shard, { isReplica = false, order }, work, updated) {
     yield* query(`${settings}; ${isReplica ? asReplica : 'SET CONSTRAINTS ALL DEFERRED'}`)
-    const activeHooks = yield* query(`${relations(order)} ${hooks(isReplica)}`)
+    const activeHooks = yield* query(
+      `${relations(order)} ${hooks(isReplica, isReplica ? [] : updated)}`,
+    )
     if (activeHooks.length === 0) return yield* work(!isReplica)
     const [obstacle] = describeUnskippable(activeHooks)
     if (obstacle !== undefined) throw new ConfigurationError(`in "${shard.name}", ${obstacle}`)
