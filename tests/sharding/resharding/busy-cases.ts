@@ -169,7 +169,7 @@ export function moreBusyCases(fixture: Fixture): void {
 
   it.each(Object.entries(primaryKeys[family] ?? {}))(
     'OR-2: rows are found by a primary key with %s, whatever the settings of the writer',
-    async (type, valueOf) => {
+    async (type, nameOf) => {
       const zone = {
         postgres: "SET LOCAL timezone = 'Asia/Shanghai'; SET LOCAL datestyle = 'SQL, DMY'",
         mysql: "SET time_zone = '+08:00'",
@@ -179,7 +179,7 @@ export function moreBusyCases(fixture: Fixture): void {
         schema: [
           `CREATE TABLE things (tenant INT, name ${type}, id INT, amount INT, PRIMARY KEY (tenant, name, id))`,
         ],
-        rows: [`INSERT INTO things SELECT 1, ${valueOf('n')}, n, 0 FROM ${numbers(5_500)}`],
+        rows: [`INSERT INTO things SELECT 1, ${nameOf('n')}, n, 0 FROM ${numbers(5_500)}`],
         write: (n) => [
           1,
           ...(zone ? [zone] : []),
