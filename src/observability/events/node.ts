@@ -111,6 +111,9 @@ export const node: Section = {
   shardMigrationUnchecked: warn(
     '{name}: an interrupted migration could not be ruled out or completed[: {error}]; the next migration completes it',
   ),
+  shardDdlUnchecked: warn(
+    '{name}: a migration has run, but its result could not be checked[: {error}]; call check() and verify()',
+  ),
   shardTablesLeft: warn(
     '{name}: other databases than the default one still have empty copies of its tables, because they could not be dropped[: {error}]; the next migration drops them',
   ),

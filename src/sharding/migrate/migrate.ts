@@ -16,6 +16,7 @@ import type { TokenizedStatement } from '../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
 import { repairCopies, skipDiscardedVersion, waitForBroadcasts } from './broadcast.ts'
+import { rememberFindings, reportNewFindings } from './checks/findings.ts'
 import {
   ask,
   type ConnectedShard,
@@ -234,6 +235,8 @@ async function applyParts(
     await whenUpToDate(set, shards, { isAtomic: true }, (state) => openDraft(set, state))
   for (const [at, part] of parts.entries()) {
     const file = { key, parts: first + at + 1 }
+    const hasDdl = part.statements.some(({ parsed }) => parsed?.tree.kind === 'ddl')
+    if (hasDdl && file.parts > applied) await rememberFindings(set)
     const change = await whenUpToDate(set, shards, { ...part, key }, async (state) =>
       (await countApplied(state, key)) >= file.parts
         ? skipPart(shards, part)
@@ -323,4 +326,5 @@ export async function migrate(set: ShardSet, text: string, options: Options = {}
     await applyParts(set, shards, parts, `${high}.${low}`, options)
   })
   await refreshGuard(set)
+  await reportNewFindings(set)
 }

@@ -20,6 +20,7 @@ import type { TokenizedStatement } from '../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
 import { repairCopies, waitForBroadcasts } from './broadcast.ts'
+import { rememberFindings, reportNewFindings } from './checks/findings.ts'
 import {
   connectedShard,
   lockAll,
@@ -112,6 +113,7 @@ async function commitDraft(
   await (another ? inTwoPhases() : commitInOrder(commits)).finally(() => invalidateCatalog(context))
   await forgetPending(sortedShards(withSpareConnections(context.set)), change)
   await refreshGuard(context.set)
+  await reportNewFindings(context.set)
 }
 
 function inDraft<Result>(
@@ -247,6 +249,7 @@ export async function applyDdl(session: SessionState, text: string): Promise<voi
   context.hasRunDdl = true
   migratingNodes.add(context.set.node)
   await completeCommit(context)
+  await rememberFindings(context.set)
   try {
     if (await isUnsharded(session, ddl)) await sendUnsharded(session, { text, values: [] }, true)
     else if (isTransactional(context.set, ddl))

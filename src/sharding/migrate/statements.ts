@@ -7,13 +7,13 @@ import { unsupportedSql } from '../sql/refusal.ts'
 import { loadLexer } from '../sql/syntax/parser.ts'
 import { TokenCursor, type TokenizedStatement } from '../sql/syntax/tokens.ts'
 import { compareNewTables, completeCopies, repairCopies } from './broadcast.ts'
-import { checkExistingRows } from './checks/existing-rows.ts'
+import { watchTables } from './checks/compare.ts'
+import { checkOnScratch } from './checks/scratch.ts'
 import { engineOf, withSpareConnections } from './connections.ts'
 import type { PhysicalDdl } from './ddl/context.ts'
 import { checkDefaultOnly } from './ddl/default-only.ts'
 import { expandDoBlock } from './ddl/do-block.ts'
 import { expandDdl } from './ddl/expand.ts'
-import { checkKeyColumns } from './ddl/key-columns.ts'
 import { type Draft, openHistory, recordPending, requireDefaultDatabase } from './draft.ts'
 import { planInHistory } from './history/statements.ts'
 import { type Change, deletePending, readRecord, type Step, stepsFor } from './journal.ts'
@@ -72,11 +72,8 @@ async function plan(draft: Draft, ddl: TokenizedStatement): Promise<Step[]> {
     !sql.at('drop', 'index')
   )
     requireDefaultDatabase(set)
-  for (const statement of expanded[0]?.inner ?? [{ ddl, expanded }]) {
+  for (const statement of expanded[0]?.inner ?? [{ ddl, expanded }])
     await checkDefaultOnly(withSpareConnections(set), statement, async () => draft.map)
-    checkKeyColumns(draft, statement.ddl, statement.expanded)
-    await checkExistingRows(draft, statement.ddl, statement.expanded)
-  }
   return expanded.map(({ on, text, table, index }) => ({
     text,
     table,
@@ -108,6 +105,7 @@ export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement):
   const repeating = await repeatingColumns(draft, ddl)
   const altered = openHistory(draft) ? [] : alteredCopies(draft.set, ddl)
   if (altered.length > 0) await completeCopies(draft)
+  const checkTables = openHistory(draft) ? undefined : await watchTables(draft, ddl)
   draft.router = undefined
   for (const shard of draft.members) {
     const steps = stepsFor(planned, shard)
@@ -116,6 +114,7 @@ export async function applyInTransaction(draft: Draft, ddl: TokenizedStatement):
       reportProgress(draft.set, shard, step, at + 1, steps.length)
     }
   }
+  await checkTables?.()
   const reset = (await repeatingColumns(draft, ddl)).find((column) => !repeating.includes(column))
   if (reset)
     throw unsupportedSql(
@@ -134,6 +133,7 @@ export async function applyStepByStep(
 ): Promise<Change> {
   const { set, home, steps } = draft
   steps.push(...(await plan(draft, ddl)))
+  const unchecked = openHistory(draft) ? undefined : await checkOnScratch(draft, ddl)
   if (engineOf(set) === 'mysql' && !openHistory(draft) && alteredCopies(set, ddl).length > 0)
     await compareNewTables(draft)
   let isUndone = false
@@ -148,6 +148,8 @@ export async function applyStepByStep(
       throw error
     })
     for (const shard of draft.members.slice(1)) await applyChange(set, shard, change)
+    if (unchecked)
+      set.node.observer.event('shardDdlUnchecked', { name: set.name, error: unchecked })
     return change
   } catch (error) {
     throw isUndone ? error : unfinishedError(error)

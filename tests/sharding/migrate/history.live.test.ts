@@ -1,9 +1,10 @@
-/** An application's old migrations build empty shards. */
+/** An application's old migrations build empty shards, and later ones are checked by their result. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
 import { range, rowsOf, startServer } from '../pool/fixture.ts'
 import { emptyShop, intercepted } from './empty-shop.ts'
 import { historyOptions, oldHistory } from './old-history.ts'
+import { resultCases } from './result-cases.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 })
 
@@ -83,7 +84,8 @@ function historyCases(engine, openEmpty) {
   it('leaves tables alone that it has not created, and ends when rows are loaded', async () => {
     const { open, real, tablesWith } = await openEmpty()
     const { shop } = open(undefined, undefined, onlyUsers)
-    for (const name of ['a', 'b']) await real[name].query('CREATE TABLE legacy (old int PRIMARY KEY)')
+    for (const name of ['a', 'b'])
+      await real[name].query('CREATE TABLE legacy (old int PRIMARY KEY)')
     await shop.migrate(`${users}; DROP TABLE legacy`)
     expect(await tablesWith('old')).toEqual(['b.legacy'])
     await real.b.query('INSERT INTO users (id) VALUES (1)')
@@ -114,6 +116,8 @@ for (const engine of ['postgres', 'mysql', 'mariadb'] as const) {
       server = await startServer(engine)
     })
     afterAll(() => server?.stop())
-    historyCases(engine, (names?: string[]) => emptyShop(engine, server.url, names))
+    const openEmpty = (names?: string[]) => emptyShop(engine, server.url, names)
+    historyCases(engine, openEmpty)
+    resultCases(engine, openEmpty)
   })
 }

@@ -21,15 +21,16 @@ export function existingRowCases(fixture: PoolFixture): void {
       `${index} ${isPostgres ? "(lower(name)) WHERE users.email <> ''" : '(name(9))'}`,
       'ALTER TABLE users ADD UNIQUE (NAME)',
       ...(isPostgres
-        ? []
+        ? ['DO $$ BEGIN ALTER TABLE users ADD UNIQUE (name); END $$']
         : [
             'ALTER TABLE users MODIFY name varchar(40) UNIQUE',
             'ALTER TABLE users ADD extra int, CHANGE COLUMN name nickname varchar(40) UNIQUE KEY',
           ]),
     ])
       await refused(text, /duplicate of .*name.* in users of "a" and users of "b"/i)
+    if (isPostgres) await pool.query('CREATE SEQUENCE ranks')
     for (const type of isPostgres
-      ? ['serial', 'int GENERATED ALWAYS AS IDENTITY', "int DEFAULT nextval('numbers')"]
+      ? ['serial', 'int GENERATED ALWAYS AS IDENTITY', "int DEFAULT nextval('ranks')"]
       : ['int AUTO_INCREMENT UNIQUE'])
       await refused(`ALTER TABLE users ADD COLUMN n ${type}`, /values of n would repeat/)
     if (isPostgres) {
@@ -120,11 +121,16 @@ export function existingRowCases(fixture: PoolFixture): void {
       await alter(isPostgres ? 'DROP score' : 'DROP INDEX by_team, DROP score')
     })
 
-    it.runIf(isPostgres)('is refused for a new expression of a generated column', async () => {
-      const { alter } = await openTwins()
-      await alter(`${generated('tag')} UNIQUE`)
-      await expect(alter('ALTER made SET EXPRESSION AS (lower(tag))')).rejects.toThrow(duplicate)
-    })
+    it.runIf(isPostgres)(
+      'is refused for a new expression of a generated column',
+      async ({ skip }) => {
+        const [{ server_version_num }] = await rowsOf(fixture.twin, 'SHOW server_version_num')
+        if (Number(server_version_num) < 170_000) skip('SET EXPRESSION needs Postgres 17')
+        const { alter } = await openTwins()
+        await alter(`${generated('tag')} UNIQUE`)
+        await expect(alter('ALTER made SET EXPRESSION AS (lower(tag))')).rejects.toThrow(duplicate)
+      },
+    )
 
     it.runIf(isPostgres)('is refused if equal values can have different texts', async () => {
       const { alter, real } = await openTwins()
@@ -157,7 +163,10 @@ export function existingRowCases(fixture: PoolFixture): void {
       isPostgres ? `ALTER ${column} TYPE ${type}` : `MODIFY ${column} ${type}`
     const refusals = [
       [retype('user_id', 'varchar(20)'), /placed by user_id as integer/],
-      [`ADD extra int, ${retype('order_id', 'decimal(9, 2)')}`, /placed by order_id as integer/],
+      [
+        `${isPostgres ? 'DROP CONSTRAINT order_items_order_id_fkey' : 'ADD extra int'}, ${retype('order_id', 'decimal(9, 2)')}`,
+        /placed by order_id as integer/,
+      ],
       ['DROP COLUMN USER_ID', /dropped or renamed/],
       ['RENAME COLUMN User_Id TO owner', /dropped or renamed/],
       ...(isPostgres

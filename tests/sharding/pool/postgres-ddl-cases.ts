@@ -25,7 +25,6 @@ export function postgresDdlCases(fixture: PoolFixture): void {
     ['ALTER TABLE notes ADD extra int, INHERIT users', /inherit/],
     ['ALTER TABLE users INHERIT notes', /inherit/],
     ['DO $$ BEGIN ALTER TABLE users ADD number serial; END $$', /would repeat/],
-    ['DO $$ BEGIN ALTER TABLE users ADD UNIQUE (profile); END $$', /would miss a duplicate/],
     ['DO $$ BEGIN ALTER TABLE order_items ALTER user_id TYPE text; END $$', /as integer/],
     ['ALTER TABLE users DETACH PARTITION old_users', /would count as unsharded/],
   ])('refuses the spelling %s', (text, reason) => fixture.refused(tried(text), reason))

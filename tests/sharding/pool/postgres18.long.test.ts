@@ -28,7 +28,7 @@ engineSuiteWith(describe, { controlled: true })('postgres18', 'shards on Postgre
     await expect(stay(usersIn.b, '[4,6)')).rejects.toMatchObject({ code: '23P01' })
     await stay(usersIn.b, '[5,6)')
     await expect(
-      pool.query('ALTER TABLE stays ADD UNIQUE (room, nights WITHOUT OVERLAPS)'),
+      pool.query('ALTER TABLE stays ADD UNIQUE (nights, room WITHOUT OVERLAPS)'),
     ).rejects.toThrow('would miss conflicts')
 
     const update = `UPDATE orders SET cents = cents + 1 WHERE user_id = 2

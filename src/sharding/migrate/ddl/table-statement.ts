@@ -3,7 +3,6 @@ import { unsupportedSql } from '../../sql/refusal.ts'
 import { isName, type Token, type TokenCursor } from '../../sql/syntax/tokens.ts'
 import type { Edit, Identifier, Span } from '../../sql/syntax/tree.ts'
 import { physicalName } from '../names.ts'
-import { columnId } from './columns.ts'
 import {
   type DdlContext,
   edited,
@@ -229,6 +228,7 @@ export class TableStatement {
     return true
   }
 
+  /** The catalog would not show that a key column has been replaced by another of its name, or computed anew. */
   #requireKeyKept(action: string): void {
     const sql = this.#sql
     const { logicalTables, tableShards } = this.#context.definition
@@ -237,7 +237,10 @@ export class TableStatement {
     skipIfExists(sql)
     const column = sql.next().value
     const keys = [...(logicalTables.get(name) ?? []), ...(tableShards.get(name)?.keys ?? [])]
-    const key = keys.find((one) => columnId(sql, one) === columnId(sql, column))
+    // MySQL ignores the case of a column's name.
+    const key = keys.find((one) =>
+      sql.isPostgres ? one === column : one.toLowerCase() === column.toLowerCase(),
+    )
     if (kind !== 'sharded' || key === undefined || this.#context.isHistory) return
     if (action === 'alter' && computesValues(sql, key))
       throw keyChangeError(name, key, 'USING may only cast it')
