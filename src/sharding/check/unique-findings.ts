@@ -57,13 +57,6 @@ const columnsOf = ({ columns }: SchemaCatalog, index: UniqueIndex): TableColumn[
     ({ table, name }) => fold(table) === fold(index.table) && index.columns.includes(name),
   )
 
-/** Whether the pool asks the other shards before it writes a value. */
-const isCheckedByPool = (
-  { guard }: CheckedDefinition,
-  catalog: SchemaCatalog,
-  index: UniqueIndex,
-) => guard !== false && catalog.dialect !== 'sqlite' && !index.isPrimary && !index.isDeferrable
-
 /** The rule for sequences checks the offsets of a counter. */
 function isFilledByDatabase(catalog: SchemaCatalog, index: UniqueIndex): boolean {
   const fills = (table = '', column = ''): boolean =>
@@ -102,21 +95,18 @@ export function uniqueFindings(
   samples: readonly Sample[],
 ): SchemaFinding[] {
   const spread = spreadIndexes(definition, catalog, graph)
-  const checked = spread.filter((index) => isCheckedByPool(definition, catalog, index))
   const hasPool = definition.guard !== false && catalog.dialect !== 'sqlite'
+  const checked = hasPool ? catalog.checkedByPool : []
   const named = samples.map((one) => ({
     ...one,
     logical: graph.resolve([one.table]).placed?.logical ?? '',
   }))
   return spread.flatMap((index): SchemaFinding | [] => {
     const { owner, columns, missing, isPrimary } = index
-    const isCovered = checked.some(
-      (other) =>
-        other === index ||
-        (other.owner === owner &&
-          other.isPlain &&
-          other.columns.every((column) => columns.includes(column))),
-    )
+    const implies = (other: UniqueIndex): boolean =>
+      other.name === index.name ||
+      (other.isPlain && other.columns.every((column) => columns.includes(column)))
+    const isCovered = checked.some((other) => other.table === index.table && implies(other))
     if (isCovered || hasGeneratedId(definition, index) || isFilledByDatabase(catalog, index))
       return []
     const unchecked = hasPool ? 'error' : 'warning'
@@ -131,7 +121,7 @@ export function uniqueFindings(
       kind,
       severity,
       table,
-      problem: `the ${isPrimary ? 'primary key' : 'unique index'} of ${table} (${columns}) lacks ${missing}, so another shard would accept the same value`,
+      problem: `the ${isPrimary ? 'primary key' : 'unique index'} of ${table} (${columns}) lacks ${missing}${hasPool && !isPrimary ? ', and the pool cannot check it' : ''}, so another shard would accept the same value`,
       remedy: `list "${table}.${columnsOf(catalog, index)[0]?.name ?? 'column'}" in generatedIds if its values never repeat, or ${other}`,
     }
   })

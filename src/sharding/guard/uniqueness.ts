@@ -12,6 +12,7 @@ import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { groupBy, query, quoteNames } from '../resharding/schema/engine.ts'
 
 export interface UniqueIndex {
+  readonly name: string
   readonly table: string
   readonly columns: readonly string[]
   readonly isPrimary: boolean
@@ -19,7 +20,6 @@ export interface UniqueIndex {
   readonly isPlain: boolean
   /** An exclusion constraint, or a key WITHOUT OVERLAPS. A part that is not compared for equality names its operator. */
   readonly isExclusion: boolean
-  readonly isDeferrable?: boolean
 }
 
 /** A sequence, by its quoted name, from which a default or a trigger computes a column. */
@@ -58,11 +58,12 @@ export const rangeMin = 10_000_000n
 const unlimited = 2n ** 64n
 
 const indexParts = {
-  postgres: (names: string) => `SELECT name, indexrelid::text AS id, indisprimary::int AS main,
+  postgres: (
+    names: string,
+  ) => `SELECT name, (SELECT relname::text FROM pg_class WHERE oid = indexrelid) AS id, indisprimary::int AS main,
       concat(coalesce(attname::text, pg_get_indexdef(indexrelid, at::int, true)), (SELECT ' WITH ' || oprname FROM pg_constraint
         JOIN pg_operator o ON o.oid = conexclop[at] WHERE conrelid = indrelid AND conindid = indexrelid AND oprname <> '=')) AS part,
-      (indpred IS NULL AND indexprs IS NULL AND NOT indisexclusion)::int AS plain, indisexclusion::int AS exclusion,
-      (NOT indimmediate)::int AS late
+      (indpred IS NULL AND indexprs IS NULL AND NOT indisexclusion)::int AS plain, indisexclusion::int AS exclusion
     FROM unnest(ARRAY[${names}]) name JOIN pg_index ON indrelid = to_regclass(quote_ident(name)) AND (indisunique OR indisexclusion)
     JOIN unnest(indkey::int2[]) WITH ORDINALITY listed (number, at) ON at <= indnkeyatts
     LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = number ORDER BY at`,
@@ -234,12 +235,12 @@ export function* readUniqueness(
   if (shard.dialect.name === 'postgres') yield* query('SET LOCAL jit = off')
   const rows = yield* query(indexParts[shard.dialect.name](names))
   const listed = groupBy(rows, ({ name, id }) => `${textOf(name)}.${textOf(id)}`).map((parts) => ({
+    name: textOf(parts[0]?.id),
     table: textOf(parts[0]?.name),
     columns: parts.map(({ part }) => textOf(part ?? 'an expression')),
     isPrimary: Number(parts[0]?.main) === 1,
     isPlain: parts.every(({ part, plain }) => part !== null && Number(plain) === 1),
     isExclusion: Number(parts[0]?.exclusion) === 1,
-    isDeferrable: Number(parts[0]?.late) === 1,
   }))
   const indexes = shard.dialect.name === 'mysql' ? yield* markPeriodKeys(shard, listed) : listed
   const allCounters = yield* counterReaders[shard.dialect.name](shard, names, draws)
@@ -253,6 +254,12 @@ export function* readUniqueness(
 
 const tableShardsOf = ({ tableShards }: Definition, table: string) =>
   [...tableShards.values()].find(({ names }) => names.includes(table))
+
+/** Whether it lacks a column of the shard key or of the table key. */
+export const lacksKeys = (definition: Definition, { table, columns }: UniqueIndex): boolean =>
+  [...(definition.tables.get(table) ?? []), ...(tableShardsOf(definition, table)?.keys ?? [])].some(
+    (key) => !columns.includes(key),
+  )
 
 const logicalName = (definition: Definition, table: string): string =>
   tableShardsOf(definition, table)?.table ?? table

@@ -1,8 +1,10 @@
 /** `check()` on each engine: what its reader finds, and what a start and a resharding do with it. */
 import { expect, it } from 'vitest'
 import { byHash, type Shards, type ShardsOptions } from '../../../src/data/index.ts'
+import { connect } from '../connect.mjs'
 import type { Fixture } from '../fixture.ts'
 import { isMysql, moving, numbers } from '../resharding/moving.ts'
+import { asApp } from '../resharding/postgres-cases.ts'
 import { trigger } from '../resharding/schema-cases.ts'
 
 const placement = byHash({ buckets: 4 })
@@ -157,6 +159,96 @@ export function checkCases(fixture: Fixture): void {
       for (const [, name, text = ''] of finding?.remedy.matchAll(/in "(.)" run ([^,;]+)/g) ?? [])
         await databases[name as 'a' | 'b'].ask(text)
       expect(await shop.check()).toEqual([])
+    },
+  )
+
+  it.runIf(engine === 'postgres' || engine === 'mariadb')(
+    'OR-6: the numbers of a moved key keep growing, whatever draws them',
+    async () => {
+      const isPostgres = engine === 'postgres'
+      const draw = (name: string) => (isPostgres ? `nextval('${name}')` : `nextval(${name})`)
+      const schema = [
+        'CREATE SEQUENCE by_default',
+        'CREATE SEQUENCE by_trigger INCREMENT BY 4',
+        `CREATE TABLE orders (user_id INT, few BIGINT DEFAULT ${draw('by_default')}, far BIGINT)`,
+        ...(isPostgres
+          ? [
+              'ALTER TABLE orders ADD falling INT GENERATED ALWAYS AS IDENTITY (INCREMENT -1)',
+              `CREATE FUNCTION numbered() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.far := ${draw('by_trigger')}; RETURN NEW; END $$`,
+              'CREATE TRIGGER numbered BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION numbered()',
+            ]
+          : trigger(
+              engine,
+              'numbered',
+              'BEFORE INSERT ON orders',
+              `SET NEW.far = coalesce(NEW.far, ${draw('by_trigger')})`,
+            )),
+      ]
+      const add = `INSERT INTO orders (user_id) SELECT n FROM ${numbers(20)}`
+      const rows = ['ALTER SEQUENCE by_trigger RESTART WITH 50000001', add]
+      const { b, start } = await moving(fixture, tables, schema, rows)
+      await b.ask('ALTER SEQUENCE by_trigger RESTART WITH 2')
+      await (await start()).expectMoved()
+      await b.ask('INSERT INTO orders (user_id) VALUES (99)')
+      const orderings = ['few DESC', 'far DESC', ...(isPostgres ? ['falling'] : [])]
+      for (const order of orderings) {
+        const [latest] = await b.ask(`SELECT user_id, far FROM orders ORDER BY ${order} LIMIT 1`)
+        expect([order, latest?.user_id, Number(latest?.far) % 4]).toEqual([order, 99, 2])
+      }
+    },
+  )
+
+  it.runIf(engine === 'postgres')(
+    'OR-6: names the unique indexes that the pool cannot check, and a missing privilege',
+    async () => {
+      const { a } = await fixture.databases(
+        ['a'],
+        `CREATE TABLE orders (user_id int, email text, code text UNIQUE DEFERRABLE, position int GENERATED ALWAYS AS IDENTITY);
+      CREATE UNIQUE INDEX ON orders (lower(email)) WHERE code IS NULL`,
+      )
+      const databases = { a: await asApp(fixture, a) }
+      expect(await listed(fixture.open({ databases, placement, tables }))).toEqual([
+        'error sequence-privilege:orders:orders_position_seq',
+        'error unique-index:orders.code',
+      ])
+      const moverDatabases = { a }
+      expect(await listed(fixture.open({ databases, moverDatabases, placement, tables }))).toEqual([
+        'error unique-index:orders.code',
+      ])
+    },
+  )
+
+  it.runIf(isMysql(engine))(
+    'OR-4: reports what the account cannot read, and counters without offsets',
+    async () => {
+      const { a, b } = await fixture.databases(
+        ['a', 'b'],
+        'CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, user_id INT)',
+        'CREATE PROCEDURE secret() SET @a = 1',
+        ...trigger(engine, 'calling', 'AFTER UPDATE ON orders', 'CALL secret()'),
+      )
+      const [counter] = await fixture.open({ databases: { a, b }, placement, tables }).check()
+      expect(counter).toMatchObject({
+        id: 'sequence:orders.id',
+        severity: 'error',
+        remedy: expect.stringContaining(
+          '"b" run SET auto_increment_increment = 64, auto_increment_offset = 2',
+        ),
+      })
+      const url = new URL(a.url)
+      url.username = 'clerk'
+      await a.ask('CREATE USER clerk')
+      async function withPrivilege(privilege: string): Promise<string[]> {
+        await a.ask(`GRANT ${privilege} ON ${url.pathname.slice(1)}.* TO clerk`)
+        const clerk = await connect(url.href)
+        fixture.defer(clerk.close)
+        const found = await listed(fixture.open({ databases: { a: clerk }, placement, tables }))
+        return found.filter((one) => one.includes('unreadable'))
+      }
+      expect(await withPrivilege('SELECT')).toEqual(['warning unreadable-code:triggers'])
+      expect(await withPrivilege('TRIGGER')).toEqual([
+        'error unreadable-code:orders.calling:secret',
+      ])
     },
   )
 }

@@ -71,7 +71,7 @@ export function lowercaseKeyCases(fixture: PoolFixture): void {
     )
 
     await (await start(fixture, 'pins', { ...alone, tables })).node.stop()
-    const { set } = await start(fixture, 'pins', { tables })
+    const { set } = await start(fixture, 'pins', { tables, accept: ['primary-key:pins.id'] })
     const pool = set.pool()
     const insert = 'INSERT INTO pins (id, owner, n) VALUES (?, ?, 0)'
     const owners = ['ab', 'a-b', 'a_b', 'a.b', 'a@b', 'a:b', 'a0', '07', 'zoe']
@@ -110,7 +110,11 @@ export function lowercaseKeyCases(fixture: PoolFixture): void {
         (name) => `ALTER TABLE ${name} CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin`,
       ),
     )
-    await same(insert, ['Q', 'Zoe'], (await start(fixture, 'pins', { tables })).set.pool())
+    await same(
+      insert,
+      ['Q', 'Zoe'],
+      (await start(fixture, 'pins', { tables, accept: ['primary-key:pins.id'] })).set.pool(),
+    )
     await same("SELECT * FROM pins WHERE owner = 'Zoe'", [], pool)
   })
 }

@@ -5,8 +5,16 @@ import type { SqlDialect } from '../../../ports/transaction.ts'
 import { textOf } from '../../../primitives/join/runner.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import type { Definition } from '../../definition.ts'
-import { readUniqueness, type Uniqueness } from '../../guard/uniqueness.ts'
+import {
+  lacksKeys,
+  readUniqueness,
+  type UniqueIndex,
+  type Uniqueness,
+} from '../../guard/uniqueness.ts'
+import { factsText, selectFacts } from '../../query/catalog-facts.ts'
+import { logicalCatalog } from '../../query/logical-catalog.ts'
 import { query, queryEach, quoteNames } from '../../resharding/schema/engine.ts'
+import { isCheckedByPool } from '../../routing/writes/unique/indexes.ts'
 import { sequenceUses } from '../code/draws.ts'
 import { schemaGraph } from '../code/walk.ts'
 import { readMysqlObjects } from './mysql.ts'
@@ -25,6 +33,8 @@ export interface Sample {
 export interface SchemaCatalog extends SchemaObjects, Uniqueness {
   readonly database: string
   readonly samples: readonly Sample[]
+  /** Those of the indexes without the keys for which a pool asks the other shards. */
+  readonly checkedByPool: readonly UniqueIndex[]
 }
 
 const readers = {
@@ -44,13 +54,14 @@ export const readObjects = (definition: Definition, dialect: SqlDialect): Steps<
   readers[dialect](quoteNames([...definition.tables.keys(), ...definition.broadcast]))
 
 function* readSamples(
-  { tables }: Definition,
+  definition: Definition,
   { dialect }: Shard,
   { columns, relations, indexes }: SchemaObjects & Uniqueness,
 ): Steps<Sample[]> {
-  const wanted = indexes.flatMap(({ table, isPrimary, columns: parts }) => {
+  const wanted = indexes.flatMap((index) => {
+    const { table, isPrimary, columns: parts } = index
     const isDenied = relations.some((one) => one.name === table && one.isVisible && one.isDenied)
-    if (!isPrimary || isDenied || tables.get(table)?.every((key) => parts.includes(key))) return []
+    if (!isPrimary || isDenied || !lacksKeys(definition, index)) return []
     return columns.filter(
       (one) => one.table === table && parts.includes(one.name) && /char|text|^$/.test(one.type),
     )
@@ -68,16 +79,51 @@ function* readSamples(
   })
 }
 
+function* readCheckedByPool(
+  definition: Definition,
+  shard: Shard,
+  indexes: readonly UniqueIndex[],
+): Steps<UniqueIndex[]> {
+  const dialect = shard.dialect.name
+  // The pool sees a key WITHOUT OVERLAPS of MariaDB as a plain one.
+  const wanted = indexes.filter(
+    (index) =>
+      !(index.isExclusion ? dialect === 'mysql' : index.isPrimary) && lacksKeys(definition, index),
+  )
+  if (dialect === 'sqlite' || wanted.length === 0) return []
+  const { rows } = yield selectFacts(shard, [...new Set(wanted.map(({ table }) => table))])
+  const { uniqueIndexes } = logicalCatalog(physicalDefinition(definition), dialect, [
+    JSON.parse(factsText(rows)),
+  ])
+  return wanted.filter(({ table, name }) =>
+    uniqueIndexes
+      .get(table)
+      ?.some((one) => [name, `${table}.${name}`].includes(one.name) && isCheckedByPool(one)),
+  )
+}
+
+/** Takes each table shard for a table of its own. */
+export const physicalDefinition = ({
+  tables,
+  broadcast,
+}: Pick<Definition, 'tables' | 'broadcast'>): Definition => ({
+  tables,
+  broadcast,
+  logicalTables: tables,
+  tableShards: new Map(),
+  generatedIds: new Map(),
+})
+
 /** It only reads, and can run inside any transaction. */
 export function* readSchemaCatalog(definition: Definition, shard: Shard): Steps<SchemaCatalog> {
-  const { name: dialect, quote } = shard.dialect
+  const dialect = shard.dialect.name
   if (dialect === 'postgres') yield* query('SET LOCAL jit = off')
   const objects = yield* readObjects(definition, dialect)
-  const draws = sequenceUses(schemaGraph(objects, definition)).flatMap(({ sequence, fills }) => {
-    const name = (sequence.isVisible ? [] : [sequence.schema]).concat(sequence.name).map(quote)
-    return fills.map((column) => ({ ...column, sequence: name.join('.') }))
-  })
+  const draws = sequenceUses(schemaGraph(objects, definition)).flatMap(({ quoted, fills }) =>
+    fills.map((column) => ({ ...column, sequence: quoted })),
+  )
   const catalog = { ...objects, ...(yield* readUniqueness(shard, definition.tables, draws)) }
   const samples = yield* readSamples(definition, shard, catalog)
-  return { ...catalog, database: shard.name, samples }
+  const checkedByPool = yield* readCheckedByPool(definition, shard, catalog.indexes)
+  return { ...catalog, database: shard.name, samples, checkedByPool }
 }

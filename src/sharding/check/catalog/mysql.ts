@@ -28,7 +28,7 @@ function selects(names: string): string[] {
     `${fact(
       'code',
       `'kind', 'trigger', 'name', trigger_name, 'schema', event_object_schema, 'table', event_object_table, 'event', event_manipulation,
-       'body', IF(trigger_name LIKE 'holdfast%', '', NULLIF(action_statement, ''))`,
+       'body', IF(LEFT(trigger_name, 9) = 'holdfast_', '', NULLIF(action_statement, ''))`,
     )} FROM information_schema.triggers WHERE event_object_schema = DATABASE()`,
     `${fact('code', `'kind', 'view', 'name', table_name, 'schema', table_schema, 'table', table_name, 'body', NULLIF(view_definition, '')`)}
      FROM information_schema.views WHERE table_schema = DATABASE()`,
@@ -56,6 +56,13 @@ function* withExactBody(code: Code): Steps<Code> {
   return start < 0 ? code : { ...code, body: definition.slice(start) }
 }
 
+function grantsTrigger(grant: string, schema: string): boolean {
+  const [, pattern] = /\b(?:TRIGGER|ALL PRIVILEGES)\b.* ON [`"]?(.+?)[`"]?\./.exec(grant) ?? []
+  // The name of the database can end in a wildcard.
+  const [prefix = '', ...rest] = pattern?.replaceAll('\\', '').split(/[%*]/) ?? []
+  return rest.length > 0 ? schema.startsWith(prefix) : schema === prefix
+}
+
 export function* readMysqlObjects(names: string): Steps<SchemaObjects> {
   const listed = yield* selectObjects('mysql', selects(names))
   const code: Code[] = []
@@ -65,6 +72,8 @@ export function* readMysqlObjects(names: string): Steps<SchemaObjects> {
   // Unlike information_schema, this includes the privileges of roles.
   const { rows } = yield { text: 'SHOW GRANTS', values: [] }
   const grants = rows.map((row) => textOf(Object.values(row)[0]))
-  const hidesTriggers = !grants.some((grant) => /\b(TRIGGER|ALL PRIVILEGES)\b/.test(grant))
+  const schema = objects.relations[0]?.schema
+  const hidesTriggers =
+    schema !== undefined && !grants.some((grant) => grantsTrigger(grant, schema))
   return { ...objects, hidesTriggers }
 }

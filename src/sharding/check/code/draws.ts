@@ -1,6 +1,7 @@
 /**
  * The sequences that sharded and broadcast tables draw from, in defaults, triggers and whatever these call.
  */
+import { dialects } from '../../database/dialects.ts'
 import type { Code, Relation } from '../catalog/objects.ts'
 import { fold, type PlacedTable } from '../finding.ts'
 import type { Reach, SchemaGraph } from './walk.ts'
@@ -8,6 +9,8 @@ import type { Reach, SchemaGraph } from './walk.ts'
 export interface SequenceUse {
   readonly sequence: Relation
   readonly label: string
+  /** Its name in SQL. */
+  readonly quoted: string
   readonly owner: PlacedTable
   /** The columns of sharded tables that can get its numbers. */
   readonly fills: readonly { readonly table: string; readonly column: string }[]
@@ -50,7 +53,16 @@ export function sequenceUses(graph: SchemaGraph): SequenceUse[] {
       const text = [...reach.bodies.keys()]
         .map(({ body }) => body?.replaceAll(`\`${sequence.schema}\`.`, '').replace(/\s+/g, ' '))
         .join()
-      return { sequence, label, owner, fills: filledColumns(graph, code, owner, reach), text }
+      const path = sequence.isVisible ? [sequence.name] : [sequence.schema, sequence.name]
+      const quoted = path.map(dialects[graph.objects.dialect].quote).join('.')
+      return {
+        sequence,
+        label,
+        quoted,
+        owner,
+        fills: filledColumns(graph, code, owner, reach),
+        text,
+      }
     })
   })
 }

@@ -1,15 +1,150 @@
 /**
- * Advances the sequences of a Postgres target past the ids that have moved there, as MySQL and SQLite do themselves.
- * A sequence keeps its increment and offset. Ids beyond a large gap count as another shard's range, and are not passed.
+ * Advances the sequences of a target, so that the numbers of a moved key keep growing: past those of the source, and on Postgres
+ * past the ids that have moved. AUTO_INCREMENT does this by itself. A sequence keeps its increment and offset. Numbers beyond a
+ * large gap can be another shard's range, and are then not passed.
  */
 
-import type { Steps } from '../../database/shard.ts'
-import { rangeMin } from '../../guard/uniqueness.ts'
-import { queryEach } from '../schema/engine.ts'
+import { physicalDefinition, readObjects } from '../../check/catalog/catalog.ts'
+import { sequenceUses } from '../../check/code/draws.ts'
+import { schemaGraph } from '../../check/code/walk.ts'
+import type { Shard, Steps } from '../../database/shard.ts'
+import type { Definition } from '../../definition.ts'
+import { rangeMin, readMariadbSequence, readUniqueness } from '../../guard/uniqueness.ts'
+import { type Layout, textLiteral } from '../rows/row-sql.ts'
+import { query, queryEach } from '../schema/engine.ts'
 import type { Side } from '../schema/schema.ts'
 
 /** Other sessions draw ids meanwhile, and `setval` must not put the sequence behind them. */
 const spareIds = 1_000n
+
+interface UsedSequence {
+  readonly quoted: string
+  /** The columns that it fills, by which it is recognized if its name differs between databases. */
+  readonly fills: string
+  /** Whether it fills a unique column, where a large gap is taken for a range. */
+  readonly isUnique: boolean
+}
+
+interface Position {
+  readonly name: string
+  /** No number beyond it has been drawn. */
+  readonly last: bigint
+  readonly increment: bigint
+  readonly start: bigint
+  /** The maximum, or the minimum of a descending sequence. */
+  readonly end: bigint
+  readonly maySet: boolean
+}
+
+/** Leaves out those that the role may not use, which `check()` reports. */
+function* readUsedSequences(shard: Shard, definition: Definition): Steps<UsedSequence[]> {
+  if (shard.dialect.name === 'postgres') yield* query('SET LOCAL jit = off')
+  const objects = yield* readObjects(definition, shard.dialect.name)
+  const uses = sequenceUses(schemaGraph(objects, definition)).filter(
+    ({ sequence }) => !sequence.isDenied,
+  )
+  if (uses.length === 0) return []
+  const { counters } = yield* readUniqueness(shard, definition.tables)
+  return uses.map(({ quoted, fills }) => ({
+    quoted,
+    fills: JSON.stringify(fills),
+    isUnique: fills.some(({ table, column }) =>
+      counters.some((one) => one.table === table && one.column === column),
+    ),
+  }))
+}
+
+function* readPositions({ dialect }: Shard, names: readonly string[]): Steps<Position[]> {
+  if (dialect.name === 'mysql') {
+    const positions: Position[] = []
+    for (const name of names) {
+      const { next, increment, start, max } = yield* readMariadbSequence(name)
+      positions.push({ name, last: next - increment, increment, start, end: max, maySet: true })
+    }
+    return positions
+  }
+  // A sequence shows no last value after RESTART, or to a role that has only UPDATE.
+  const rows = yield* query(`SELECT name, seqincrement::text AS increment, seqstart::text AS start,
+      CASE WHEN seqincrement > 0 THEN seqmax ELSE seqmin END::text AS bound, has_sequence_privilege(seqrelid, 'UPDATE')::int AS allowed,
+      coalesce(CASE WHEN has_sequence_privilege(seqrelid, 'SELECT, USAGE') THEN pg_sequence_last_value(seqrelid) END, nextval(seqrelid))::text AS last
+    FROM unnest(ARRAY[${names.map((name) => textLiteral(dialect, name))}]) name JOIN pg_sequence ON seqrelid = to_regclass(name)`)
+  return rows.map((row) => ({
+    name: String(row.name),
+    last: BigInt(String(row.last)),
+    increment: BigInt(String(row.increment)),
+    start: BigInt(String(row.start)),
+    end: BigInt(String(row.bound)),
+    maySet: Number(row.allowed) > 0,
+  }))
+}
+
+/** @returns the statement that moves `own` past `other`, unless that would enter the other's range. */
+function catchUpSql(
+  { dialect }: Shard,
+  own: Position,
+  other: Position,
+  isUnique: boolean,
+): string[] {
+  const { name, last, increment, end } = own
+  const stepsTo = (value: bigint): bigint => (value - last) / increment
+  const isInStep = (other.last - last) % increment === 0n
+  const rangeStart = isUnique ? other.last : other.start
+  const steps = stepsTo(other.last)
+  if ((isInStep && rangeStart - last >= rangeMin) || steps >= stepsTo(end)) return []
+  // MariaDB may still have lower numbers in its cache, and never sets a sequence back.
+  if (dialect.name === 'mysql')
+    return [`SELECT SETVAL(${name}, ${last + steps * increment}) AS value`]
+  if (steps <= 0n) return []
+  const literal = textLiteral(dialect, name)
+  const wanted = steps + spareIds
+  if (steps <= spareIds || !own.maySet || wanted >= stepsTo(end))
+    return [`SELECT count(nextval(${literal})) AS value FROM generate_series(1, ${steps})`]
+  const goal = last + steps * increment
+  return [
+    `SELECT setval(${literal}, ${last + wanted * increment}) AS value WHERE nextval(${literal}) ${increment > 0n ? '<' : '>'} ${goal}`,
+  ]
+}
+
+/** @returns a function that advances every sequence of these tables in `target` past its counterpart in `source`. */
+export async function followSequences(
+  { tables, broadcast = [] }: Pick<Layout, 'tables' | 'broadcast'>,
+  source: Shard,
+  target: Shard,
+): Promise<() => Promise<void>> {
+  const used = async (shard: Shard) =>
+    shard.dialect.name === 'sqlite'
+      ? []
+      : shard.read(readUsedSequences(shard, physicalDefinition({ tables, broadcast })))
+  const [sources, targets] = [await used(source), await used(target)]
+  const pairs = sources.flatMap((from) => {
+    const to =
+      targets.find(({ quoted }) => quoted === from.quoted) ??
+      targets.find(({ fills }) => fills === from.fills && fills !== '[]')
+    return to ? { from, to } : []
+  })
+  const names = (end: 'from' | 'to'): string[] => [
+    ...new Set(pairs.map((pair) => pair[end].quoted)),
+  ]
+  function* catchUp(others: readonly Position[]): Steps<void> {
+    const selects = (yield* readPositions(target, names('to'))).flatMap((own) => {
+      const same = pairs.filter(({ to }) => to.quoted === own.name).map(({ from }) => from)
+      const other = others.find(({ name }) => name === same[0]?.quoted)
+      return other
+        ? catchUpSql(
+            target,
+            own,
+            other,
+            same.some(({ isUnique }) => isUnique),
+          )
+        : []
+    })
+    if (selects.length > 0) yield* query(selects.join(' UNION ALL '))
+  }
+  return async () => {
+    if (pairs.length > 0)
+      await target.write(catchUp(await source.read(readPositions(source, names('from')))))
+  }
+}
 
 /** It skips a sequence that the role may not use. A resharding rejects those beforehand. */
 export function* advanceSequences({ shard, schema }: Side): Steps<void> {

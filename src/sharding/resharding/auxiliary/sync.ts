@@ -11,7 +11,7 @@ import { type CopyContext, read } from '../rows/copy.ts'
 import { createMissing, type FeatureTable, listPresentTables } from './feature-tables.ts'
 import { copyMarkers, responseLeadMs } from './markers.ts'
 import { handOverOutbox, type OutboxProgress } from './outbox.ts'
-import { advanceSequences } from './sequences.ts'
+import { advanceSequences, followSequences } from './sequences.ts'
 
 /** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */
 export type AuxiliarySync = (copy: CopyContext, relayMs: number) => Promise<void>
@@ -48,11 +48,14 @@ export function createAuxiliarySync(
   let syncedTables: readonly FeatureTable[] = []
   let previousMs = 0
   let leadMs = 0
+  let syncSequences: (() => Promise<void>) | undefined
 
   return async (copy, relayMs) => {
     const [source, target] = [copy.source.shard, copy.target.shard]
     const throttle = () => copy.throttle(true)
     const untilMs = clock.monotonicMs() + relayMs
+    syncSequences ??= await followSequences(copy, source, target)
+    await syncSequences()
     if (copy.target.schema.sequences.length > 0)
       await read(copy.target, advanceSequences(copy.target))
     // On SQLite the first use creates a table, so one can appear at any time.

@@ -175,12 +175,6 @@ function* readSchema(
       ...problems,
       ...describeUnskippable(yield* read(hooks(isReplica))),
       ...(problems.length > 0 ? [] : yield* largeObjects(shard, catalog)),
-      ...counters
-        .filter(({ allowed }) => !Number(allowed))
-        .map(
-          ({ name }) =>
-            `the sequence ${name} must be advanced past moved ids; grant UPDATE on it, ${otherRole}`,
-        ),
     ],
     sequences: counters.map((row) => ({
       name: String(row.name),
