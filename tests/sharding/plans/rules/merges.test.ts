@@ -1,0 +1,470 @@
+/** How the rows of several databases are combined, and what each must send for that. */
+import { planTable, type Row, sqlOf } from './table.ts'
+
+const otherShards = /needs rows of \w+ from other shards/
+const spanning = /window or DISTINCT ON that spans shards/
+const impliedOrder = /an order that only a subquery states/
+
+const stepWords = [
+  [/parts of a subquery/, 'rows'],
+  [/primary keys for the page/, 'page'],
+  [/which an EXISTS holds/, 'matches'],
+  [/any one database/, 'anywhere'],
+  [/one database of its keys/, 'whole'],
+  [/Concatenates/, 'concatenate'],
+  [/Gathers/, 'gather'],
+  [/unmatched/, 'unmatched'],
+  [/aggregates/, 'regroup'],
+  [/duplicates/, 'distinct'],
+  [/sorts/, 'sort'],
+  [/primary key\.$/, 'one row'],
+] as const
+
+/** The steps in a word each, with the numbers of a page. */
+const methodOf = ({ steps }): string =>
+  steps
+    .flatMap(({ description }) => [
+      ...stepWords.flatMap(([pattern, word]) => (pattern.test(description) ? word : [])),
+      ...(description.match(/(skips|keeps) \d+/g) ?? []),
+    ])
+    .join(', ')
+
+/** MariaDB sorts by GROUP BY. */
+const grouped = (postgres: string, mysql: string) => ({ postgres, mysql: `${mysql}, sort` })
+
+planTable('pages', methodOf, [
+  ['SELECT id FROM orders', 'concatenate'],
+  ['SELECT id FROM orders LIMIT 0', 'concatenate, keeps 0'],
+  ['SELECT id FROM orders LIMIT ? OFFSET ?', 'concatenate, skips 20, keeps 5', [5, '20']],
+  ['SELECT id FROM orders ORDER BY id LIMIT 20, 5', { mysql: 'gather, sort, skips 20, keeps 5' }],
+  [
+    'SELECT id FROM orders ORDER BY id LIMIT 18446744073709551615 OFFSET 2',
+    { mysql: 'gather, sort, skips 2' },
+  ],
+  ['SELECT id FROM orders ORDER BY id OFFSET 2', { postgres: 'gather, sort, skips 2' }],
+  [
+    'SELECT id FROM orders ORDER BY id OFFSET 2 ROWS FETCH FIRST 3 ROWS ONLY',
+    { postgres: 'gather, sort, skips 2, keeps 3' },
+  ],
+  ['SELECT id FROM orders LIMIT NULL', { postgres: 'concatenate' }],
+  ['SELECT id FROM orders LIMIT ? OFFSET ?', { postgres: 'concatenate' }, [null, null]],
+  ['SELECT id FROM orders LIMIT ?::text::bigint', { postgres: 'concatenate, keeps 5' }, [5n]],
+  ['SELECT id FROM orders LIMIT 2 + 3', { postgres: /this LIMIT or OFFSET/ }],
+  ...[-1, 1.5, '5 rows'].map(
+    (value): Row => ['SELECT id FROM orders LIMIT ?', /this LIMIT or OFFSET/, [value]],
+  ),
+  [
+    'SELECT id FROM orders ORDER BY cents FETCH FIRST 3 ROWS WITH TIES',
+    { postgres: /cannot have/ },
+  ],
+  ['SELECT id FROM orders WHERE user_id IN (7, 9) ORDER BY id LIMIT 5 OFFSET 2', 'whole'],
+  ['SELECT rank() OVER (ORDER BY id) FROM orders WHERE user_id IN (7, 9)', spanning],
+])
+
+planTable('groups, DISTINCT and windows', methodOf, [
+  ['SELECT count(*) FROM orders', 'gather, regroup'],
+  ['SELECT 1 FROM orders HAVING count(*) > 1', 'gather, regroup'],
+  ['SELECT 1 FROM orders ORDER BY count(*)', 'gather, regroup, sort'],
+  ['SELECT status FROM orders GROUP BY status', grouped('gather, regroup', 'gather, regroup')],
+  ['SELECT count(*) FROM orders GROUP BY user_id', grouped('concatenate', 'gather')],
+  ['SELECT count(*) FROM orders GROUP BY status, user_id', grouped('concatenate', 'gather')],
+  ['SELECT count(*) FROM orders GROUP BY id', grouped('concatenate', 'gather')],
+  ['SELECT count(*) FROM items GROUP BY order_id', grouped('concatenate', 'gather')],
+  ['SELECT count(*) FROM items GROUP BY product_id', grouped('gather, regroup', 'gather, regroup')],
+  [
+    'SELECT count(*) FROM orders GROUP BY user_id % 2',
+    grouped('gather, regroup', 'gather, regroup'),
+  ],
+  // Every shard can have a group of nulls.
+  ['SELECT count(*) FROM pages GROUP BY parent_id', grouped('gather, regroup', 'gather, regroup')],
+  [
+    'SELECT count(*) FROM users u LEFT JOIN orders o ON o.user_id = u.id GROUP BY o.user_id',
+    grouped('gather, regroup', 'gather, regroup'),
+  ],
+  [
+    'SELECT count(*) FROM messages GROUP BY recipient_id',
+    grouped('gather, regroup', 'gather, regroup'),
+  ],
+  [
+    'SELECT user_id FROM orders GROUP BY user_id ORDER BY sum(cents) LIMIT 3',
+    'gather, sort, keeps 3',
+  ],
+  ['SELECT DISTINCT user_id, status FROM orders', 'concatenate'],
+  ['SELECT DISTINCT status FROM orders', 'gather, distinct'],
+  ['SELECT DISTINCT parent_id FROM pages', 'gather, distinct'],
+  ['SELECT DISTINCT count(*) FROM orders GROUP BY user_id', 'gather, distinct'],
+  ['SELECT DISTINCT ON (user_id) cents FROM orders', { postgres: 'concatenate' }],
+  ['SELECT DISTINCT ON (user_id) user_id FROM orders', { postgres: 'concatenate' }],
+  ['SELECT DISTINCT ON (status) user_id FROM orders', { postgres: spanning }],
+  ['SELECT DISTINCT ON (user_id) cents AS user_id FROM orders', { postgres: spanning }],
+  ['SELECT rank() OVER (PARTITION BY status, user_id ORDER BY id) FROM orders', 'concatenate'],
+  ['SELECT rank() OVER (PARTITION BY order_id) FROM items ORDER BY 1', 'gather, sort'],
+  ['SELECT rank() OVER (PARTITION BY status ORDER BY user_id) FROM orders', spanning],
+  ['SELECT rank() OVER (PARTITION BY parent_id) FROM pages', spanning],
+  ['SELECT rank() OVER (PARTITION BY user_id), sum(cents) OVER () FROM orders', spanning],
+  ['SELECT id FROM orders ORDER BY rank() OVER (ORDER BY cents)', spanning],
+  ['SELECT id, count(*) OVER () FROM orders', 'rows, concatenate'],
+  ['SELECT id, COUNT( 1 ) OVER ( ) + 1 AS n FROM orders LIMIT 3', 'rows, concatenate, keeps 3'],
+  ['SELECT id, count(cents) OVER () FROM orders', spanning],
+  ['SELECT status, count(*) OVER () FROM orders GROUP BY status', spanning],
+  ['SELECT count(*) OVER () FROM orders WHERE rand() < random()', spanning],
+  ['SELECT count(*) OVER () FROM orders TABLESAMPLE system (5)', { postgres: spanning }],
+  [
+    'SELECT user_id, count(*) FROM orders GROUP BY ROLLUP (user_id)',
+    { postgres: /ROLLUP|GROUPING/ },
+  ],
+  ['SELECT user_id, count(*) FROM orders GROUP BY user_id WITH ROLLUP', { mysql: /ROLLUP/ }],
+])
+
+planTable('joins of all keys', methodOf, [
+  ...[
+    'users u JOIN orders o ON o.user_id = u.id',
+    'users u, orders o WHERE o.cents > 1 AND u.id = o.user_id',
+    'items i, users u, orders o WHERE i.order_id = o.id AND o.user_id = u.id',
+    'orders JOIN items USING (user_id)',
+    'orders a LEFT JOIN items b USING (user_id) JOIN pages c USING (user_id)',
+    'users u LEFT JOIN orders o ON o.user_id = u.id LEFT JOIN items i ON i.order_id = o.id',
+    'orders o RIGHT JOIN users u ON o.user_id = u.id',
+    'products p JOIN items i ON i.product_id = p.id',
+    'items i LEFT JOIN products p ON i.product_id = p.id',
+    'pages c JOIN pages p ON c.parent_id = p.id',
+    'users u JOIN (SELECT user_id, count(*) AS n FROM orders GROUP BY user_id) o ON o.user_id = u.id',
+    'pages p JOIN (SELECT parent_id FROM pages GROUP BY parent_id) c ON c.parent_id = p.id',
+    'users u, LATERAL (SELECT id FROM orders WHERE user_id = u.id ORDER BY id LIMIT 1) o',
+    'users u WHERE EXISTS (SELECT 1 FROM orders WHERE user_id = u.id)',
+    'users u WHERE 1 < (SELECT count(*) FROM orders WHERE user_id = u.id)',
+    'users u WHERE 1 IN (SELECT id FROM orders WHERE user_id = u.id UNION SELECT id FROM items WHERE user_id = u.id)',
+    'users WHERE id IN (SELECT user_id FROM orders)',
+    'users WHERE id NOT IN (SELECT user_id FROM orders)',
+    'pages WHERE link_id = 1 OR parent_id IN (SELECT id FROM pages)',
+    '(SELECT DISTINCT user_id FROM orders) t',
+    'orders WHERE cents IN (SELECT id FROM products)',
+  ].map((from): Row => [`SELECT 1 FROM ${from}`, 'concatenate']),
+  ...[
+    'users, orders',
+    'users u JOIN orders o ON o.cents = u.id',
+    'users u JOIN orders o ON o.user_id = u.id OR o.id = 1',
+    'users u JOIN orders o ON o.user_id >= u.id',
+    'users u JOIN orders o ON o.user_id = o.user_id',
+    'users u LEFT JOIN orders o ON o.user_id = u.id JOIN items i ON i.id = o.id',
+    'users u JOIN items i ON true LEFT JOIN orders o ON o.user_id = u.id AND i.user_id = u.id',
+    'users u JOIN orders o ON o.user_id = u.id AND EXISTS (SELECT 1 FROM items WHERE id = o.id)',
+    'users u WHERE EXISTS (SELECT 1 FROM orders WHERE cents = u.id)',
+    'users u WHERE 1 IN (SELECT id FROM orders WHERE user_id = u.id UNION SELECT id FROM items WHERE id = u.id)',
+    'users u, LATERAL (SELECT id FROM orders WHERE cents = u.id) o',
+    'items i RIGHT JOIN products p ON i.product_id = p.id',
+    'products p WHERE 1 < (SELECT count(*) FROM items WHERE product_id = p.id)',
+    'products p WHERE EXISTS (SELECT 1 FROM items WHERE product_id = p.id HAVING count(*) > 1)',
+    'products p, products q WHERE EXISTS (SELECT 1 FROM items WHERE product_id IN (p.id, q.id))',
+  ].map((from): Row => [`SELECT 1 FROM ${from}`, otherShards]),
+  [
+    'SELECT p.id, i.id FROM products p LEFT JOIN items i ON i.product_id = p.id',
+    'gather, unmatched',
+  ],
+  [
+    'SELECT p.id FROM products p LEFT JOIN items i ON i.product_id = p.id LEFT JOIN orders o ON o.id = i.order_id',
+    'gather, unmatched',
+  ],
+  [
+    'SELECT p.id FROM (SELECT * FROM products) p LEFT JOIN items i ON i.product_id = p.id',
+    'gather, unmatched',
+  ],
+  [
+    'SELECT 1 FROM (SELECT name FROM products) p LEFT JOIN orders o ON o.status = p.name',
+    otherShards,
+  ],
+])
+
+planTable('subqueries that are merged first', methodOf, [
+  ['SELECT id FROM orders WHERE cents > (SELECT avg(cents) FROM orders)', 'rows, concatenate'],
+  ['SELECT id FROM users WHERE id IN (SELECT cents FROM orders)', 'rows, concatenate'],
+  ['SELECT id FROM users WHERE id IN (SELECT user_id FROM orders LIMIT 3)', 'rows, concatenate'],
+  ['SELECT id FROM users WHERE id IN (SELECT max(user_id) FROM orders)', 'rows, concatenate'],
+  ['SELECT id FROM pages WHERE id NOT IN (SELECT parent_id FROM pages)', 'rows, concatenate'],
+  ['SELECT parent_id IN (SELECT id FROM pages) FROM pages', 'rows, concatenate'],
+  ['SELECT id FROM products WHERE id IN (SELECT product_id FROM items)', 'rows, anywhere'],
+  ['SELECT (SELECT count(*) FROM orders), (SELECT count(*) FROM items)', 'rows, rows, anywhere'],
+  [
+    'SELECT id FROM orders UNION SELECT id FROM products UNION SELECT id FROM items',
+    'rows, rows, anywhere',
+  ],
+  ['SELECT count(*) FROM (SELECT DISTINCT status FROM orders) t', 'rows, anywhere'],
+  ['SELECT count(*) FROM (SELECT parent_id FROM pages GROUP BY parent_id) t', 'rows, anywhere'],
+  ['SELECT count(*) FROM (SELECT user_id FROM orders GROUP BY user_id) t', 'gather, regroup'],
+  [
+    'SELECT 1 FROM users u JOIN (SELECT cents FROM orders) t ON t.cents = u.id',
+    'rows, concatenate',
+  ],
+  [
+    'WITH t AS (SELECT max(cents) AS m FROM orders) SELECT id FROM orders, t WHERE cents = m',
+    'rows, concatenate',
+  ],
+  ['WITH unused AS (SELECT max(cents) FROM orders) SELECT id FROM users', 'concatenate'],
+  [
+    'SELECT id FROM products p WHERE EXISTS (SELECT 1 FROM items WHERE product_id = p.id)',
+    'matches, anywhere',
+  ],
+  [
+    'SELECT id FROM products p WHERE NOT EXISTS (SELECT 1 FROM items WHERE product_id = p.id)',
+    'matches, anywhere',
+  ],
+  [
+    'SELECT i.id FROM (SELECT id FROM orders LIMIT 3) o JOIN items i ON i.order_id = o.id',
+    'page, concatenate',
+  ],
+  [
+    'SELECT i.id FROM (SELECT DISTINCT id FROM orders LIMIT 3) o JOIN items i ON i.order_id = o.id',
+    'rows, concatenate',
+  ],
+  [
+    'SELECT 1 FROM (SELECT user_id FROM orders GROUP BY user_id LIMIT 3) o JOIN users ON id = user_id',
+    'rows, concatenate',
+  ],
+  [
+    'SELECT 1 FROM (SELECT user_id FROM orders WHERE rand() < random() LIMIT 3) o JOIN users ON id = user_id',
+    'rows, concatenate',
+  ],
+  [
+    'WITH o AS (SELECT id FROM orders LIMIT 3) SELECT 1 FROM o a JOIN o b USING (id)',
+    'rows, anywhere',
+  ],
+  // The copies of a broadcast table could choose different rows, and each database would draw its own number.
+  [
+    'SELECT i.id FROM items i JOIN (SELECT id FROM products LIMIT 2) p ON p.id = i.product_id',
+    'page, concatenate',
+  ],
+  [
+    'SELECT i.id FROM items i JOIN (SELECT DISTINCT name FROM products LIMIT 2) p ON true',
+    'rows, concatenate',
+  ],
+  [
+    'SELECT (SELECT name FROM products WHERE id = i.product_id LIMIT 1) FROM items i',
+    'concatenate',
+  ],
+  ['SELECT id FROM orders WHERE cents > (SELECT random())', { postgres: 'rows, concatenate' }],
+  ['SELECT id FROM orders o WHERE cents > (SELECT random() * o.id)', { postgres: 'concatenate' }],
+  ['SELECT id FROM orders WHERE cents > (SELECT rand())', { mysql: 'concatenate' }],
+  [
+    'WITH t AS (SELECT id, random() AS r FROM orders) SELECT 1 FROM t a JOIN t b USING (id)',
+    { postgres: 'rows, anywhere' },
+  ],
+  [
+    'SELECT id FROM orders WHERE cents > (SELECT max(cents) * random() FROM orders)',
+    { postgres: /random value in a subquery that aggregates/ },
+  ],
+  ['SELECT id FROM orders, (VALUES (random())) t', { postgres: /random value in VALUES/ }],
+  [
+    'SELECT id FROM orders, generate_series(1, random()) t',
+    { postgres: /random value in VALUES or in a function/ },
+  ],
+  ['SELECT id FROM orders, generate_series(1, id * random()) t', { postgres: 'concatenate' }],
+  [
+    'SELECT (WITH t AS (SELECT cents FROM orders) SELECT 1 WHERE 1 < (SELECT max(cents) FROM t))',
+    /nested WITH/,
+  ],
+  ['SELECT (SELECT max(o.cents)) FROM orders o', /aggregate of the outer query/],
+  ['SELECT (SELECT max(o.cents + p.id) FROM products p) FROM orders o', 'concatenate'],
+  ['SELECT o.count FROM orders o', { postgres: /o.count, which is not a column/ }],
+  ['SELECT @n + id FROM orders', { mysql: /the variable @n/ }],
+  ['SELECT @@time_zone FROM orders', { mysql: 'concatenate' }],
+  ['SELECT id FROM orders WHERE rownum() < 3', { mysql: /rownum/ }],
+])
+
+planTable('the order of a subquery', methodOf, [
+  ['SELECT id FROM (SELECT id FROM orders ORDER BY cents LIMIT 5) t', 'rows, anywhere'],
+  [
+    'SELECT id FROM (SELECT * FROM (SELECT id FROM orders ORDER BY cents) s) t',
+    { postgres: 'rows, anywhere' },
+  ],
+  [
+    'SELECT array_agg(id) FROM (SELECT id FROM orders ORDER BY cents) t',
+    { postgres: 'rows, anywhere' },
+  ],
+  ['SELECT max(id) FROM (SELECT id FROM orders ORDER BY cents) t', 'gather, regroup'],
+  ['SELECT id FROM (SELECT id FROM orders ORDER BY cents) t ORDER BY id', 'gather, sort'],
+  ...Object.entries({
+    'id, cents FROM orders ORDER BY cents DESC LIMIT 5': 'page, gather, sort',
+    'id, cents AS c FROM orders ORDER BY 2 LIMIT 5': 'page, gather, sort',
+    'id, cents AS c FROM orders ORDER BY orders.cents LIMIT 5': 'page, gather, sort',
+    'id, cents + 1 AS c FROM orders ORDER BY cents + 1 LIMIT 5': 'page, gather, sort',
+    'id FROM orders ORDER BY cents LIMIT 1': 'page, concatenate',
+    'id FROM orders ORDER BY cents LIMIT 2': impliedOrder,
+    'id FROM orders ORDER BY cents': { postgres: impliedOrder, mysql: 'concatenate' },
+  }).map(
+    ([inner, expected]): Row => [
+      `SELECT i.id FROM (SELECT ${inner}) o JOIN items i ON i.order_id = o.id`,
+      expected,
+    ],
+  ),
+  [
+    'SELECT array_agg(i.id) FROM (SELECT id FROM orders ORDER BY id) o JOIN items i ON i.order_id = o.id',
+    { postgres: impliedOrder },
+  ],
+  [
+    'SELECT array_agg(i.id ORDER BY o.id) FROM (SELECT id FROM orders ORDER BY id) o JOIN items i ON i.order_id = o.id',
+    { postgres: 'gather, regroup' },
+  ],
+  [
+    'SELECT i.id FROM items i LEFT JOIN (SELECT id FROM orders ORDER BY cents) o ON i.order_id = o.id',
+    'concatenate',
+  ],
+])
+
+planTable('reads by primary key', methodOf, [
+  ['SELECT cents FROM orders WHERE id = 3', 'concatenate, one row'],
+  [
+    'SELECT cents FROM orders WHERE cents > 1 AND id IN (?) LIMIT ?',
+    'concatenate, keeps 2, one row',
+    [3, 1],
+  ],
+  ['SELECT cents FROM orders WHERE id = 3 LIMIT 5', 'concatenate, keeps 5, one row'],
+  ['SELECT kind FROM events WHERE id = 3', { postgres: 'concatenate, one row' }],
+  ['SELECT id FROM tags WHERE id = 3 AND user_id = 7', 'one row'],
+  ['SELECT cents FROM orders WHERE id = 3 AND user_id = 7', ''],
+  // InnoDB returns these in the order of the primary key.
+  [
+    'SELECT cents FROM orders WHERE id IN (3, 4)',
+    { postgres: 'concatenate', mysql: 'gather, sort' },
+  ],
+  [
+    'SELECT cents FROM orders WHERE id = 3 OR id = 4',
+    { postgres: 'concatenate', mysql: 'gather, sort' },
+  ],
+  ['SELECT cents FROM orders WHERE id = 3 OR cents = 4', 'concatenate'],
+  ['SELECT cents FROM orders WHERE id > 3', 'concatenate'],
+  ['SELECT cents FROM orders WHERE id = cents', 'concatenate'],
+  ['SELECT count(*) FROM orders WHERE id = 3', 'gather, regroup'],
+  ['SELECT DISTINCT cents FROM orders WHERE id = 3', 'gather, distinct'],
+  ['SELECT cents FROM orders WHERE id = 3 ORDER BY cents LIMIT 1', 'gather, sort, keeps 1'],
+  ['SELECT 1 FROM orders o, products p WHERE o.id = 3', 'concatenate'],
+])
+
+/** Without the aliases of the partial columns. */
+const partialOf = (plan) =>
+  sqlOf(plan)
+    .replaceAll(/ as holdfast_\d+/g, '')
+    .replaceAll('orders.', '')
+
+planTable('partial queries', partialOf, [
+  ['SELECT id FROM orders LIMIT 5 OFFSET 10', 'SELECT id FROM orders LIMIT 15 OFFSET 0'],
+  ['SELECT id FROM orders LIMIT 10, 5', { mysql: 'SELECT id FROM orders LIMIT 0, 15' }],
+  ['SELECT id FROM orders OFFSET 10', { postgres: 'SELECT id FROM orders OFFSET 0' }],
+  [
+    'SELECT id FROM orders ORDER BY id LIMIT 5 OFFSET 10',
+    'select id from orders order by 1 limit 15',
+  ],
+  [
+    'SELECT id FROM orders WHERE cents > 1 ORDER BY 1',
+    'select id from orders where cents > 1 order by 1 limit 10001',
+  ],
+  [
+    'SELECT id FROM orders ORDER BY cents DESC NULLS LAST, id NULLS FIRST LIMIT 1',
+    { postgres: 'select id,cents from orders order by 2 DESC NULLS LAST,1 NULLS FIRST limit 1' },
+  ],
+  // In ORDER BY an alias hides a column, and in GROUP BY a column hides an alias.
+  [
+    'SELECT cents AS id FROM orders ORDER BY id LIMIT 1',
+    'select cents from orders order by 1 limit 1',
+  ],
+  [
+    'SELECT cents AS id FROM orders ORDER BY orders.id LIMIT 1',
+    'select cents,id from orders order by 2 limit 1',
+  ],
+  [
+    'SELECT max(id) AS cents FROM orders GROUP BY cents',
+    'select cents,max(id) from orders group by 1 limit 10001',
+  ],
+  ['SELECT cents AS c FROM orders GROUP BY c', 'select cents from orders group by 1 limit 10001'],
+  ['SELECT id AS x, cents AS x FROM orders ORDER BY x', /the name x, which several outputs have/],
+  ['SELECT id FROM orders ORDER BY 2', /this position/],
+  ['SELECT id FROM orders ORDER BY ?', { mysql: /this position/ }, [1]],
+  [
+    'SELECT * FROM orders ORDER BY 4 LIMIT 1',
+    'select id,user_id,status,cents from orders order by 4 limit 1',
+  ],
+  ['SELECT * FROM orders JOIN items USING (user_id) ORDER BY 1', /\* over USING/],
+  ['SELECT DISTINCT status FROM orders LIMIT 2', 'select distinct status from orders limit 2'],
+  // HAVING and LIMIT wait for the merge, unless each group is in one database.
+  [
+    'SELECT status FROM orders GROUP BY status HAVING count(*) > 1 ORDER BY min(cents) LIMIT 2',
+    'select status,count(*),min(cents) from orders group by 1 limit 10001',
+  ],
+  [
+    'SELECT user_id FROM orders GROUP BY user_id HAVING count(*) > 1 ORDER BY 1 LIMIT 2',
+    'select user_id from orders group by 1 having count(*) > 1 order by 1 limit 2',
+  ],
+  [
+    'SELECT count(DISTINCT user_id) FROM orders',
+    'select count(distinct user_id) from orders limit 10001',
+  ],
+  ['SELECT count(DISTINCT status) FROM orders', 'select status from orders group by 1 limit 10001'],
+  [
+    'SELECT count(*) FILTER (WHERE cents > 1) FROM orders',
+    { postgres: 'select count(*) filter (where cents > 1) from orders limit 10001' },
+  ],
+  [
+    'SELECT array_agg(id ORDER BY cents) FROM orders',
+    { postgres: 'select id,cents from orders limit 10001' },
+  ],
+  [
+    'SELECT 1 WHERE EXISTS (SELECT id FROM orders)',
+    'select id from orders limit 1; SELECT 1 WHERE EXISTS (/* the rows of step 1 */)',
+  ],
+  [
+    'SELECT count(*) OVER () AS n FROM orders WHERE cents > 1',
+    'select count(*) from orders where cents > 1 limit 10001; SELECT (/* the rows of step 1 */) AS n FROM orders WHERE cents > 1',
+  ],
+])
+
+planTable('types that a merge on MySQL would change', methodOf, [
+  [
+    'SELECT state + count(*) FROM tasks GROUP BY state',
+    { mysql: /state, of the type enum.* with an aggregate/ },
+  ],
+  [
+    'SELECT count(*) FROM tasks GROUP BY state HAVING state = 1 OR count(*) > 1',
+    { mysql: /with an aggregate/ },
+  ],
+  [
+    "SELECT count(*) FROM tasks GROUP BY state HAVING state = 'new' OR count(*) > 1",
+    { mysql: 'gather, regroup, sort' },
+  ],
+  [
+    'SELECT count(*) FROM tasks GROUP BY state HAVING state IN (?) OR count(*) > 1',
+    { mysql: 'gather, regroup, sort' },
+    ['new'],
+  ],
+  [
+    'SELECT count(*) FROM tasks GROUP BY state HAVING state IN (?) OR count(*) > 1',
+    { mysql: /with an aggregate/ },
+    [1],
+  ],
+  [
+    'SELECT count(*) FROM tasks GROUP BY state HAVING state IS NULL OR count(*) > 1',
+    { mysql: 'gather, regroup, sort' },
+  ],
+  [
+    'SELECT state FROM (SELECT DISTINCT state FROM tasks) t',
+    { mysql: /type enum.* in a subquery that must be merged/ },
+  ],
+  ['SELECT count(*) FROM (SELECT DISTINCT state FROM tasks) t', { mysql: 'rows, anywhere' }],
+  [
+    'SELECT count(*) FROM (SELECT DISTINCT born FROM tasks) t',
+    { mysql: /type year in a subquery/ },
+  ],
+  ...Object.entries({
+    "SELECT id FROM orders WHERE MATCH (status) AGAINST ('x') AND user_id = 7": '',
+    "SELECT id FROM orders WHERE MATCH (status) AGAINST ('x') ORDER BY id": 'gather, sort',
+    "SELECT id FROM orders WHERE MATCH (status) AGAINST ('x' IN BOOLEAN MODE)": 'concatenate',
+    "SELECT count(*) FROM orders WHERE cents = 1 OR MATCH (status) AGAINST ('x') > 0":
+      'gather, regroup',
+    "SELECT 1 FROM orders, products WHERE MATCH (name) AGAINST ('x')": 'concatenate',
+    "SELECT id FROM orders WHERE MATCH (status) AGAINST ('x')": /scores of MATCH/,
+    "SELECT id FROM orders WHERE MATCH (status) AGAINST ('x') > 1 ORDER BY id": /scores of MATCH/,
+    "SELECT MATCH (status) AGAINST ('x') FROM orders ORDER BY id": /scores of MATCH/,
+    "SELECT id FROM orders WHERE MATCH (status) AGAINST ('x' WITH QUERY EXPANSION) ORDER BY id":
+      /scores of MATCH/,
+    "SELECT id FROM events WHERE MATCH (kind) AGAINST ('x') AND user_id = 7": /scores of MATCH/,
+    "DELETE FROM orders WHERE MATCH (status) AGAINST ('x') LIMIT 1": /scores of MATCH/,
+  }).map(([sql, mysql]): Row => [sql, { mysql }]),
+])

@@ -1,0 +1,75 @@
+/** Tables of statements, each with one aspect of its plan. */
+import { describe, expect, it } from 'vitest'
+import { createPlanner, outline, type PlannerOptions, shopTables } from '../planner.ts'
+
+/** A regular expression stands for a refusal. */
+type Result = string | readonly string[] | RegExp
+/** A dialect that is left out is not tested. */
+type Expected = Result | { readonly postgres?: Result; readonly mysql?: Result }
+export type Row = readonly [sql: string, expected: Expected, values?: unknown[]]
+
+/** Those of the planner, and more with table shards and with special types. */
+export const tables = {
+  ...shopTables,
+  tags: {
+    columns: 'id int, user_id int, event_id int',
+    key: 'user_id',
+    tableShards: { count: 2, key: 'event_id' },
+  },
+  logs: { columns: 'id int, user_id int', key: 'user_id', tableShards: { count: 3, key: 'id' } },
+  visits: { columns: 'id int, user_id int', key: 'user_id', tableShards: { count: 3 } },
+  messages: {
+    columns: 'id int, user_id int, recipient_id int',
+    key: 'user_id',
+    references: { recipient_id: 'users.id' },
+  },
+  tasks: {
+    columns:
+      "id int, user_id int, state enum('new','done'), flags set('x','y'), score float, doc json, born year",
+    key: 'user_id',
+    tableShards: { count: 2, key: 'id' },
+  },
+}
+
+const isPerDialect = (expected: Expected) =>
+  typeof expected === 'object' && !Array.isArray(expected) && !(expected instanceof RegExp)
+
+/** @param aspect gives the part of a plan that the rows state. */
+export function planTable(
+  name: string,
+  aspect: (plan) => unknown,
+  rows: readonly Row[],
+  options: PlannerOptions = {},
+  call: object = { acrossShards: 'atomic' },
+): void {
+  describe.each(['postgres', 'mysql'] as const)(`${name} on %s`, async (dialect) => {
+    const explain = await createPlanner(dialect, { tables, ...options })
+    for (const [sql, given, values] of rows) {
+      const expected = isPerDialect(given) ? given[dialect] : given
+      if (expected === undefined) continue
+      it(values ? `${sql} with ${values.map(String)}` : sql, () => {
+        const actual = () => aspect(explain(sql, values, call))
+        if (!(expected instanceof RegExp)) return expect(actual()).toEqual(expected)
+        // Every refusal has a reason, and then a remedy.
+        const message = expect.stringMatching(/^\S.*[^.\s](\. [A-Z].+\.|; expected .+)$/s)
+        expect(actual).toThrow(expected)
+        expect(actual).toThrow(expect.objectContaining({ outcome: 'invalid', message }))
+      })
+    }
+  })
+}
+
+export const keysOf = ({ keys }): string => (typeof keys === 'string' ? keys : keys.join(' '))
+
+/** Each statement, after its database. */
+export const statementsOf = (plan): string[] =>
+  outline(plan).flatMap(
+    (line) => /^\S+ (\w: .*)/.exec(line)?.[1].replaceAll(/(?<=\() | (?=[),])/g, '') ?? [],
+  )
+
+/** The statements of the first database. */
+export function sqlOf(plan): string {
+  const statements = statementsOf(plan)
+  const own = statements.filter((line) => line[0] === statements[0][0])
+  return own.map((line) => line.slice(3)).join('; ')
+}
