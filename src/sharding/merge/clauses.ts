@@ -6,6 +6,7 @@ import { isDecomposable } from '../query/merging/aggregates.ts'
 import { lostInLiterals } from '../query/merging/mysql-merge.ts'
 import { type ResolvedQuery, withDependentGroups } from '../query/names.ts'
 import { columnOf, fingerprint, type Node, raw, reference, written } from '../query/tree.ts'
+import { isAggregate } from '../routing/analysis/shape.ts'
 import type { Call, ColumnReference, Expression, Item, Select, Span } from '../sql/syntax/tree.ts'
 import { childrenOf, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { isCorrelated, keepsRowsApart, windowsOf } from './locality.ts'
@@ -15,7 +16,6 @@ import { parameterNode, type Source, spanNode } from './printer.ts'
 import {
   type Binding,
   bindColumn,
-  isAggregateCall,
   isInside,
   partsOf,
   type ResultColumn,
@@ -141,7 +141,7 @@ function createConverter(source: Source, partitions: Partitions) {
     if (hole.kind === 'parameter') return parameterNode(source, hole)
     if (hole.kind === 'call') {
       if (hole.window) return rowValue(spanNode(hole), undefined)
-      if (isAggregateCall(scopes, hole)) return convertAggregate(scopes, hole, convert, slice)
+      if (isAggregate(scopes, hole)) return convertAggregate(scopes, hole, convert, slice)
       const fixed = source.replacements.find(
         ({ start, end }) => start === hole.start && end === hole.end,
       )
@@ -277,14 +277,14 @@ function requireMergeable(
   for (const { expression } of scopes.isPostgres
     ? []
     : [...outputs, ...order, ...(having ? [having] : [])])
-    if (partsOf(expression).some((node) => isAggregateCall(scopes, node)))
+    if (partsOf(expression).some((node) => isAggregate(scopes, node)))
       requireExactGroups(source, scopes, expression)
   return results
 }
 
 /** Beside an aggregate, MySQL's final query has a grouped column as a literal. An ENUM is then a text. */
 function requireExactGroups(source: Source, scopes: Scopes, node: SyntaxNode): void {
-  if (node.kind === 'subquery' || isAggregateCall(scopes, node)) return
+  if (node.kind === 'subquery' || isAggregate(scopes, node)) return
   const children = childrenOf(node)
   const operator = node.kind === 'operation' ? node.operator : ''
   const isText = (part: SyntaxNode): boolean =>

@@ -4,7 +4,7 @@
 
 import type { ReadRoute, ShardAccess } from '../pool/types.ts'
 import { isBeyondMerge, pickTarget } from '../query/merging/gather.ts'
-import { type QueryCatalog, withCatalog } from '../query/query-catalog.ts'
+import { withCatalog } from '../query/query-catalog.ts'
 import { type Node, raw } from '../query/tree.ts'
 import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import type { ParsedStatement, Query, Select } from '../sql/syntax/tree.ts'
@@ -15,17 +15,9 @@ import { byDatabase } from './partitions.ts'
 import { type MergePlan, planMerge, type Step } from './plan.ts'
 import { spanNode } from './printer.ts'
 import { fieldsOf, mergeResult, send } from './result.ts'
-import { resolveScopes, type Scopes } from './scopes.ts'
+import type { Scopes } from './scopes.ts'
 import { type Draft, planBranches, type Run, shapeEdits, splitStep } from './step.ts'
 import { findMatches, pinKeys, stageRows } from './subqueries.ts'
-
-const resolved = new WeakMap<Query, Scopes>()
-
-export function scopesOf(tree: Query, catalog: QueryCatalog, isPostgres: boolean): Scopes {
-  if (resolved.get(tree)?.catalog !== catalog)
-    resolved.set(tree, resolveScopes(tree, catalog, isPostgres))
-  return resolved.get(tree) as Scopes
-}
 
 const starredTables = ({ results }: Scopes): string[] =>
   [...results.values()]
@@ -52,12 +44,7 @@ export function executeMerged(
       const { partitions, steps } =
         route === given
           ? planned
-          : planMerge(
-              tree,
-              values,
-              scopesOf(tree, catalog, isPostgres),
-              byDatabase(router, catalog, route),
-            )
+          : planMerge(tree, values, route.scopes, byDatabase(router, catalog, route))
       // Each step sees only the subqueries that were staged before it.
       const staged = new Set<Query>()
       const replacements: Run['replacements'][number][] = []

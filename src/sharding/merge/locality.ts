@@ -2,6 +2,8 @@
  * Proves that each row of a SELECT, before it is grouped or paged, comes from one partition. The first partitioned relation
  * anchors the row. Every other one, and every subquery, must be tied by equalities to a relation that is already local.
  */
+
+import { isAggregate } from '../routing/analysis/shape.ts'
 import type { Call, Expression, FromItem, Item, Join, Query, Select } from '../sql/syntax/tree.ts'
 import { childrenOf, descendants, joinedItems, type SyntaxNode } from '../sql/syntax/walk.ts'
 import {
@@ -14,7 +16,6 @@ import {
 import {
   bindColumn,
   expressionsOf,
-  isAggregateCall,
   isInside,
   type Relation,
   relationsOf,
@@ -63,8 +64,7 @@ export function keepsRowsApart(
   const results = scopes.results.get(select) ?? []
   const columnsOf = (items: readonly Item[]) =>
     items.map(({ expression }) => scopes.bindings.get(expression))
-  const isGrouped =
-    groups.length > 0 || having || parts.some((node) => isAggregateCall(scopes, node))
+  const isGrouped = groups.length > 0 || having || parts.some((node) => isAggregate(scopes, node))
   if (isGrouped && !locates(partitions, columnsOf(groups), ignoresNulls && groups.length === 1))
     return false
   if (typeof distinct === 'boolean')

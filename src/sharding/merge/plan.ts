@@ -4,6 +4,7 @@
  */
 
 import type { Page } from '../query/merging/split.ts'
+import { isAggregate } from '../routing/analysis/shape.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
 import type { FromItem, Item, Join, Query, Select } from '../sql/syntax/tree.ts'
 import { descendants, joinedItems, type SyntaxNode } from '../sql/syntax/walk.ts'
@@ -12,7 +13,6 @@ import { anchorOf, findInCorrelated, findObstacle, isCorrelated } from './locali
 import { isPartitioned, type Partitioning, type Partitions, tablesIn } from './partitions.ts'
 import {
   bindColumn,
-  isAggregateCall,
   isInside,
   isQuery,
   partsOf,
@@ -152,7 +152,7 @@ const needsOneEvaluation = (partitions: Partitions, node: SyntaxNode): node is Q
 /** In a later step, each shard repeats the final query of a merged subquery. */
 function requireFixedRows(scopes: Scopes, select: Select): void {
   const parts = resultParts(select)
-  const isGrouped = select.groups[0] || parts.some((node) => isAggregateCall(scopes, node))
+  const isGrouped = select.groups[0] || parts.some((node) => isAggregate(scopes, node))
   if (isGrouped && parts.some(isVolatile))
     throw refusal('a random value in a subquery that aggregates', 'Use two queries')
 }
@@ -215,7 +215,7 @@ const hasPlainRows = (scopes: Scopes, select: Select): boolean =>
   !resultParts(select).some(
     (node) =>
       node.kind === 'call' &&
-      (node.window || isAggregateCall(scopes, node) || scopes.catalog.setReturning.has(node.name)),
+      (node.window || isAggregate(scopes, node) || scopes.catalog.setReturning.has(node.name)),
   ) &&
   relationsOf(scopes, select).every(({ table }) => scopes.catalog.primaryKeys.get(table)?.length)
 
@@ -232,7 +232,7 @@ function orderedSource(partitions: Partitions, select: Select): Query | undefine
   if (!body || other || !isPartitioned(partitions, body)) return undefined
   if (!body.order[0] && !(body.kind === 'select' && orderedSource(partitions, body)))
     return undefined
-  const aggregates = resultParts(select).filter((node) => isAggregateCall(scopes, node))
+  const aggregates = resultParts(select).filter((node) => isAggregate(scopes, node))
   if (aggregates.length === 0) return select.order.length === 0 ? body : undefined
   return aggregates.every(
     (node) => node.kind === 'call' && /^(count|sum|avg|min|max)$/.test(node.name),
@@ -268,7 +268,7 @@ function requireStateless(partitions: Partitions, node: SyntaxNode): void {
   )
     throw refusal('WITH RECURSIVE over a sharded table')
   for (const part of node.kind === 'select' ? resultParts(node) : []) {
-    const columns = isAggregateCall(scopes, part)
+    const columns = isAggregate(scopes, part)
       ? partsOf(part).flatMap((inner) => scopes.bindings.get(inner) ?? [])
       : []
     if (columns.length > 0 && columns.every(({ relation }) => !isInside(relation.select, node)))

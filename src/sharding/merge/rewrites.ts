@@ -1,33 +1,20 @@
 /**
  * Rewrites of a query into an equivalent one that can be merged. The new text is parsed and routed again.
+ *
+ *     SELECT id, count(*) OVER () FROM orders
+ *       → SELECT id, (SELECT count(*) FROM orders) FROM orders
  */
 
 import { dialects } from '../database/dialects.ts'
-import { render } from '../sql/syntax/render.ts'
-import type { Item, ParsedStatement, Query, Select, Span } from '../sql/syntax/tree.ts'
+import { isAggregate } from '../routing/analysis/shape.ts'
+import type { SqlRequest } from '../sql/pool/types.ts'
+import type { Item, Query, Select, Span } from '../sql/syntax/tree.ts'
 import { descendants, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { hasVolatile } from '../sql/volatile.ts'
 import { isCorrelated } from './locality.ts'
 import { impliedOrderRefusal, pageOf } from './plan.ts'
-import {
-  type Binding,
-  isAggregateCall,
-  isQuery,
-  partsOf,
-  relationsOf,
-  resultParts,
-  type Scopes,
-} from './scopes.ts'
-
-interface Context {
-  readonly statement: ParsedStatement<Query>
-  readonly values: readonly unknown[]
-  readonly scopes: Scopes
-}
-
-interface Rewrite extends Span {
-  readonly parts: readonly (Span | string)[]
-}
+import { type Binding, isQuery, partsOf, relationsOf, resultParts, type Scopes } from './scopes.ts'
+import { applyRewrites, type Context, expandShorthand, type Rewrite } from './shorthands.ts'
 
 interface ImpliedOrder {
   /** A term has no column if the subquery does not select it. */
@@ -36,21 +23,13 @@ interface ImpliedOrder {
 }
 
 /** Applies one rewrite. Returns `undefined` if none is left. */
-export function rewriteQuery(context: Context): ReturnType<typeof render> | undefined {
-  const { statement, values } = context
-  const rewrite = repeatOrder(context) ?? countInSubquery(context)
-  if (rewrite === undefined) return undefined
-  const { start, end, parts } = rewrite
-  return render(
-    statement,
-    values,
-    [],
-    [{ start: 0, end: start }, ...parts, { start: end, end: statement.text.length }],
-  )
+export function rewriteQuery(context: Context): SqlRequest | undefined {
+  const rewrites = expandShorthand(context) ?? repeatOrder(context) ?? countInSubquery(context)
+  return rewrites && applyRewrites(context, [rewrites].flat())
 }
 
 const isGrouped = (scopes: Scopes, select: Select): boolean =>
-  select.groups.length > 0 || resultParts(select).some((node) => isAggregateCall(scopes, node))
+  select.groups.length > 0 || resultParts(select).some((node) => isAggregate(scopes, node))
 
 const indexOfColumn = ({ results }: Scopes, query: Query, column: Binding | undefined): number =>
   (results.get(query) ?? []).findIndex(

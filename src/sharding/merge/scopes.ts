@@ -1,18 +1,13 @@
 /**
- * Name resolution for the merger: the relation of each column, and the column of a table behind that of a derived table.
+ * The resolver's findings as the merger needs them. The resolver has terms for each use of a common table expression, and the
+ * merger edits the text, so it has one relation for each item of a FROM.
  */
 
 import type { QueryCatalog } from '../query/logical-catalog.ts'
-import type {
-  ColumnReference,
-  Expression,
-  FromItem,
-  Identifier,
-  Item,
-  Query,
-  Select,
-  Span,
-} from '../sql/syntax/tree.ts'
+import type { Analysis } from '../routing/analysis/analyze.ts'
+import type { Term } from '../routing/analysis/model.ts'
+import type { PlacedRelation, Referent } from '../routing/analysis/scope.ts'
+import type { FromItem, Item, Query, Select, Span } from '../sql/syntax/tree.ts'
 import { childrenOf, type SyntaxNode } from '../sql/syntax/walk.ts'
 
 /** A table, derived table or common table expression, as one SELECT names it. */
@@ -59,14 +54,6 @@ export interface Scopes {
   isSame(column: string, other: string): boolean
 }
 
-interface Environment {
-  /** The innermost first. */
-  readonly levels: readonly (readonly Relation[])[]
-  readonly commonTables: NonNullable<Query['with']>['tables']
-  /** The outputs that a column without a table can name. */
-  readonly aliases?: readonly string[]
-}
-
 export const isQuery = (node: SyntaxNode): node is Query =>
   node.kind === 'select' || node.kind === 'set operation' || node.kind === 'values'
 
@@ -85,11 +72,6 @@ export const resultParts = ({ outputs, having, order }: Select): SyntaxNode[] =>
     partsOf(expression),
   )
 
-export const isAggregateCall = ({ catalog }: Scopes, node: SyntaxNode): boolean =>
-  node.kind === 'call' &&
-  !node.window &&
-  (catalog.aggregates.has(node.name) || /^json_(array|object)agg$/.test(node.name))
-
 export function bindColumn(
   { isSame }: Scopes,
   relation: Relation,
@@ -99,161 +81,101 @@ export function bindColumn(
   return column && { ...column, relation }
 }
 
-export function resolveScopes(tree: Query, catalog: QueryCatalog, isPostgres: boolean): Scopes {
-  const scopes: Scopes = {
-    catalog,
-    isPostgres,
-    relations: new Map(),
-    bindings: new Map(),
-    results: new Map(),
-    isSame: (one, other) =>
-      isPostgres ? one === other : one.toLowerCase() === other.toLowerCase(),
-  }
-  visit(scopes, tree, { levels: [], commonTables: [] })
-  return scopes
-}
-
-function visit(scopes: Scopes, node: SyntaxNode, outer: Environment): void {
-  if (node.kind === 'column' || node.kind === 'star') {
-    const binding = lookUp(scopes, node, outer)
-    if (binding) scopes.bindings.set(node, binding)
-    return
-  }
-  let environment = outer
-  const commonTables = (isQuery(node) && node.with?.tables) || []
-  for (const table of commonTables) {
-    visit(scopes, table.body, environment)
-    environment = { ...environment, commonTables: [table, ...environment.commonTables] }
-  }
-  if (node.kind === 'select') visitSelect(scopes, node, { ...environment, aliases: [] })
-  else
-    for (const child of childrenOf(node).slice(commonTables.length))
-      visit(scopes, child, environment)
-  const first = node.kind === 'set operation' && scopes.results.get(node.left)
-  if (first)
-    scopes.results.set(
-      node,
-      first.map(({ name }) => ({ name, binding: undefined })),
-    )
-}
-
-/** A whole row is bound to its relation without a name. */
-function lookUp(
-  scopes: Scopes,
-  { kind, path }: ColumnReference,
-  { levels, aliases }: Environment,
-): Binding | undefined {
-  const name = kind === 'star' ? '' : (path.at(-1) as Identifier).name
-  const table = path.at(kind === 'star' ? -1 : -2)?.name
-  for (const level of table === undefined && name ? levels : []) {
-    const found = level.flatMap((relation) => bindColumn(scopes, relation, name) ?? [])
-    if (found.length === 1) return found[0]
-    // USING merges two columns, or else the database rejects the name.
-    const unclear = found[0]?.relation ?? level.find(({ columns }) => !columns)
-    if (!found[0] && aliases?.some((alias) => scopes.isSame(alias, name))) return undefined
-    if (unclear) return { relation: unclear, name: '', type: found[0]?.type }
-  }
-  const relation = levels.flat().find(({ alias }) => alias && alias === (table ?? name))
-  if (relation === undefined) return undefined
-  return table && name
-    ? (bindColumn(scopes, relation, name) ?? { relation, name })
-    : { relation, name: '' }
-}
-
-function visitSelect(scopes: Scopes, select: Select, outer: Environment): void {
-  const own: Relation[] = []
-  const within = (level: readonly Relation[]) => ({ ...outer, levels: [level, ...outer.levels] })
-  let mergesColumns = false
-
-  function add(item: FromItem, isOptional: boolean): void {
-    if (item.kind === 'join') {
-      const first = own.length
-      add(item.left, isOptional || item.type === 'right' || item.type === 'full')
-      add(item.right, isOptional || item.type === 'left' || item.type === 'full')
-      if (item.on) visit(scopes, item.on.expression, within(own.slice(first)))
-      mergesColumns ||= item.using !== undefined
-      return
-    }
-    if (item.kind === 'derived')
-      visit(
-        scopes,
-        item.source,
-        item.isLateral || item.source.kind !== 'subquery' ? within(own) : outer,
-      )
-    const relation = { item, select, isOptional, ...describe(scopes, item, outer) }
-    scopes.relations.set(item, relation)
-    own.push(relation)
-  }
-
-  for (const item of select.from?.items ?? []) add(item, false)
-  const aliases = select.outputs.map(outputName)
-  const early = new Set<unknown>([...select.outputs, select.where].map((item) => item?.expression))
-  for (const child of expressionsOf(select))
-    visit(scopes, child, { ...within(own), aliases: early.has(child) ? [] : aliases })
-  const lists = select.outputs.flatMap((item, at): (readonly ResultColumn[] | undefined)[] => {
-    const { expression } = item
-    const binding = scopes.bindings.get(expression)
-    if (expression.kind !== 'star') return [[{ name: aliases[at] ?? '', item, binding }]]
-    if (binding) return [visibleColumns(scopes, binding.relation)]
-    return mergesColumns || expression.path[0]
-      ? [undefined]
-      : own.map((one) => visibleColumns(scopes, one))
-  })
-  if (lists.every((list) => list !== undefined)) scopes.results.set(select, lists.flat())
-
-  function outputName({ alias, expression }: Select['outputs'][number]): string {
-    return alias?.name ?? impliedName(expression, scopes.isPostgres)
-  }
-}
-
 /** Those of all clauses but WITH and FROM. */
 export const expressionsOf = (query: Query): SyntaxNode[] =>
   childrenOf(query).filter(
     (child) => !isQuery(child) && !['table', 'derived', 'join'].includes(child.kind),
   )
 
-function impliedName(expression: Expression, isPostgres: boolean): string {
-  if (expression.kind === 'column') return expression.path.at(-1)?.name ?? ''
-  if (!isPostgres) return ''
-  if (expression.kind === 'cast') return impliedName(expression.operand, isPostgres)
-  return expression.kind === 'call' && expression.name !== 'trim' ? expression.name : ''
+const known = new WeakMap<Analysis, Scopes>()
+
+export function scopesOf(analysis: Analysis): Scopes {
+  const scopes = known.get(analysis) ?? createScopes(analysis)
+  known.set(analysis, scopes)
+  return scopes
 }
 
-function visibleColumns({ catalog }: Scopes, relation: Relation): ResultColumn[] | undefined {
-  if (!relation.alias || relation.columns?.some(({ name }) => !name)) return undefined
-  return relation.columns
-    ?.filter(({ name }) => !catalog.invisible.has(`${relation.table}.${name}`))
-    .map((column) => ({ name: column.name, binding: { ...column, relation } }))
-}
-
-function describe(
-  { catalog, results }: Scopes,
-  item: Exclude<FromItem, { kind: 'join' }>,
-  { commonTables }: Environment,
-): Pick<Relation, 'alias' | 'table' | 'body' | 'columns'> {
-  const name = item.kind === 'table' ? item.name.name : ''
-  const alias = item.alias?.name ?? name
-  const common = commonTables.find(
-    (table) => item.kind === 'table' && !item.schema && table.name.name === name,
-  )
-  if (item.kind === 'table' && !common) {
-    const columns = catalog.tables.get(name)
-    const isKnown = columns?.length && item.columnAliases.length === 0
-    return {
-      alias,
-      table: isKnown ? name : '',
-      body: undefined,
-      columns: isKnown ? columns : undefined,
-    }
+function createScopes(analysis: Analysis): Scopes {
+  const { catalog, isPostgres, fold } = analysis.schema
+  const scopes: Scopes = {
+    catalog,
+    isPostgres,
+    relations: new Map(),
+    bindings: new Map(),
+    results: new Map(),
+    isSame: (one, other) => fold(one) === fold(other),
   }
-  const body =
-    item.kind === 'derived' && item.source.kind === 'subquery'
-      ? item.source.query
-      : (common?.body as Query | undefined)
-  const columns = (body && results.get(body))?.map(({ name: own, binding }, at) => ({
-    name: (item.columnAliases[at] ?? common?.columnAliases[at])?.name ?? own,
-    type: binding?.type,
-    source: binding?.relation.select === body && body?.extras.length === 0 ? binding : undefined,
-  }))
-  return { alias, table: '', body, columns }
+  const relations = new Map<FromItem, Relation>()
+
+  function relationOf(placed: PlacedRelation): Relation {
+    const { item, select, isOptional, name: alias = '' } = placed
+    const made = relations.get(item)
+    if (made) return made
+    // A recursive query is not a subquery of itself.
+    const body = placed.body && !isInside(select, placed.body) ? placed.body : undefined
+    const isTable = !placed.isOpen && placed.source?.reference.columnAliases.length === 0
+    const table = (isTable && placed.source?.table) || ''
+    const relation = {
+      item,
+      select,
+      alias,
+      table,
+      body,
+      isOptional,
+      columns: columnsOf({ ...placed, body }),
+    }
+    relations.set(item, relation)
+    return relation
+  }
+
+  function columnsOf({ columns, isOpen, body }: PlacedRelation): Relation['columns'] {
+    const inner = body && resultsOf(body)
+    if (isOpen || (body && !inner)) return undefined
+    return columns.map(({ column, label: name = '' }, at) => {
+      const binding = inner?.[at]?.binding
+      const isPassedOn = binding?.relation.select === body && body?.extras.length === 0
+      return column ?? { name, type: binding?.type, source: isPassedOn ? binding : undefined }
+    })
+  }
+
+  /** A whole row is bound to its relation without a name, and so is a guess. */
+  function bindingOf(referent: Referent | undefined): Binding | undefined {
+    const placed = referent?.relation?.item && analysis.relations.get(referent.relation.item)
+    if (!placed) return undefined
+    const relation = relationOf(placed)
+    const { name = '', isGuess } = referent
+    const column = name ? bindColumn(scopes, relation, name) : undefined
+    return isGuess ? { relation, name: '', type: column?.type } : (column ?? { relation, name })
+  }
+
+  function resultColumn(term: Term): ResultColumn | undefined {
+    const { output: item, origin, label: name = '' } = term
+    const node = item?.expression
+    if (node?.kind !== 'star') {
+      const binding = node?.kind === 'column' ? bindingOf(analysis.referents.get(node)) : undefined
+      return { name, binding, ...(item && { item }) }
+    }
+    const candidates = [analysis.referents.get(node)?.relation, ...analysis.relations.values()]
+    const owner = candidates.find((one) => origin && one?.columns.includes(origin))
+    const placed = owner?.item && analysis.relations.get(owner.item)
+    const relation = placed && relationOf(placed)
+    const column = origin && owner && relation?.columns?.[owner.columns.indexOf(origin)]
+    return relation?.alias && column?.name ? { name, binding: { ...column, relation } } : undefined
+  }
+
+  function resultsOf(query: Query): readonly ResultColumn[] | undefined {
+    const { columns = [], isOpen = true } = analysis.results.get(query) ?? {}
+    if (isOpen || scopes.results.has(query)) return scopes.results.get(query)
+    const results = columns.map((term) => resultColumn(term))
+    if (results.every((column) => column !== undefined)) scopes.results.set(query, results)
+    return scopes.results.get(query)
+  }
+
+  for (const [item, placed] of analysis.relations) scopes.relations.set(item, relationOf(placed))
+  for (const query of analysis.results.keys()) resultsOf(query)
+  for (const [node, referent] of analysis.referents) {
+    const binding = bindingOf(referent)
+    if (binding) scopes.bindings.set(node, binding)
+  }
+  return scopes
 }

@@ -114,8 +114,7 @@ function withOf({ statement, partitions }: Draft, select: Select): Query['with']
       'a subquery to merge that uses a nested WITH',
       'Move the WITH to the start of the statement',
     )
-  const own = top.tables[earlier.length]
-  return own ? { ...top, end: statement.text.lastIndexOf(')', own.name.start) + 1 } : top
+  return { ...top, end: top.tables[earlier.length - 1]?.end ?? top.end }
 }
 
 export function standalone(run: Draft, select: Select): Node {

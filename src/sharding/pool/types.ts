@@ -6,6 +6,7 @@
 import type { Steps } from '../database/shard.ts'
 import type { Router, ShardView } from '../map/router.ts'
 import type { CanonicalKey } from '../map/shard-key.ts'
+import type { Scopes } from '../merge/scopes.ts'
 import type { QueryCatalog } from '../query/logical-catalog.ts'
 import type { Send, SqlClient, SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import type { Edit, TableReference } from '../sql/syntax/tree.ts'
@@ -83,6 +84,7 @@ export interface ReadRoute {
   /** Each reference to a sharded table. */
   readonly tables: ReadonlyMap<TableReference, RoutedTable>
   readonly catalog: QueryCatalog
+  readonly scopes: Scopes
   withCatalog(catalog: QueryCatalog): ReadRoute
   /**
    * Edits that name the physical tables, and hide the rows of buckets that the view does not hold.

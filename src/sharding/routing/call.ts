@@ -15,6 +15,12 @@ export interface BoundStatement {
   readonly request: SqlRequest
   /** What its views and functions may do to the tables that are not sharded. */
   readonly hiddenUse?: 'none' | 'read' | 'write'
+  /** The statement as it was written, if the definitions that replace its views in `plan` serve only to find its keys. */
+  readonly withViews?: {
+    readonly plan: Plan
+    readonly request: SqlRequest
+    readonly obstacle: string
+  }
 }
 
 export interface RoutedCall extends BoundStatement {

@@ -11,7 +11,7 @@ import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { loadedParser, loadParser } from '../sql/syntax/parser.ts'
 import { descendants } from '../sql/syntax/walk.ts'
 import type { RoutedCall } from './call.ts'
-import { checkDefinitions } from './definitions.ts'
+import { resolveDefinitions } from './definitions/views.ts'
 import { withIntegerTypes } from './integer-types.ts'
 import { readRow } from './lookup.ts'
 import { type Plan, planOf } from './plan.ts'
@@ -48,8 +48,7 @@ export async function resolveCall(
     return executeStatement(onPrimaries, parse(part.text)[0] as Plan['statement'], part)
   }
   const call = { access, plan, request, run }
-  if (!plan.unsharded && plan.functions.length === 0) return call
-  return { ...call, hiddenUse: await checkDefinitions(call) }
+  return plan.unsharded || plan.functions.length > 0 ? resolveDefinitions(call) : call
 }
 
 /** Reads the catalog through the session, whose transaction may hold the last free connection. */

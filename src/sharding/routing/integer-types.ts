@@ -4,9 +4,8 @@
  */
 
 import type { TypeCast } from '../database/mariadb-literals.ts'
-import { scopesOf } from '../merge/execute.ts'
 import { fieldsOf } from '../merge/result.ts'
-import { type Binding, isQuery, type Scopes } from '../merge/scopes.ts'
+import { type Binding, isQuery, type Scopes, scopesOf } from '../merge/scopes.ts'
 import type { SqlResult } from '../sql/pool/types.ts'
 import type { Expression, Query } from '../sql/syntax/tree.ts'
 import type { RoutedCall } from './call.ts'
@@ -53,9 +52,11 @@ function typeOfOutput(scopes: Scopes, query: Query, at: number): string | undefi
 const declaredTypes = new WeakMap<Plan, ReadonlyMap<string, Integer>>()
 
 /** By the name of the output, which is all that `typeCast` knows of it. */
-function findDeclared({ statement: { tree }, schema, results }: Plan): Map<string, Integer> {
+function findDeclared(plan: Plan): Map<string, Integer> {
+  const { schema, results } = plan
+  const { tree } = plan.statement
   if (!isQuery(tree) || schema.catalog.retyped.size > 0) return new Map()
-  const scopes = scopesOf(tree, schema.catalog, false)
+  const scopes = scopesOf(plan)
   const outputs = (scopes.results.get(tree) ?? []).map(({ name }, at) => {
     const type = typeOfOutput(scopes, tree, at) ?? ''
     return { name, integer: integers.find(([declared]) => declared.test(type)) }

@@ -5,10 +5,11 @@
  *       → SELECT * FROM orders_1 AS orders WHERE user_id = 7, with table shards, and otherwise unchanged
  */
 
-import { executeMerged, scopesOf } from '../merge/execute.ts'
+import { executeMerged } from '../merge/execute.ts'
 import { byDatabase } from '../merge/partitions.ts'
 import { type MergePlan, planMerge } from '../merge/plan.ts'
 import { rewriteQuery } from '../merge/rewrites.ts'
+import { scopesOf } from '../merge/scopes.ts'
 import type { ReadRoute, ReadTarget, ShardAccess } from '../pool/types.ts'
 import { isBeyondMerge } from '../query/merging/gather.ts'
 import { withCatalog } from '../query/query-catalog.ts'
@@ -69,9 +70,8 @@ function isHarmedByUnion(plan: Plan, names: Names): boolean {
 
 function rewriteForMerge(bound: BoundStatement): BoundStatement {
   const { plan, request } = bound
-  const { catalog, isPostgres } = plan.schema
   const statement = plan.statement as ParsedStatement<Query>
-  const scopes = scopesOf(statement.tree, catalog, isPostgres)
+  const scopes = scopesOf(plan)
   const next = rewriteQuery({ statement, scopes, values: request.values })
   if (next === undefined) return bound
   return rewriteForMerge({
@@ -81,11 +81,10 @@ function rewriteForMerge(bound: BoundStatement): BoundStatement {
 }
 
 function routeMerge({ plan, request }: BoundStatement): MergeRoute {
-  const { router, catalog, isPostgres } = plan.schema
+  const { router, catalog } = plan.schema
   const tree = plan.statement.tree as Query
   const tables = readRoute(plan, request.values)
-  const scopes = scopesOf(tree, catalog, isPostgres)
-  const merge = planMerge(tree, request.values, scopes, byDatabase(router, catalog, tables))
+  const merge = planMerge(tree, request.values, tables.scopes, byDatabase(router, catalog, tables))
   return { kind: 'merge', plan, request, tables, merge }
 }
 
@@ -125,6 +124,7 @@ function readRoute(plan: Plan, values: readonly unknown[]): ReadRoute {
     scope: shardKeysOf(schema, sharded, values) ?? 'all',
     tables: new Map([...all].map(([reference, names]) => [reference, { names }])),
     catalog: schema.catalog,
+    scopes: scopesOf(plan),
     withCatalog: (catalog) => readRoute(planOf(schema.router, catalog, statement), values),
     edits(view, chosen) {
       const names = new Map(all)

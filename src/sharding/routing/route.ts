@@ -16,7 +16,7 @@ import type { BoundStatement } from './call.ts'
 import { type RowRoute, routeLookup } from './lookup.ts'
 import { hasUnion, namesOf, rewritten } from './physical.ts'
 import type { Plan } from './plan.ts'
-import { routeRead, type SelectRoute } from './read.ts'
+import { routeRead, type SelectRoute, type SingleRoute } from './read.ts'
 import { requireNoSequence } from './sequences.ts'
 import { shardKeysOf } from './values.ts'
 import { routeCompound } from './writes/compound.ts'
@@ -56,12 +56,28 @@ export function routeOf(bound: BoundStatement, caller: Caller): Route {
   requireComparableScores(bound)
   if (plan.sharded.length > 0) {
     if (hasSequence) requireNoSequence(plan)
+    if (bound.withViews) return routeWithViews(bound, bound.withViews)
     return isFenced ? routeFenced(bound) : (routeLookup(bound, caller) ?? routeRead(bound))
   }
   if (plan.sources.some(({ kind }) => kind === 'broadcast'))
     return isFenced ? { kind: 'broadcast', request: asWritten(bound) } : routeRead(bound)
   if (isFenced) return routeUnsharded(bound, true)
   return { kind: hasSequence ? 'sequence' : 'tableless', request }
+}
+
+/** The views stay in the statement, so one database must answer it as it is. */
+function routeWithViews(
+  { plan: inlined }: BoundStatement,
+  { plan, request, obstacle }: NonNullable<BoundStatement['withViews']>,
+): SingleRoute {
+  const keys = shardKeysOf(inlined.schema, inlined.sharded, request.values)
+  const isPlain = inlined.targets.size === 0 && inlined.locking.length === 0
+  if (!isPlain || keys === undefined || keys.length > 1)
+    throw unsupportedSql(
+      `${obstacle}, so it can only be in a query of one shard key`,
+      'Add a condition on one shard key, or name its tables in the statement itself',
+    )
+  return { kind: 'read', plan, request, keys, names: namesOf(plan, request.values) }
 }
 
 function requireOneTable({ plan, request: { values } }: BoundStatement): void {

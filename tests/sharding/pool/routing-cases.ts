@@ -198,11 +198,11 @@ export function routedSchemaCases(fixture: PoolFixture): void {
       'SELECT code FROM visits ORDER BY size, code',
       'SELECT * FROM cheap ORDER BY id',
       'SELECT seven() AS n FROM users WHERE id = 2',
-      ['SELECT * FROM nested', /buyers may use users/],
+      'SELECT * FROM nested ORDER BY id',
       ['SELECT order_count()', /order_count may use orders/],
     ])
     await shop.real.a.query('CREATE VIEW recent AS SELECT id FROM orders')
-    await shop.refused('SELECT * FROM recent', /recent may use orders/)
+    await shop.refused('DELETE FROM recent', /recent may use orders/)
     for (const url of isPostgres ? [] : [shop.urls.a, shop.urls.b]) {
       const users = `${new URL(url).pathname.slice(1)}.users`
       expect((await shop.run(shop.pool, `SELECT ${users}.id FROM ${users}`)).count).toBe(8)

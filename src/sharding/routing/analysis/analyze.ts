@@ -4,6 +4,8 @@
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type {
   ColumnReference,
+  CommonTable,
+  DerivedTable,
   Expression,
   FromItem,
   Insert,
@@ -26,18 +28,21 @@ import {
   type Source,
   type Term,
 } from './model.ts'
+import { recursiveTable } from './recursion.ts'
 import {
   columnOf,
   concatenate,
   emptyNamespace,
-  findColumn,
-  findRelation,
   joinNamespaces,
   type NamedRelation,
   type Namespace,
   namespaceOf,
+  outputName,
+  type PlacedRelation,
   project,
   qualifierOf,
+  type Referent,
+  resolveName,
   type Scope,
   scopeIn,
   tableRelation,
@@ -52,6 +57,10 @@ export interface Analysis extends Resolved {
   readonly sources: Source[]
   /** The table that the qualifier of a column names. */
   readonly qualified: Map<ColumnReference, Source>
+  /** What each name refers to. In a common table expression, it is that of the last use. */
+  readonly referents: Map<ColumnReference, Referent>
+  /** The relations of all queries. Those of one query are in the order of its FROM. */
+  readonly relations: Map<FromItem, PlacedRelation>
   readonly results: Map<Query, QueryRelation>
   /** The table that each write changes. */
   readonly targets: Map<Write, Source>
@@ -70,6 +79,8 @@ export function analyze(schema: Schema, tree: Query | Write): Analysis {
     terms: new Map(),
     subqueries: new Map(),
     qualified: new Map(),
+    referents: new Map(),
+    relations: new Map(),
     results: new Map(),
     targets: new Map(),
     uses: 0,
@@ -86,7 +97,7 @@ function visitStatement(
   parent: Region | undefined,
 ): QueryRelation {
   const region = regionIn(parent)
-  const { scope, visitUnused } = declareCommonTables(state, tree, outer)
+  const { scope, visitUnused } = declareCommonTables(state, tree, outer, region)
   let result: QueryRelation = { ...unknownRelation, region }
   if (tree.kind === 'select') result = visitSelect(state, tree, scope, region)
   else if (isWrite(tree)) {
@@ -99,39 +110,56 @@ function visitStatement(
   } else {
     if (tree.kind === 'values')
       for (const { cells } of tree.rows) visitItems(state, cells, scope, region)
-    else for (const side of [tree.left, tree.right]) visitStatement(state, side, scope, region)
+    else {
+      const { columns, isOpen } = visitStatement(state, tree.left, scope, region)
+      visitStatement(state, tree.right, scope, region)
+      result = { columns: columns.map(({ name, label }) => ({ name, label })), isOpen, region }
+    }
     visitTail(state, tree, scopeIn(scope, { ...emptyNamespace, isOpen: true }), region)
   }
-  visitUnused(region)
+  visitUnused()
   if (!isWrite(tree)) state.results.set(tree, result)
   return result
 }
 
 /** A plain one is analyzed at each use, as if it stood there. One that recurses or writes is analyzed once, on its own. */
-function declareCommonTables(state: Analysis, tree: Query | Write, outer: Scope) {
+function declareCommonTables(state: Analysis, tree: Query | Write, outer: Scope, own: Region) {
   const { tables = [], isRecursive } = tree.with ?? {}
   const commonTables = new Map(outer.commonTables)
   const scope = { ...outer, commonTables }
-  const unused = new Set<(region: Region) => Relation>()
-  for (const [at, { name, body, columnAliases }] of tables.entries()) {
-    const visible = isRecursive ? scope : { ...outer, commonTables: new Map(commonTables) }
-    const visit = (region: Region): Relation => {
-      if (!unused.delete(visit) && isWrite(body)) return unknownRelation
-      const relation = visitStatement(state, body, visible, isWrite(body) ? undefined : region)
-      return withAliases(state.schema, relation, columnAliases)
+  const unused = new Set(tables)
+  const uses = new Map<CommonTable, (region: Region) => Relation>()
+
+  function analyzer(table: CommonTable, visible: Scope): (region: Region) => Relation {
+    const { body } = table
+    function visitBody(region: Region | undefined): Relation {
+      unused.delete(table)
+      return visitStatement(state, body, visible, region)
     }
-    const later = tables.slice(at).map((table) => table.name.name)
+    if (isWrite(body)) return () => (unused.has(table) ? visitBody(undefined) : unknownRelation)
+    const later = tables.slice(tables.indexOf(table)).map(({ name }) => name.name)
     const mayRecurse =
       isRecursive &&
       descendants(body).some((node) => node.kind === 'table' && later.includes(node.name.name))
+    return mayRecurse ? recursiveTable(state, body, () => visitBody(own)) : visitBody
+  }
+
+  for (const table of tables) {
+    const { name, body, columnAliases, addedColumns } = table
     const { tables: physical, logicalTables } = state.schema.router.set
     if (physical.has(name.name) && !logicalTables.has(name.name))
       throw unsupportedSql(`WITH hides the physical table ${name.name}`, 'Choose another name')
-    unused.add(visit)
-    commonTables.set(name.name, mayRecurse ? () => unknownRelation : visit)
+    const visible = isRecursive ? scope : { ...outer, commonTables: new Map(commonTables) }
+    const analyzeUse = analyzer(table, visible)
+    commonTables.set(name.name, (region) => {
+      const { columns, isOpen } = withAliases(state.schema, analyzeUse(region), columnAliases)
+      const added = addedColumns.map((column) => ({ name: column.name, label: column.name }))
+      return { columns: [...columns, ...added], isOpen, body: isWrite(body) ? undefined : body }
+    })
+    uses.set(table, analyzeUse)
   }
-  function visitUnused(region: Region): void {
-    for (const visit of [...unused].reverse()) if (unused.has(visit)) visit(region)
+  function visitUnused(): void {
+    for (const table of tables.toReversed()) if (unused.has(table)) uses.get(table)?.(own)
   }
   return { scope, visitUnused }
 }
@@ -140,15 +168,11 @@ function visitExpression(state: Analysis, node: Expression, scope: Scope, region
   if (node.kind === 'subquery') {
     state.subqueries.set(node, visitStatement(state, node.query, scope, region))
   } else if (node.kind === 'column' || node.kind === 'star') {
-    const qualifier = qualifierOf(node)
-    const relation = qualifier[0] && findRelation(state.schema, scope, qualifier)
-    if (relation?.source) state.qualified.set(node, relation.source)
-    if (node.kind === 'star') return
-    const name = state.schema.fold(node.path.at(-1)?.name ?? '')
-    state.terms.set(
-      node,
-      qualifier[0] ? relation && columnOf(relation, name) : findColumn(scope, name),
-    )
+    const referent = resolveName(state.schema, scope, node)
+    if (referent) state.referents.set(node, referent)
+    const source = qualifierOf(node).length > 0 && referent?.relation?.source
+    if (source) state.qualified.set(node, source)
+    if (node.kind === 'column') state.terms.set(node, referent?.term)
   } else {
     for (const child of childrenOf(node)) visitExpression(state, child as Expression, scope, region)
   }
@@ -197,46 +221,70 @@ function visitNamed(
   return {
     ...withAliases(state.schema, common, item.columnAliases),
     name: item.alias?.name ?? name,
+    body: common.body,
   }
 }
 
 interface Position {
+  /** Absent in the FROM of a write. */
+  readonly select?: Select
   readonly outer: Scope
   /** What a lateral table can see. */
   readonly before: Namespace
   readonly region: Region
+  readonly isOptional: boolean
 }
 
-function visitFromItem(state: Analysis, item: FromItem, position: Position): Namespace {
+function visitDerived(state: Analysis, item: DerivedTable, position: Position): NamedRelation {
   const { outer, before, region } = position
-  if (item.kind === 'join') return visitJoin(state, item, position)
-  if (item.kind === 'table') return namespaceOf(visitNamed(state, item, outer, region))
   const { source, alias, columnAliases } = item
   const isLateral = item.isLateral || source.kind !== 'subquery'
   visitExpression(state, source, isLateral ? scopeIn(outer, before) : outer, region)
   const relation = state.subqueries.get(source) ?? unknownRelation
   const name = alias?.name ?? (source.kind === 'call' ? source.name : undefined)
-  return namespaceOf({ ...withAliases(state.schema, relation, columnAliases), name })
+  const body = source.kind === 'subquery' ? source.query : undefined
+  return { ...withAliases(state.schema, relation, columnAliases), name, body }
 }
 
-function visitJoin(state: Analysis, join: Join, { outer, before, region }: Position): Namespace {
+function visitFromItem(state: Analysis, item: FromItem, position: Position): Namespace {
+  if (item.kind === 'join') return visitJoin(state, item, position)
+  const { select, outer, region, isOptional } = position
+  const named =
+    item.kind === 'table'
+      ? visitNamed(state, item, outer, region)
+      : visitDerived(state, item, position)
+  const relation = { ...named, item }
+  if (select) state.relations.set(item, { ...relation, select, isOptional })
+  return namespaceOf(relation)
+}
+
+function visitJoin(state: Analysis, join: Join, position: Position): Namespace {
+  const { outer, before, region } = position
   const matched = join.type === 'inner' ? region : regionIn(region)
-  function side(nullableIn: Join['type']): Region {
-    if (join.type === 'full') return regionIn(region)
-    return join.type === nullableIn ? matched : region
+  function side(nullableIn: Join['type']): Position {
+    if (join.type === 'full') return { ...position, region: regionIn(region), isOptional: true }
+    return join.type === nullableIn ? { ...position, region: matched, isOptional: true } : position
   }
-  const left = visitFromItem(state, join.left, { outer, before, region: side('right') })
-  const next = { outer, before: concatenate(before, left), region: side('left') }
+  const left = visitFromItem(state, join.left, side('right'))
+  const next = { ...side('left'), before: concatenate(before, left) }
   const right = visitFromItem(state, join.right, next)
   const { namespace, pairs } = joinNamespaces(state.schema, join, left, right)
   matched.conditions.push(...pairs.flatMap((pair) => equality(...pair)))
   visitFilter(state, join.on, scopeIn(outer, namespace), matched)
-  return namespace
+  if (!join.named) return namespace
+  const { alias, columnAliases } = join.named
+  const { columns, isOpen } = withAliases(state.schema, namespace, columnAliases)
+  return namespaceOf({ columns, isOpen, name: alias.name })
 }
 
-function visitFrom(state: Analysis, items: readonly FromItem[], outer: Scope, region: Region) {
+function visitFrom(
+  state: Analysis,
+  items: readonly FromItem[],
+  start: Pick<Position, 'select' | 'outer' | 'region'>,
+): Namespace {
   return items.reduce(
-    (before, item) => concatenate(before, visitFromItem(state, item, { outer, before, region })),
+    (before, item) =>
+      concatenate(before, visitFromItem(state, item, { ...start, before, isOptional: false })),
     emptyNamespace,
   )
 }
@@ -245,14 +293,20 @@ function visitSelect(state: Analysis, select: Select, outer: Scope, region: Regi
   const { schema, terms } = state
   // The other clauses are outside of it, because an aggregate evaluates them even without a row.
   const rows = regionIn(region)
-  const scope = scopeIn(outer, visitFrom(state, select.from?.items ?? [], outer, rows))
+  const scope = scopeIn(
+    outer,
+    visitFrom(state, select.from?.items ?? [], { select, outer, region: rows }),
+  )
   visitFilter(state, select.where, scope, rows)
-  visitItems(state, [...select.outputs, ...select.groups], scope, region)
+  visitItems(state, select.outputs, scope, region)
+  const labels = select.outputs.map((output) => outputName(schema, output))
+  const outputs = labels.map((label) => label && schema.fold(label))
+  visitItems(state, select.groups, { ...scope, outputs }, region)
   const aliases = select.outputs.flatMap(({ alias, expression }) => {
     const name = alias && schema.fold(alias.name)
     return name && terms.get(expression) !== (columnOf(scope, name) ?? null) ? [name] : []
   })
-  const late = { ...scope, aliases }
+  const late = { ...scope, outputs, aliases }
   const distinct = typeof select.distinct === 'boolean' ? [] : select.distinct
   visitItems(state, [select.having, ...distinct], late, region)
   visitTail(state, select, late, region)
@@ -290,7 +344,7 @@ function visitUpdateOrDelete(
   const items = write.from?.items ?? []
   const isJoined = items.flatMap(joinedItems).includes(write.table)
   const own = isJoined ? emptyNamespace : namespaceOf(visitTable(state, write.table, region))
-  const scope = scopeIn(outer, concatenate(own, visitFrom(state, items, outer, region)))
+  const scope = scopeIn(outer, concatenate(own, visitFrom(state, items, { outer, region })))
   const table = scope.relations.find(({ source }) => source?.reference === write.table)?.source
   visitFilter(state, write.where, scope, region)
   visitItems(state, [...write.order, write.limit], scope, region)

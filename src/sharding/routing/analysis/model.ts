@@ -2,7 +2,8 @@
  * What a statement says about its rows. Only positive conditions that reject nulls are recorded. A row that cannot satisfy those
  * of its region can therefore be left out without changing the result, also below an outer join or NOT EXISTS.
  */
-import type { Expression, TableReference } from '../../sql/syntax/tree.ts'
+import type { QueryColumn } from '../../query/logical-catalog.ts'
+import type { Expression, Output, TableReference } from '../../sql/syntax/tree.ts'
 
 /** Part of a statement, such as a subquery or the nullable side of a join. Its rows matter only where its parent's do. */
 export interface Region {
@@ -14,10 +15,18 @@ export interface Region {
 export interface Term {
   /** Folded. `undefined` if the database chooses it. */
   readonly name: string | undefined
+  /** The name as a result shows it. */
+  readonly label?: string | undefined
   /** Equality is transitive only within a domain. That of a column which could be a key is its `KeyKind`. */
   readonly domain?: string | undefined
   readonly source?: Source
+  /** For a column of a table, its entry in the catalog. */
+  readonly column?: QueryColumn
+  /** `*` leaves it out. */
+  readonly isInvisible?: boolean
   readonly isNotNull?: boolean
+  /** For a column of a select list, the output that gives it. */
+  readonly output?: Output
   /** The column that a subquery passes on. */
   readonly origin?: Term | undefined
   /** That subquery, if filtering its input would differ from filtering its output, as with LIMIT. */

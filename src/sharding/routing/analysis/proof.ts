@@ -1,6 +1,10 @@
 /**
  * Derives what holds for every row of a region that can affect the result: which columns are equal, and which values they have.
+ *
+ *     SELECT * FROM orders o JOIN items i ON i.order_id = o.id WHERE o.user_id = 7
+ *       `i.order_id` and `o.id` identify one order, so `i.user_id` is 7 too
  */
+import type { ForeignKey } from '../../query/logical-catalog.ts'
 import type { Schema } from '../schema.ts'
 import {
   type Bound,
@@ -22,30 +26,54 @@ export interface Proof {
 export const termsOf = (source: Source, names: readonly string[]): Terms =>
   names.map((name) => columnOf(source, name))
 
+interface Identity {
+  readonly source: Source
+  /** The table of the row, and its columns that the terms equal. */
+  readonly table: string
+  readonly unique: readonly string[]
+  /** Both in one text. */
+  readonly row: string
+  readonly terms: Terms
+  /** Whether the row is that of the source itself. */
+  readonly isOwn: boolean
+}
+
 /**
  * The columns of a source that identify a row with its shard key: the row itself, or its parent by a foreign key. Two sources
  * that identify the same row have the same shard key.
  */
-function identitiesOf({ catalog, shardKey, fold }: Schema, source: Source) {
+export function identitiesOf(schema: Schema, source: Source): Identity[] {
+  const { catalog, fold } = schema
   const identity = (table: string, unique: readonly string[], own: readonly string[]) => ({
     source,
+    table,
+    unique: unique.map(fold),
     row: `${table} ${unique}`,
     terms: termsOf(source, own.map(fold)),
     isOwn: own === unique,
   })
   const primaryKey = catalog.primaryKeys.get(source.table) ?? []
   const found = primaryKey.length > 0 ? [identity(source.table, primaryKey, primaryKey)] : []
-  for (const { table, columns, parent, parentColumns } of catalog.foreignKeys) {
-    // One such as `recipient_id` → `users.id` leads to another key.
-    const keepsKey = parentColumns.every(
-      (name, at) =>
-        shardKey(parent).indexOf(fold(name)) === shardKey(table).indexOf(fold(columns[at] ?? '')),
-    )
-    if (!keepsKey || !shardKey(parent)[0] || !shardKey(table)[0]) continue
+  for (const link of catalog.foreignKeys.filter((key) => keepsShardKey(schema, key))) {
+    const { table, columns, parent, parentColumns } = link
     if (table === source.table) found.push(identity(parent, parentColumns, columns))
     if (parent === source.table) found.push(identity(parent, parentColumns, parentColumns))
   }
   return found
+}
+
+/** One such as `recipient_id` → `users.id` leads to another key. */
+function keepsShardKey({ shardKey, fold }: Schema, link: ForeignKey): boolean {
+  const childKey = shardKey(link.table)
+  const parentKey = shardKey(link.parent)
+  return (
+    childKey.length > 0 &&
+    parentKey.length > 0 &&
+    link.parentColumns.every(
+      (name, at) =>
+        parentKey.indexOf(fold(name)) === childKey.indexOf(fold(link.columns[at] ?? '')),
+    )
+  )
 }
 
 export function prove(schema: Schema, start: Region): Proof {

@@ -1,12 +1,18 @@
 /**
- * Name resolution. A name that could mean several things resolves to nothing, so no proof rests on it.
+ * Name resolution, for the router and the merger. A name that could mean several things resolves to no term, so no proof rests on it.
+ *
+ *     SELECT total FROM (SELECT cents AS total FROM orders) o
+ *       `total` is the term `o.total`, whose origin is the term `orders.cents`
  */
 import type {
   ColumnReference,
   Expression,
+  FromItem,
   Identifier,
   Join,
   Output,
+  Query,
+  Select,
   TableReference,
 } from '../../sql/syntax/tree.ts'
 import { domainOf, isSameLetters, type Schema, tableKind } from '../schema.ts'
@@ -15,6 +21,29 @@ import type { Region, Relation, Source, Term } from './model.ts'
 export interface NamedRelation extends Relation {
   readonly name: string | undefined
   readonly source?: Source
+  /** The table, subquery or function after FROM. */
+  readonly item?: FromItem
+  /** The query of a subquery or common table expression. */
+  readonly body?: Query | undefined
+}
+
+/** A relation in the FROM of a query. */
+export interface PlacedRelation extends NamedRelation {
+  readonly item: FromItem
+  readonly select: Select
+  /** Whether an outer join can fill it with nulls. */
+  readonly isOptional: boolean
+}
+
+/** What a name in an expression refers to. */
+export interface Referent {
+  readonly relation: NamedRelation | undefined
+  /** The column, if a proof may rest on it. */
+  readonly term?: Term | undefined
+  /** The column's name. Absent for a whole row. */
+  readonly name?: string
+  /** Whether the relation is a guess: USING has merged its column with another, or its columns are not known. */
+  readonly isGuess?: boolean
 }
 
 /** What a FROM clause provides. Its own columns are those of `*`. */
@@ -25,8 +54,10 @@ export interface Namespace extends Relation {
 export interface Scope extends Namespace {
   readonly parent: Scope | undefined
   /** Each call analyzes one use. */
-  readonly commonTables: ReadonlyMap<string, (region: Region) => Relation>
-  /** Names that may mean an output instead of a column. */
+  readonly commonTables: ReadonlyMap<string, (region: Region) => Omit<NamedRelation, 'name'>>
+  /** Names that mean an output if this scope has no such column. */
+  readonly outputs?: readonly (string | undefined)[]
+  /** Names that may mean an output even if it has. */
   readonly aliases?: readonly string[]
 }
 
@@ -76,10 +107,35 @@ export function findRelation(
   return findRelation(schema, scope.parent, qualifier)
 }
 
-export function findColumn(scope: Scope | undefined, name: string): Term | undefined {
-  if (scope === undefined || scope.aliases?.includes(name)) return undefined
-  const mayHaveIt = scope.isOpen || scope.columns.some((column) => (column.name ?? name) === name)
-  return mayHaveIt ? columnOf(scope, name) : findColumn(scope.parent, name)
+function findColumn(scope: Scope | undefined, name: string): Referent | undefined {
+  if (scope === undefined) return undefined
+  const owners = scope.relations.filter(({ columns }) => columns.some((one) => one.name === name))
+  if (owners.length > 0) {
+    const term = scope.aliases?.includes(name) ? undefined : columnOf(scope, name)
+    return { relation: owners[0], term, name, isGuess: owners.length > 1 }
+  }
+  if (scope.outputs?.includes(name)) return { relation: undefined }
+  const open = scope.relations.find(({ isOpen }) => isOpen)
+  if (open) return { relation: open, name, isGuess: true }
+  const outer = findColumn(scope.parent, name)
+  // The database may have given this name to a column here.
+  const mayHaveIt = scope.isOpen || scope.columns.some((column) => column.name === undefined)
+  return outer && mayHaveIt ? { ...outer, term: undefined } : outer
+}
+
+export function resolveName(
+  schema: Schema,
+  scope: Scope,
+  node: ColumnReference,
+): Referent | undefined {
+  const qualifier = qualifierOf(node)
+  if (node.kind === 'star')
+    return qualifier.length > 0 ? { relation: findRelation(schema, scope, qualifier) } : undefined
+  const name = schema.fold(node.path.at(-1)?.name ?? '')
+  if (qualifier.length === 0)
+    return findColumn(scope, name) ?? { relation: findRelation(schema, scope, node.path) }
+  const relation = findRelation(schema, scope, qualifier)
+  return { relation, name, term: relation && columnOf(relation, name) }
 }
 
 export function withAliases(
@@ -88,10 +144,12 @@ export function withAliases(
   aliases: readonly Identifier[],
 ): Relation {
   if (aliases.length === 0) return relation
-  const names = aliases.map(({ name }) => fold(name))
-  if (relation.isOpen) return { columns: names.map((name) => ({ name })), isOpen: true }
+  const names = aliases.map(({ name }) => ({ name: fold(name), label: name }))
+  if (relation.isOpen) return { columns: names, isOpen: true }
   const columns = relation.columns.map((origin, at) => ({
-    name: names[at] ?? origin.name,
+    name: origin.name,
+    label: origin.label,
+    ...names[at],
     domain: origin.domain,
     origin,
   }))
@@ -107,9 +165,13 @@ export function joinNamespaces(
 ): { namespace: Namespace; pairs: (readonly [Term | undefined, Term | undefined])[] } {
   const both = concatenate(left, right)
   if (join.using === undefined) return { namespace: both, pairs: [] }
+  const isShared = ({ name, isInvisible }: Term) =>
+    !isInvisible &&
+    name !== undefined &&
+    !(columnOf(right, name) ?? { isInvisible: true }).isInvisible
   const names =
     join.using === 'natural'
-      ? left.columns.flatMap(({ name }) => (name && columnOf(right, name) ? [name] : []))
+      ? left.columns.filter(isShared).map(({ name = '' }) => name)
       : join.using.map(({ name }) => fold(name))
   const pairs = names.map((name) => [columnOf(left, name), columnOf(right, name)] as const)
   const merged = pairs.map(([one, other], at) => {
@@ -117,7 +179,9 @@ export function joinNamespaces(
     return (isPlain && (join.type === 'right' ? other : one)) || { name: names[at] }
   })
   const rest = both.columns.filter(({ name }) => !names.includes(name ?? ''))
-  const isUnknown = join.using === 'natural' && (both.isOpen || rest.some(({ name }) => !name))
+  const isUnknown =
+    join.using === 'natural' &&
+    (both.isOpen || rest.some(({ name, isInvisible }) => !name || isInvisible))
   // Open, because the engines order these columns differently.
   const namespace = { ...both, columns: isUnknown ? [] : [...merged, ...rest], isOpen: true }
   return { namespace, pairs }
@@ -127,7 +191,7 @@ export function tableRelation(
   schema: Schema,
   reference: TableReference,
   region: Region,
-): Required<NamedRelation> {
+): NamedRelation & { readonly source: Source } {
   const table = reference.name.name
   const kind = tableKind(schema, reference)
   const source: Source = { reference, table, kind, region, columns: [] }
@@ -138,14 +202,33 @@ export function tableRelation(
     const name = schema.fold(column.name)
     const isKey = keys.includes(name)
     const isNotNull = isKey || !column.isNullable
-    source.columns.push({ name, domain: domainOf(column, isKey), source, isNotNull })
+    const isInvisible = schema.catalog.invisible.has(`${table}.${column.name}`)
+    const domain = domainOf(column, isKey)
+    source.columns.push({
+      name,
+      label: column.name,
+      domain,
+      source,
+      column,
+      isNotNull,
+      isInvisible,
+    })
   }
-  const isOpen =
-    listed.length === 0 ||
-    listed.some(({ name }) => schema.catalog.invisible.has(`${table}.${name}`))
+  const isOpen = listed.length === 0
   const relation = withAliases(schema, { columns: source.columns, isOpen }, reference.columnAliases)
   return { ...relation, name: reference.alias?.name ?? table, source }
 }
+
+/** The name of an output without an alias, unless the database makes one up. */
+function impliedName(schema: Schema, node: Expression): string | undefined {
+  if (node.kind === 'column') return node.path.at(-1)?.name
+  if (!schema.isPostgres) return undefined
+  if (node.kind === 'cast') return impliedName(schema, node.operand)
+  return node.kind === 'call' && node.name !== 'trim' ? node.name : undefined
+}
+
+export const outputName = (schema: Schema, { alias, expression }: Output): string | undefined =>
+  alias?.name ?? impliedName(schema, expression)
 
 /** The columns of a select list or of RETURNING. */
 export function project(
@@ -154,24 +237,24 @@ export function project(
   scope: Scope,
   barrierOf: (origin: Term | undefined) => Region | undefined,
 ): Relation {
-  const passOn = (origin: Term | undefined, name: string | undefined): Term => ({
-    name: name && schema.fold(name),
-    domain: origin?.domain,
-    origin,
-    barrier: barrierOf(origin),
-  })
   let isOpen = false
-  const columns = outputs.flatMap(({ expression: node, alias }) => {
-    const name = alias ?? (node.kind === 'column' ? node.path.at(-1) : undefined)
-    if (node.kind !== 'star') {
-      // It may be `(row).*`, which has any number of columns.
-      isOpen ||=
-        node.kind === 'operation' && node.operator === 'other' && !name && !node.operands[1]
-      return passOn(terms.get(node), name?.name)
-    }
-    const all = node.path[0] ? (findRelation(schema, scope, node.path) ?? unknownRelation) : scope
+  const columns = outputs.flatMap((output) => {
+    const node = output.expression
+    const passOn = (origin: Term | undefined, label: string | undefined): Term => ({
+      name: label && schema.fold(label),
+      label,
+      domain: origin?.domain,
+      output,
+      origin,
+      barrier: barrierOf(origin),
+    })
+    isOpen ||= node.kind === 'operation' && node.operator === 'fields'
+    if (node.kind !== 'star') return passOn(terms.get(node), outputName(schema, output))
+    const isQualified = node.path.length > 0
+    const all = isQualified ? (findRelation(schema, scope, node.path) ?? unknownRelation) : scope
     isOpen ||= all.isOpen
-    return all.columns.map((origin) => passOn(origin, origin.name))
+    const visible = all.columns.filter(({ isInvisible }) => !isInvisible)
+    return visible.map((origin) => passOn(origin, origin.label ?? origin.name))
   })
   return { columns, isOpen }
 }

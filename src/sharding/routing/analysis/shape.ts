@@ -19,7 +19,7 @@ export function ownCalls(node: SyntaxNode): Call[] {
   return [...(node.kind === 'call' ? [node] : []), ...childrenOf(node).flatMap(ownCalls)]
 }
 
-export const isAggregate = ({ catalog }: Schema, node: SyntaxNode): boolean =>
+export const isAggregate = ({ catalog }: Pick<Schema, 'catalog'>, node: SyntaxNode): boolean =>
   node.kind === 'call' &&
   node.window === undefined &&
   (catalog.aggregates.has(node.name) || /^json_(array|object)agg$/.test(node.name))

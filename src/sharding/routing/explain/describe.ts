@@ -55,9 +55,9 @@ export function describeRoute(
   switch (route.kind) {
     case 'read':
     case 'merge':
-      return describeSelect(route, sorted)
+      return describeSelect(plan, route, sorted)
     case 'row': {
-      const read = describeSelect(route.read, sorted)
+      const read = describeSelect(plan, route.read, sorted)
       const check = step('check-unique', 'Fails if two rows have this primary key.')
       return { ...read, steps: [...read.steps, check] }
     }
@@ -126,13 +126,18 @@ function openReason({ plan, request }: BoundStatement): string {
     .join(', ')}.`
 }
 
-function describeSelect(route: SelectRoute, views: readonly ShardView[]): StatementPlan {
+/** @param resolved has the tables of any views that stay in the route's statement. */
+function describeSelect(
+  resolved: Plan,
+  route: SelectRoute,
+  views: readonly ShardView[],
+): StatementPlan {
   const { plan, request } = route
   const databases = views.map(({ shard }) => shard.name)
   if (route.kind === 'read') {
     const physical = rewritten(plan, request, { names: route.names, values: request.values })
     const steps = [runStep(databases[0] ?? '', physical)]
-    const reason = keysReason(plan, route.keys)
+    const reason = keysReason(resolved, route.keys)
     return { kind: 'read', keys: shownKeys(route.keys), databases, reason, steps }
   }
   const { scope } = route.tables
@@ -141,7 +146,7 @@ function describeSelect(route: SelectRoute, views: readonly ShardView[]): Statem
   try {
     return { kind: 'merge', keys, databases, reason, steps: mergeSteps(route, views) }
   } catch (error) {
-    if (route.fallback && isBeyondMerge(error)) return describeSelect(route.fallback, views)
+    if (route.fallback && isBeyondMerge(error)) return describeSelect(plan, route.fallback, views)
     throw error
   }
 }

@@ -14,23 +14,40 @@ import type { Call, Expression, Identifier, Item } from './tree.ts'
 /** Their first argument is a keyword, which the tree has as a string. */
 const keywordFirst = keywords('timestampadd timestampdiff get_format')
 
-/** @param partition receives the expressions of PARTITION BY. */
-export function readWindow(sql: Reader, partition: Expression[] = []): Expression[] {
+interface Window {
+  /** The named window that it refines. */
+  readonly base: Identifier | undefined
+  readonly partition: readonly Expression[]
+  /** All its expressions. */
+  readonly operands: readonly Expression[]
+}
+
+function readFrame(sql: Reader): Expression[] {
+  const bounds: Expression[] = []
+  if (!sql.takeAny('rows', 'range', 'groups')) return bounds
+  sql.take('between')
+  do {
+    if (sql.take('current', 'row')) continue
+    if (!sql.take('unbounded')) bounds.push(sql.expression(precedence.and))
+    sql.takeAny('preceding', 'following')
+  } while (sql.take('and'))
+  if (sql.take('exclude')) sql.skipAny('current', 'row', 'group', 'ties', 'no', 'others')
+  return bounds
+}
+
+export function readWindow(sql: Reader): Window {
   return sql.parenthesized(() => {
-    if (!sql.atAny('partition', 'order', 'rows', 'range', 'groups', ')')) sql.name()
-    const operands = sql.take('partition', 'by') ? sql.list(() => sql.expression()) : []
-    partition.push(...operands)
-    for (const { expression } of readOrder(sql)) operands.push(expression)
-    if (!sql.takeAny('rows', 'range', 'groups')) return operands
-    sql.take('between')
-    do {
-      if (sql.take('current', 'row')) continue
-      if (!sql.take('unbounded')) operands.push(sql.expression(precedence.and))
-      sql.takeAny('preceding', 'following')
-    } while (sql.take('and'))
-    if (sql.take('exclude')) sql.skipAny('current', 'row', 'group', 'ties', 'no', 'others')
-    return operands
+    const hasBase = !sql.atAny('partition', 'order', 'rows', 'range', 'groups', ')')
+    const base = hasBase ? sql.name() : undefined
+    const partition = sql.take('partition', 'by') ? sql.list(() => sql.expression()) : []
+    const order = readOrder(sql).map(({ expression }) => expression)
+    return { base, partition, operands: [...partition, ...order, ...readFrame(sql)] }
   })
+}
+
+function readOver(sql: Reader): Window | undefined {
+  if (!sql.take('over')) return undefined
+  return sql.at('(') ? readWindow(sql) : { base: sql.name(), partition: [], operands: [] }
 }
 
 function readArguments(sql: Reader, name: string): Item[] {
@@ -80,13 +97,7 @@ export function readCall(sql: Reader, path: readonly Identifier[]): Call {
     sql.isPostgres && sql.take('filter')
       ? sql.parenthesized(() => readClause(sql, 'where'))
       : undefined
-  const partition: Expression[] = []
-  let window: Expression[] | undefined
-  if (sql.take('over')) {
-    window = []
-    if (sql.at('(')) window = readWindow(sql, partition)
-    else sql.name()
-  }
+  const window = readOver(sql)
   const schema = path.at(-2)?.name
   return {
     kind: 'call',
@@ -98,8 +109,9 @@ export function readCall(sql: Reader, path: readonly Identifier[]): Call {
     isDistinct,
     order,
     filter,
-    window,
-    ...(partition[0] && { partition }),
+    window: window?.operands,
+    ...(window && window.partition.length > 0 && { partition: window.partition }),
+    ...(window?.base && { windowName: window.base }),
   }
 }
 

@@ -115,7 +115,8 @@ function readPostfix(sql: Reader, operand: Expression): Expression {
   const operands = [operand]
   if (sql.next().key === '[') {
     while (!sql.take(']')) if (!sql.take(':')) operands.push(sql.expression())
-  } else if (!sql.take('*')) sql.label()
+  } else if (sql.take('*')) return operation('fields', operands)
+  else sql.label()
   return operation('other', operands)
 }
 

@@ -95,13 +95,19 @@ function readDerived(sql: Reader): DerivedTable {
   }
 }
 
+function readNestedJoin(sql: Reader): FromItem {
+  const { start, end, items } = sql.parenthesized(() => readFrom(sql))
+  const join = items.reduce((left, right) => ({ kind: 'join', type: 'inner', left, right }))
+  if (!sql.isPostgres || join.kind !== 'join') return join
+  const alias = readAlias(sql)
+  if (alias === undefined) return join
+  return { ...join, named: { start, end, alias, columnAliases: readColumnAliases(sql) } }
+}
+
 function readFactor(sql: Reader): FromItem {
   if (sql.atAny('lateral', 'current_schema') || sql.at('(', 'values') || atSubquery(sql))
     return readDerived(sql)
-  if (sql.at('('))
-    return sql
-      .parenthesized(() => readFrom(sql))
-      .items.reduce((left, right) => ({ kind: 'join', type: 'inner', left, right }))
+  if (sql.at('(')) return readNestedJoin(sql)
   return sql.peek(sql.peek(1).key === '.' ? 3 : 1).key === '(' ? readDerived(sql) : readTable(sql)
 }
 

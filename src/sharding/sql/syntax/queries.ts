@@ -46,6 +46,20 @@ function readInto(sql: Reader, extras: Extras): void {
     extras.push({ name: 'into', operands: sql.list(() => sql.expression()) })
 }
 
+function readWindows(sql: Reader, extras: Extras): Select['windows'] {
+  const { start } = sql
+  if (!sql.take('window')) return undefined
+  const list = sql.list(() => {
+    const name = sql.name()
+    sql.expect('as')
+    const opening = sql.peek()
+    const { base, operands } = readWindow(sql)
+    extras.push({ name: 'window', operands })
+    return { name, base, start: opening.end, end: sql.peek(-1).start }
+  })
+  return { start, end: sql.end, list }
+}
+
 function readSelect(sql: Reader): Select {
   const { start } = sql
   const extras: Extras = []
@@ -59,12 +73,7 @@ function readSelect(sql: Reader): Select {
   const groups = sql.take('group', 'by') ? sql.list(() => readGroup(sql, extras)) : []
   if (sql.take('with', 'rollup')) extras.push(flag('rollup'))
   const having = readClause(sql, 'having')
-  if (sql.take('window'))
-    sql.list(() => {
-      sql.name()
-      sql.expect('as')
-      extras.push({ name: 'window', operands: readWindow(sql) })
-    })
+  const windows = readWindows(sql, extras)
   return {
     kind: 'select',
     start,
@@ -75,6 +84,7 @@ function readSelect(sql: Reader): Select {
     where,
     groups,
     having,
+    ...(windows && { windows }),
     order: [],
     extras,
   }

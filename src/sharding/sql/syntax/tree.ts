@@ -45,6 +45,7 @@ export interface Operation {
   readonly kind: 'operation'
   /**
    * `in` has the tested value first, then the list or one subquery. `any` is `= ANY`. `comparison` is every other comparison.
+   * `fields` is `(row).*`.
    */
   readonly operator:
     | 'and'
@@ -60,6 +61,7 @@ export interface Operation {
     | 'is not null'
     | 'comparison'
     | 'collate'
+    | 'fields'
     | 'other'
   readonly operands: readonly Expression[]
 }
@@ -78,6 +80,8 @@ export interface Call extends Span {
   readonly window?: readonly Expression[] | undefined
   /** Those of them after PARTITION BY. */
   readonly partition?: readonly Expression[]
+  /** The window of the WINDOW clause that it names, in parentheses or without. */
+  readonly windowName?: Identifier
 }
 
 /** The span includes the parentheses. */
@@ -144,6 +148,11 @@ export interface Join {
   readonly right: FromItem
   readonly on?: Item | undefined
   readonly using?: readonly Identifier[] | 'natural' | undefined
+  /** `(a JOIN b ON …) AS name`, which hides the names of its tables. The span is inside the parentheses. */
+  readonly named?: Span & {
+    readonly alias: Identifier
+    readonly columnAliases: readonly Identifier[]
+  }
 }
 
 export type FromItem = TableReference | DerivedTable | Join
@@ -153,14 +162,25 @@ export interface From extends Span {
   readonly items: readonly FromItem[]
 }
 
+export interface CommonTable extends Span {
+  readonly name: Identifier
+  readonly columnAliases: readonly Identifier[]
+  readonly body: Query | Write
+  /** The columns that SEARCH and CYCLE add. */
+  readonly addedColumns: readonly Identifier[]
+}
+
 /** The span includes the keyword. */
 export interface With extends Span {
   readonly isRecursive: boolean
-  readonly tables: readonly {
-    readonly name: Identifier
-    readonly columnAliases: readonly Identifier[]
-    readonly body: Query | Write
-  }[]
+  readonly tables: readonly CommonTable[]
+}
+
+/** The span is inside the parentheses. */
+export interface NamedWindow extends Span {
+  readonly name: Identifier
+  /** The window that it refines. */
+  readonly base: Identifier | undefined
 }
 
 interface QueryClauses extends Span {
@@ -184,6 +204,8 @@ export interface Select extends QueryClauses {
   readonly where?: Item | undefined
   readonly groups: readonly Item[]
   readonly having?: Item | undefined
+  /** The WINDOW clause, with its keyword. Its expressions are in `extras`. */
+  readonly windows?: Span & { readonly list: readonly NamedWindow[] }
 }
 
 export interface SetOperation extends QueryClauses {

@@ -167,14 +167,39 @@ function readDelete(sql: Reader): UpdateOrDelete {
   return { kind: 'delete', start, table, assignments: [], from, ...readFilter(sql) }
 }
 
+/** @returns the column that the clause adds. */
+function readSearch(sql: Reader): Identifier[] {
+  if (!sql.take('search')) return []
+  sql.takeAny('breadth', 'depth')
+  sql.expect('first', 'by')
+  sql.list(() => sql.name())
+  sql.expect('set')
+  return [sql.name()]
+}
+
+/** @returns the columns that the clause adds. MariaDB's form adds none. */
+function readCycle(sql: Reader): Identifier[] {
+  if (!sql.take('cycle')) return []
+  sql.list(() => sql.name())
+  if (!sql.isPostgres && sql.take('restrict')) return []
+  sql.expect('set')
+  const mark = sql.name()
+  // The grammar allows only constants after TO and DEFAULT.
+  while (!sql.take('using')) sql.skip()
+  return [mark, sql.name()]
+}
+
 function readWith(sql: Reader): With {
   const { start } = sql.next()
   const isRecursive = sql.take('recursive')
   const tables = sql.list(() => {
-    const [name, columnAliases] = [sql.name(), readColumnAliases(sql)]
+    const name = sql.name()
+    const columnAliases = readColumnAliases(sql)
     sql.expect('as')
     sql.skipAny('not', 'materialized')
-    return { name, columnAliases, body: sql.parenthesized(() => sql.queryOrWrite()) }
+    const body = sql.parenthesized(() => sql.queryOrWrite())
+    const addedColumns = [...readSearch(sql), ...readCycle(sql)]
+    return { start: name.start, end: sql.end, name, columnAliases, body, addedColumns }
   })
   return { start, end: sql.end, isRecursive, tables }
 }

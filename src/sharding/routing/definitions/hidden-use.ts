@@ -1,15 +1,15 @@
 /**
- * A view or a user-defined function runs in one database, where it would see only some rows of a sharded table. So its
+ * A user-defined function, or a view that `views.ts` has not replaced, runs in one database, where it would see only some rows of a sharded table. So its
  * definition must not contain the name of one, nor dynamic SQL. It is read for each call, because it can be replaced.
  * A partition counts as a view of its table.
  */
 
-import { partitionsSql } from '../query/catalog-facts.ts'
-import type { QueryCatalog } from '../query/logical-catalog.ts'
-import { unsupportedSql } from '../sql/refusal.ts'
-import { queryPrimaries, type RoutedCall, type TextRow, textRows } from './call.ts'
-import { literalSql } from './schema.ts'
-import { requireCurrentCopy } from './stored-tables.ts'
+import { partitionsSql } from '../../query/catalog-facts.ts'
+import type { QueryCatalog } from '../../query/logical-catalog.ts'
+import { unsupportedSql } from '../../sql/refusal.ts'
+import { queryPrimaries, type RoutedCall, type TextRow, textRows } from '../call.ts'
+import { literalSql } from '../schema.ts'
+import { requireCurrentCopy } from '../stored-tables.ts'
 
 export const definitionsSql: Record<'postgres' | 'mysql', Record<Kind, string>> = {
   postgres: {
