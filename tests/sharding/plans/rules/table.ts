@@ -42,11 +42,15 @@ export function planTable(
   options: PlannerOptions = {},
   call: object = { acrossShards: 'atomic' },
 ): void {
-  describe.each(['postgres', 'mysql'] as const)(`${name} on %s`, async (dialect) => {
-    const explain = await createPlanner(dialect, { tables, ...options })
-    for (const [sql, given, values] of rows) {
+  const rowsOf = (dialect: string) =>
+    rows.flatMap(([sql, given, values]) => {
       const expected = isPerDialect(given) ? given[dialect] : given
-      if (expected === undefined) continue
+      return expected === undefined ? [] : [{ sql, expected, values }]
+    })
+  const dialects = (['postgres', 'mysql'] as const).filter((dialect) => rowsOf(dialect).length > 0)
+  describe.each(dialects)(`${name} on %s`, async (dialect) => {
+    const explain = await createPlanner(dialect, { tables, ...options })
+    for (const { sql, expected, values } of rowsOf(dialect)) {
       it(values ? `${sql} with ${values.map(String)}` : sql, () => {
         const actual = () => aspect(explain(sql, values, call))
         if (!(expected instanceof RegExp)) return expect(actual()).toEqual(expected)
@@ -73,3 +77,32 @@ export function sqlOf(plan): string {
   const own = statements.filter((line) => line[0] === statements[0][0])
   return own.map((line) => line.slice(3)).join('; ')
 }
+
+export const otherShards = /needs rows of \w+ from other shards/
+
+export const prefixed = (prefix: string, rows: Row[]): Row[] =>
+  rows.map(([sql, ...rest]) => [`${prefix} ${sql}`, ...rest])
+
+const stepWords = [
+  [/parts of a subquery/, 'rows'],
+  [/primary keys for the page/, 'page'],
+  [/which an EXISTS holds/, 'matches'],
+  [/any one database/, 'anywhere'],
+  [/one database of its keys/, 'whole'],
+  [/Concatenates/, 'concatenate'],
+  [/Gathers/, 'gather'],
+  [/unmatched/, 'unmatched'],
+  [/aggregates/, 'regroup'],
+  [/duplicates/, 'distinct'],
+  [/sorts/, 'sort'],
+  [/primary key\.$/, 'one row'],
+] as const
+
+/** The steps in a word each, with the numbers of a page. */
+export const methodOf = ({ steps }): string =>
+  steps
+    .flatMap(({ description }) => [
+      ...stepWords.flatMap(([pattern, word]) => (pattern.test(description) ? word : [])),
+      ...(description.match(/(skips|keeps) \d+/g) ?? []),
+    ])
+    .join(', ')
