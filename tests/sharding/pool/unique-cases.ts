@@ -61,6 +61,24 @@ async function createTable(
   return { name, pool, fill, play }
 }
 
+/** Collects the queries that ask the database `b` for unique values. */
+function watchLookups({ real: { b } }: PoolFixture): { text: string; values: unknown[] }[] {
+  const lookups = []
+  function watch(connection) {
+    const { query } = connection
+    if (vi.isMockFunction(query)) return
+    const spy = vi.spyOn(connection, 'query').mockImplementation((sql, ...rest) => {
+      const text = String(sql.text ?? sql.sql ?? sql)
+      if (text.includes('holdfast_kind')) lookups.push({ text, values: sql.values ?? rest[0] })
+      return query.call(connection, sql, ...rest)
+    })
+    onTestFinished(() => spy.mockRestore())
+  }
+  b.on('acquire', watch)
+  onTestFinished(() => void b.off('acquire', watch))
+  return lookups
+}
+
 export function uniqueIndexCases(fixture: PoolFixture): void {
   const { engine } = fixture
   const isPostgres = engine === 'postgres'
@@ -193,6 +211,32 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
     ])
   })
 
+  it.runIf(!isPostgres)(
+    'checks prepared statements, and columns of several collations',
+    async () => {
+      const { pool, fill } = await createTable(
+        fixture,
+        `name varchar(9) COLLATE utf8mb4_general_ci, code varchar(9) CHARACTER SET ascii, n int, day date,
+       label varchar(40) AS (concat(name, '?', code, n, day)) VIRTUAL, UNIQUE (label), UNIQUE (n, day)`,
+      )
+      const add = (org: string, ...values) =>
+        pool.execute(
+          fill(`INSERT INTO @t (id, org, name, code, n, day) VALUES (?, ${org}, ?, ?, ?, ?)`),
+          values,
+        )
+      const duplicate = { code: 'ER_DUP_ENTRY' }
+      await add(':a', 1, '王', 'x1', 1, '2024-01-01')
+      await expect(add(':b', 2, '王', 'X', 11, '2024-01-01')).rejects.toMatchObject(duplicate)
+      await expect(add(':b', 2, '李', 'x', 1, new Date(2024, 0, 1))).rejects.toMatchObject(
+        duplicate,
+      )
+      await add(':b', 2, '李', 'x', 11, '2024-01-01')
+      await expect(
+        pool.execute(fill('UPDATE @t SET name = ? WHERE id = ?'), ['王', 2]),
+      ).rejects.toMatchObject(duplicate)
+    },
+  )
+
   it.runIf(engine === 'mysql')(
     'checks functional indexes on JSON and on large numbers',
     async () => {
@@ -258,6 +302,33 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
     ])
   })
 
+  it('looks each value up in its index', async () => {
+    const indexes = {
+      postgres: ['(lower(email)) WHERE n > 0', '(email, n) NULLS NOT DISTINCT'],
+      mysql: ['((lower(email)))', '((n + 1), (upper(email)))', '(email(6))'],
+      mariadb: ['(email(6))'],
+    }[engine].concat('(n)', '(email)')
+    const { name, pool, fill } = await createTable(
+      fixture,
+      'email varchar(40), n bigint',
+      indexes.map((index, at) => `CREATE UNIQUE INDEX @t_${at} ON @t ${index}`),
+    )
+    const { b } = fixture.real
+    await b.query(
+      fill(`INSERT INTO @t VALUES ${range(3_000).map((n) => `(${n}, :b, '${n}@x', ${n})`)}`),
+    )
+    await b.query(`ANALYZE ${isPostgres ? '' : 'TABLE'} ${name}`)
+    const lookups = watchLookups(fixture)
+    const rows = 'INSERT INTO @t VALUES (-1, :a, ?, ?), (-2, :a, ?, ?)'
+    await fixture.run(pool, fill(rows), ['Ann@example.com', 5_000, 'B', '5001'])
+    const sent = [...lookups]
+    expect(sent.length).toBeGreaterThanOrEqual(indexes.length)
+    for (const { text, values } of sent) {
+      const plan = JSON.stringify(await rowsOf(b, `EXPLAIN ${text}`, values))
+      expect(plan, text).not.toMatch(/Seq Scan|"type":"(ALL|index)"/)
+    }
+  })
+
   it('asks no other database for a generated id, or for a row that leaves an index', async () => {
     const { play } = await createTable(
       fixture,
@@ -267,20 +338,7 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
       { generatedIds: ['@t.id', '@t.token'] },
     )
     await play([['ok', "INSERT INTO @t (id, org, n, email) VALUES (9, :a, 1, 'ann')"]])
-    const { b } = fixture.real
-    const texts: string[] = []
-    const watch = (connection) => {
-      const { query } = connection
-      if (vi.isMockFunction(query)) return
-      const spy = vi.spyOn(connection, 'query').mockImplementation((sql, ...rest) => {
-        texts.push(sql.text ?? sql.sql ?? sql)
-        return query.call(connection, sql, ...rest)
-      })
-      onTestFinished(() => spy.mockRestore())
-    }
-    b.on('acquire', watch)
-    onTestFinished(() => void b.off('acquire', watch))
-    const lookups = () => texts.filter((text) => String(text).includes('holdfast_kind'))
+    const lookups = watchLookups(fixture)
     const add = 'INSERT INTO @t (id, org, token, n) VALUES'
     await play([
       ['ok', `${add} (1, :a, 'aaaa', 1)`],
@@ -288,8 +346,8 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
       ['ok', "UPDATE @t SET token = 'dddd' WHERE org = :a AND id = 1"],
       ['ok', 'UPDATE @t SET n = 0 WHERE org = :a AND id = 9'],
     ])
-    expect(lookups()).toEqual([])
+    expect(lookups).toEqual([])
     await play([['ok', 'UPDATE @t SET n = 1 WHERE org = :a AND id = 9']])
-    expect(lookups()).not.toEqual([])
+    expect(lookups).not.toEqual([])
   })
 }

@@ -98,6 +98,10 @@ function entriesSql(search: Search, entries: readonly Entry[]): Parts {
   const columns = keyColumns(schema, table).map((name) =>
     schema.catalog.tables.get(table)?.find((one) => schema.fold(one.name) === name),
   )
+  // On MySQL the values have their collations.
+  const outputs = entryColumns(search).map(
+    ([name, sql]) => [name, schema.isPostgres ? sql : 'NULL'] as const,
+  )
   const rows = entries.map(({ place, values }) => [
     ...[...place.key, ...place.tableKey].map((part, at) => {
       const [column, literal] = [columns[at], [literalSql(schema, part)]]
@@ -105,11 +109,7 @@ function entriesSql(search: Search, entries: readonly Entry[]): Parts {
     }),
     ...values.map(({ sql }) => sql),
   ])
-  return [
-    '(',
-    ...rowsSql(schema, entries[0]?.place.table ?? table, entryColumns(search), rows),
-    ')',
-  ]
+  return ['(', ...rowsSql(schema, entries[0]?.place.table ?? table, outputs, rows), ')']
 }
 
 const keyNames = ({ plan, use }: Search, side: string): string[] =>

@@ -4,7 +4,7 @@
 
 import type { ShardView } from '../../../map/router.ts'
 import type { CanonicalKey } from '../../../map/shard-key.ts'
-import type { UniqueIndex } from '../../../query/unique-indexes.ts'
+import type { IndexInput, UniqueIndex } from '../../../query/unique-indexes.ts'
 import { render } from '../../../sql/syntax/render.ts'
 import {
   type Parts,
@@ -60,7 +60,7 @@ export async function queryNewest(
 
 /**
  * A query that gives these rows.
- * @param columns the name of each column, and an expression over the table that has its collation.
+ * @param columns the name of each column, and an expression over the table whose collation it gets.
  */
 export function rowsSql(
   { isPostgres, quote }: Schema,
@@ -68,20 +68,11 @@ export function rowsSql(
   columns: readonly (readonly [name: string, like: string])[],
   rows: readonly (readonly Parts[])[],
 ): Parts {
-  if (isPostgres) {
-    const outputs = columns.map(([name, like]) => `${like} AS ${name}`)
-    const tuples = rows.map((cells) => ['(', ...separated(cells, ', '), ')'])
-    return [
-      `SELECT ${outputs} FROM ${quote(table)} WHERE false UNION ALL VALUES `,
-      ...separated(tuples, ', '),
-    ]
-  }
-  const selects = rows.map((cells) => {
-    const outputs = cells.map((cell, at) => [...cell, ` AS ${columns[at]?.[0]}`])
-    return ['SELECT ', ...separated(outputs, ', ')]
-  })
-  // The limit keeps MySQL from merging the query, so that its collations give way as those of columns do.
-  return [...separated(selects, ' UNION ALL '), ` LIMIT ${rows.length}`]
+  const outputs = columns.map(([name, like]) => `${like} AS ${name}`)
+  const empty = `SELECT ${outputs} FROM ${quote(table)} WHERE false UNION ALL `
+  const lists = rows.map((cells) => separated(cells, ', '))
+  if (isPostgres) return [`${empty}VALUES (`, ...separated(lists, '), ('), ')']
+  return [`${empty}SELECT `, ...separated(lists, ' UNION ALL SELECT ')]
 }
 
 /** An output that `evaluatedValue` turns into a literal of the expression's own type. */
@@ -90,18 +81,29 @@ export const literalOutputSql = (isPostgres: boolean, sql: string): string =>
     ? `format('%L::%s', ${sql}, format_type(pg_typeof(${sql}), -1))`
     : `CONCAT(CHARSET(${sql}), ' ', COLLATION(CONCAT(${sql})), ' ', HEX(CONCAT(${sql})))`
 
-function evaluationSql(schema: Schema, index: UniqueIndex, rows: readonly PlacedValues[]): Parts {
-  const { inputs, generated, elements } = index
-  const names = inputs.map(({ name }) => schema.quote(name))
-  let source = rowsSql(
-    schema,
-    rows[0]?.place.table ?? '',
-    [['holdfast_at', '0'], ...names.map((name) => [name, name] as const)],
-    rows.map(({ values }, at) => [
-      [`${at}`],
-      ...inputs.map(({ name }) => values.get(name)?.sql ?? []),
-    ]),
+/** A query that gives the inputs of these rows as if they were stored in the table. */
+function inputsSql(schema: Schema, { inputs }: UniqueIndex, rows: readonly PlacedValues[]): Parts {
+  const { isPostgres, quote } = schema
+  const table = rows[0]?.place.table ?? ''
+  // MySQL refuses to combine two explicit collations, where those of columns give way. As bytes, a text takes its column's.
+  const isBytes = ({ collation }: IndexInput): boolean => !isPostgres && collation !== ''
+  const cells = rows.map(({ values }, at) => [
+    [`${at}`],
+    ...inputs.map((input) => {
+      const sql = values.get(input.name)?.sql ?? []
+      return isBytes(input) ? ['UNHEX(HEX(', ...sql, '))'] : sql
+    }),
+  ])
+  const columns = inputs.map(
+    (input) =>
+      [quote(input.name), isPostgres || isBytes(input) ? quote(input.name) : 'NULL'] as const,
   )
+  return rowsSql(schema, table, [['holdfast_at', '0'], ...columns], cells)
+}
+
+function evaluationSql(schema: Schema, index: UniqueIndex, rows: readonly PlacedValues[]): Parts {
+  const { generated, elements } = index
+  let source = inputsSql(schema, index, rows)
   for (const { column, sql } of generated) {
     const output = [...storedSql(schema, column, [sql]), ` AS ${schema.quote(column.name)}`]
     source = [
