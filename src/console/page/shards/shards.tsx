@@ -26,7 +26,7 @@ export function Shards({ view }: { readonly view: ConsoleView }): JSX.Element {
   return (
     <>
       <Head title="Shards" />
-      <div class="grid">
+      <div class="stack">
         {[...sets].map(([name, [{ part }]]) => (
           <Fragment key={name}>
             <ShardsPanel view={view} {...part} />
