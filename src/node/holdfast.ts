@@ -130,6 +130,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
     databaseSchema: (options.database ?? options.otherwise ?? options.leases)?.schema,
     on: events.on,
     emit: events.emit,
+    closePoolsAtStop: (given) => pools.add(given, given),
     findPart: parts.find,
     hadPart: parts.had,
     part(kind, name, partOptions, create) {

@@ -131,6 +131,11 @@ export interface HoldfastNode extends Running {
    * and functions and class instances by identity. On a singleton node, other options replace the part.
    */
   part<Made extends Part>(kind: string, name: string, options: object, make: () => Made): Made
+  /**
+   * Closes at the stop the pools that the drivers in these options have made from URLs, unless another node still uses them. `part`
+   * does so for its own options.
+   */
+  closePoolsAtStop?(options: object): void
   /** Returns the part of this kind and name if this process has defined it. Use it to resolve a name from stored data. */
   findPart(kind: string, name: string): Part | undefined
   /** Whether a singleton node has or had `part` under this kind and name. */

@@ -4,6 +4,7 @@ import { byHash, readWriteSplit } from '../../src/data/index.ts'
 import { mysql } from '../../src/drivers/mysql/index.ts'
 import { postgres } from '../../src/drivers/postgres/index.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { twoPhaseCommit } from '../../src/transactions/index.ts'
 import { fixture } from './fixture.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
@@ -12,13 +13,14 @@ for (const [engine, driver] of Object.entries({ postgres, mysql })) {
   engineSuiteWith(describe, { controlled: true })(engine, engine, () => {
     const { databases, open } = fixture(engine)
 
-    it('closes shards, movers and replicas when their last node stops', async () => {
+    it('closes shards, movers, replicas and the databases of steps when their last node stops', async () => {
       const { a, b } = await databases(['a', 'b'], 'CREATE TABLE visits (org int PRIMARY KEY)')
-      const [shard, mover, primary, replica] = [b, b, a, a].map(({ url }) => driver(url))
+      const [shard, mover, primary, replica, step] = [b, b, a, a, a].map(({ url }) => driver(url))
       const options = { placement: byHash({ buckets: 2 }), tables: { visits: 'org' } }
       const first = open({ ...options, databases: { a, b: shard }, moverDatabases: { b: mover } })
       const second = open({ ...options, databases: { a, b: shard } })
       const split = readWriteSplit(first.node, 'split', { primary, replicas: [replica] })
+      twoPhaseCommit(first.node, 'commit').step('only', { database: step, run() {} })
       await first.verify()
       await split.position()
 
@@ -28,15 +30,15 @@ for (const [engine, driver] of Object.entries({ postgres, mysql })) {
         const client = database.underlyingClient()
         return client.unwrap ? client.unwrap() : client.pool()
       }
-      const pools = await Promise.all([shard, mover, primary, replica].map(poolOf))
+      const pools = await Promise.all([shard, mover, primary, replica, step].map(poolOf))
       const areOpen = () =>
         Promise.all(pools.map((pool) => pool.query('SELECT 1').then(Boolean, () => false)))
 
       await first.node.stop()
-      expect(await areOpen()).toEqual([true, false, false, false])
+      expect(await areOpen()).toEqual([true, false, false, false, false])
       expect(await second.verify()).toEqual([])
       await second.node.stop()
-      expect(await areOpen()).toEqual([false, false, false, false])
+      expect(await areOpen()).toEqual([false, false, false, false, false])
       expect(await a.ask('SELECT org FROM visits')).toEqual([])
     })
   })

@@ -88,6 +88,7 @@ export class Resources {
     if (this.preparing.some((existing) => existing.database === database)) {
       throw invalidStep('has the database of an earlier step; expected one step for each database')
     }
+    this.node.closePoolsAtStop?.({ database })
     const store = database.branches(this.node.runtime)
     if (store.prepares) this.preparing.push({ database, run, store })
     else if (!allowsLast)
