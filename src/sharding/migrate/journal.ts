@@ -4,6 +4,7 @@
  *   head        the last change that this database has, and its progress in the next
  *   pending N   all of change N, from before it takes effect anywhere until every database has it
  *   log N       its DDL, for databases that are added later
+ *   staged      the `names` of the history that `migrate(sql, { database })` has run here
  *   file …      how many parts of one SQL text have been applied
  */
 import { FormatTooNewError } from '../../errors.ts'
@@ -55,6 +56,7 @@ export interface Head {
 
 interface Records {
   head: Head
+  staged: readonly string[]
   [change: `${'pending' | 'log'} ${number}`]: Change
   [file: `file ${string}`]: number
 }

@@ -4,10 +4,10 @@
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
-import { InvalidArgumentError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { outcomeOf } from '../../errors.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { installGuardIn, warnUnguarded } from '../guard/install.ts'
-import { findMap, getShard, type ShardSet } from '../map/shard-map.ts'
+import { findMap, type ShardSet } from '../map/shard-map.ts'
 import { abortable } from '../reads/abortable.ts'
 import { applySettings, noSettings, type Settings } from '../sql/pool/settings.ts'
 import { unsupportedSql } from '../sql/refusal.ts'
@@ -30,6 +30,7 @@ import { executeData } from './data.ts'
 import { useEach } from './ddl/context.ts'
 import { type Draft, openDraft, openHistory, prepareCommit } from './draft.ts'
 import { settleHistory } from './history/end.ts'
+import { createSchemaIn } from './history/one-database.ts'
 import { isBuilding } from './history/state.ts'
 import { isDataVerb, sendToHistory } from './history/statements.ts'
 import { type Change, readRecord, recordApplied } from './journal.ts'
@@ -47,7 +48,6 @@ import {
   alteredCopies,
   applyInTransaction,
   applyStepByStep,
-  expand,
   isTransactional,
 } from './statements.ts'
 import type { ShardMigrationOptions } from './types.ts'
@@ -275,49 +275,17 @@ export async function withMigrationConnections<Result>(
   })
 }
 
-/** Creates the sharded and broadcast tables in one new database. Their rows come with a resharding. */
-async function createSchemaIn(
-  set: ShardSet,
-  name: string,
-  parts: readonly Part[],
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  if ((await abortable(set, signal, () => findMap(set)))?.map.owners.includes(name))
-    throw new InvalidArgumentError(
-      `the database "${name}" holds buckets, so its schema must change with the others; leave out the option database`,
-    )
-  await withConnections(
-    { ...set, shards: new Map([[name, getShard(set, name)]]) },
-    signal,
-    async (shards) => {
-      const shard = shards[0] as ConnectedShard
-      await requireDefaultQuoting(shards)
-      let hasApplied = false
-      try {
-        for (const { source, parsed } of parts.flatMap(({ statements }) => statements)) {
-          if (parsed?.tree.kind === 'setting') await ask(shard, parsed.text)
-          const expanded = parsed?.tree.kind === 'ddl' ? await expand(set, shard, source) : []
-          for (const { text } of expanded.filter(({ on }) => on !== 'default')) {
-            await ask(shard, text)
-            hasApplied = true
-          }
-        }
-      } catch (cause) {
-        if (!hasApplied && outcomeOf(typedError(cause)) === 'invalid') throw cause
-        throw new OutcomeUnknownError(
-          `"${name}" may have a part of the schema (${errorMessage(cause)}); empty it, and begin again`,
-          { cause },
-        )
-      }
-    },
-  )
-}
-
 /** Throws the client's own error if a database rejects a statement, and nothing was applied. */
 export async function migrate(set: ShardSet, text: string, options: Options = {}): Promise<void> {
   const { id, database, discardUnfinished, signal } = options
   const parts = await abortable(set, signal, () => splitIntoParts(set, text))
-  if (database !== undefined) return createSchemaIn(set, database, parts, signal)
+  if (database !== undefined)
+    return createSchemaIn(
+      set,
+      database,
+      parts.flatMap(({ statements }) => statements),
+      signal,
+    )
   const { high, low } = textHash()(id === undefined ? `text ${text}` : `id ${id}`)
   await abortable(set, signal, () => settleHistory(set, signal))
   await withMigrationConnections(set, options, async (shards) => {

@@ -23,6 +23,7 @@ import {
   withConnections,
   withSpareConnections,
 } from './connections.ts'
+import { dropStagedTables } from './history/leftovers.ts'
 import {
   type Change,
   deletePending,
@@ -302,6 +303,7 @@ export async function settleMigrations(all: ShardSet, names: readonly string[]):
     if (shard.dialect.name === 'sqlite') return 0
     if (!(await isUnlocked(shard))) throw new StoreBusyError('a migration is under way')
   }
+  await dropStagedTables(set)
   const state = await peekJournal(set)
   await recover(set, state)
   return state?.position ?? 0

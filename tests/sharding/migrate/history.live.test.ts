@@ -61,6 +61,20 @@ function historyCases(engine, openEmpty) {
     await expectResult({ shop: grown.shop, tablesWith }, ['b', 'c'])
   })
 
+  it('builds a new database beside one that Holdfast has not migrated', async () => {
+    const { open, real, tablesWith } = await openEmpty()
+    const options = historyOptions()
+    for (const text of oldHistory(engine))
+      for (const part of engine === 'postgres' ? [text] : text.split(';')) await real.a.query(part)
+    const first = open(['a'], undefined, options).node
+    await first.start().then(() => first.stop())
+    const { shop, node } = open(['a', 'b'], undefined, options)
+    for (const text of oldHistory(engine)) await shop.migrate(text, { database: 'b' })
+    await node.start()
+    expect(await shop.resharding.run({ databases: ['a', 'b'] })).toEqual({ status: 'committed' })
+    await expectResult({ shop, tablesWith }, ['b'])
+  })
+
   const users = 'CREATE TABLE users (id int PRIMARY KEY, friend int)'
   const eight = `INSERT INTO users (id) VALUES ${range(8).map((id) => `(${id})`)}`
   const onlyUsers = { tables: { users: 'id' }, broadcast: [] }

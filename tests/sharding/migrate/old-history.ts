@@ -2,7 +2,7 @@
 
 export const historyOptions = (tableShards?: object) => ({
   tables: {
-    teams: 'id',
+    teams: { key: 'id', ...(tableShards && { tableShards }) },
     events: { key: 'team_id', ...(tableShards && { tableShards }) },
     tasks: 'team_id',
   },
@@ -33,13 +33,17 @@ export function oldHistory(engine: string): string[] {
     DROP TABLE firsts;
     CREATE VIEW account_names AS SELECT name FROM accounts`,
     // The names and the keys of today.
-    `ALTER TABLE companies RENAME TO teams;
-    ALTER TABLE events DROP COLUMN team_id;
-    ALTER TABLE events RENAME COLUMN company TO team_id;
+    `ALTER TABLE events RENAME TO visits;
+    ALTER TABLE visits DROP COLUMN team_id;
+    ALTER TABLE visits RENAME COLUMN company TO team_id;
+    ALTER TABLE visits ADD CONSTRAINT of_team FOREIGN KEY (team_id) REFERENCES companies (id) ON DELETE CASCADE;
+    CREATE INDEX by_name ON companies (name);
+    ALTER TABLE visits RENAME TO events;
+    ALTER TABLE companies RENAME TO teams;
+    DROP INDEX by_name ${isPostgres ? '' : 'ON teams'};
     ALTER TABLE tasks ADD team_id int;
     UPDATE tasks SET team_id = (SELECT max(id) FROM teams WHERE owner_id = tasks.account_id);
-    ALTER TABLE teams ${dropKey} of_owner;
-    ALTER TABLE events ADD CONSTRAINT of_team FOREIGN KEY (team_id) REFERENCES teams (id) ON DELETE CASCADE`,
+    ALTER TABLE teams ${dropKey} of_owner`,
     `ALTER TABLE tasks ADD uid ${uuid};
     UPDATE tasks SET uid = ${newUuid};
     ALTER TABLE tasks DROP COLUMN id, ADD PRIMARY KEY (uid);
@@ -51,12 +55,13 @@ export function oldHistory(engine: string): string[] {
     UPDATE teams SET plan_id = (SELECT id FROM plans)`,
     isPostgres
       ? `DO $$ DECLARE name text; BEGIN
-          FOREACH name IN ARRAY ARRAY['teams', 'accounts'] LOOP EXECUTE format('ALTER TABLE %I ADD note text', name); END LOOP;
+          FOREACH name IN ARRAY ARRAY['tasks', 'accounts'] LOOP EXECUTE format('ALTER TABLE %I ADD note text', name); END LOOP;
           INSERT INTO plans VALUES (gen_random_uuid(), 'paid');
         END $$;
+        ALTER TABLE teams ADD note text;
         DO $$ BEGIN UPDATE teams SET note = (SELECT count(*) FROM events); END $$;
         SELECT setval('accounts_id_seq', 100);
-        ANALYZE teams`
+        ANALYZE tasks`
       : `ALTER TABLE teams ADD note text;
         INSERT INTO plans VALUES (uuid(), 'paid');
         UPDATE teams, (SELECT count(*) AS total FROM events) counted SET note = total`,

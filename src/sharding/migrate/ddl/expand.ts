@@ -6,6 +6,7 @@ import { logicalName, physicalName } from '../names.ts'
 import {
   type DdlContext,
   edited,
+  firstTableEdits,
   mentionedTables,
   type NamedTable,
   type PhysicalDdl,
@@ -130,6 +131,8 @@ function expandView(
     const text = `DROP VIEW IF EXISTS ${sql.text.slice(sql.start, sql.tokens.at(-1)?.end)}`
     return [...asWritten(sql, 'default'), { on: 'others', text }]
   }
+  if (context.isHistory)
+    return [{ on: 'default', text: edited(sql, firstTableEdits(context, sql.tokens)) }]
   const tables = mentionedTables(context, sql)
   const partial = tables.find((name) => isMaterialized || context.definition.tableShards.has(name))
   if (partial) throw unsupportedSql(`A view would have only some rows of ${partial}`, useEach)

@@ -2,43 +2,25 @@
  * Ends the history: checks the schema that it has left, moves its rows to their shards, and drops the tables that only the default
  * database keeps. The journal has these steps, so a database that is added later ends with the same schema.
  */
-import { ConfigurationError, outcomeOf } from '../../../errors.ts'
+import { ConfigurationError } from '../../../errors.ts'
 import { readCatalog, readKeyKinds } from '../../database/catalog.ts'
 import type { Shard } from '../../database/shard.ts'
 import { findMap, type ShardSet } from '../../map/shard-map.ts'
-import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import type { ForeignKey } from '../../resharding/schema/engine.ts'
 import { columnList, engines, unquote } from '../../resharding/schema/schema.ts'
 import { completeCopies } from '../broadcast.ts'
-import {
-  ask,
-  sortedShards,
-  typedError,
-  withConnections,
-  withSpareConnections,
-} from '../connections.ts'
+import { sortedShards, typedError, withConnections, withSpareConnections } from '../connections.ts'
 import { requireLocalReference, tableAt } from '../ddl/context.ts'
 import { type Draft, openDraft, openHistory, prepareCommit } from '../draft.ts'
-import type { History, Step } from '../journal.ts'
+import type { History } from '../journal.ts'
 import { logicalName } from '../names.ts'
 import { ensureJournal, exclusively, forgetPending, peekJournal, recover } from '../recovery.ts'
 import { existingTables, readDdlContext } from '../schema.ts'
-import { withStepSettings } from '../settings.ts'
+import { dropLeftovers, dropStagedTables, usesShardedTable, warnOfLeftovers } from './leftovers.ts'
 import { placeSeeds } from './seeds.ts'
-import {
-  firstTable,
-  hasRows,
-  isShared,
-  peekHistory,
-  type Relation,
-  readRelations,
-  wordsIn,
-} from './state.ts'
+import { firstTable, hasRows, peekHistory, type Relation, readRelations, wordsIn } from './state.ts'
 
 const inAnotherMigration = 'change that in another migration, which still runs as in one database'
-
-const usesShardedTable = (set: ShardSet, { definition }: Relation): boolean =>
-  wordsIn(definition).some((word) => set.tables.has(word))
 
 /** Only with the table keys in the foreign key are both rows in table shards of the same number. */
 function staysInTableShard(set: ShardSet, key: ForeignKey, child: string, parent: string): boolean {
@@ -93,10 +75,13 @@ async function distribute(draft: Draft, history: History): Promise<void> {
     throw new ConfigurationError(
       `the migrations have created ${own[0]?.name} in "${history.home}"; expected that as defaultDatabase`,
     )
-  const partial = own.find((one) => one.kind === 'MATERIALIZED VIEW' && usesShardedTable(set, one))
-  if (partial && members.length > 1)
+  const isPartial = (view: Relation): boolean =>
+    wordsIn(view.definition).some((word) => set.tables.has(word) && !set.logicalTables.has(word)) ||
+    (view.kind === 'MATERIALIZED VIEW' && members.length > 1 && usesShardedTable(set, view))
+  const partial = own.find(isPartial)
+  if (partial)
     throw new ConfigurationError(
-      `the materialized view ${partial.name} would have only the rows of one shard; ${inAnotherMigration}`,
+      `the view ${partial.name} would have only the rows of one shard; ${inAnotherMigration}`,
     )
   await requireLocalReferences(draft)
   await requireSameColumns(draft)
@@ -110,49 +95,14 @@ async function distribute(draft: Draft, history: History): Promise<void> {
   await placeSeeds(draft, tables)
 }
 
-/** Without CASCADE, which would also drop a policy or a foreign key of a sharded table. What such an object needs stays. */
-const postgresDropBlock = (shard: Shard, relations: readonly Relation[]): string => `
-  DECLARE names text[] := ARRAY[${relations.map(({ name }) => textLiteral(shard.dialect, name))}]; found record; has_dropped boolean := true;
-  BEGIN
-    FOR found IN SELECT conrelid::regclass AS id, conname FROM pg_constraint JOIN pg_class c ON c.oid = conrelid
-      WHERE contype = 'f' AND conparentid = 0 AND relname = ANY (names) AND pg_table_is_visible(c.oid)
-    LOOP EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', found.id, found.conname); END LOOP;
-    WHILE has_dropped LOOP
-      has_dropped := false;
-      FOR found IN SELECT relname, CASE relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'TABLE' END AS kind
-        FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'm') AND relname = ANY (names) AND pg_table_is_visible(oid)
-      LOOP BEGIN
-        EXECUTE format('DROP %s IF EXISTS %I', found.kind, found.relname); has_dropped := true;
-      EXCEPTION WHEN dependent_objects_still_exist THEN NULL; END; END LOOP;
-    END LOOP;
-  END`
-
 /** Its statements are safe to repeat, so MySQL may commit them before the journal has them. */
-async function dropLeftovers(draft: Draft, history: History): Promise<void> {
+async function dropInOthers(draft: Draft, { home: name, names }: History): Promise<void> {
   const { set, members, map } = draft
-  const home = members.find(({ name }) => name === history.home) ?? draft.home
+  const home = members.find((shard) => shard.name === name) ?? draft.home
   const others = members.filter((shard) => shard !== home)
-  const kept = new Set(map?.tables.map(([name]) => name))
-  for (const shard of others)
-    for (const { name, kind } of await readRelations(shard))
-      if (kind === 'TABLE' && history.names.includes(name) && (await hasRows(shard, name)))
-        kept.add(name)
-  const leftovers = (await readRelations(home)).filter(
-    (one) =>
-      history.names.includes(one.name) &&
-      !(kept.has(one.name) || isShared(set, one.name) || usesShardedTable(set, one)),
-  )
-  const steps: Step[] =
-    home.dialect.name === 'postgres'
-      ? [{ text: `DO ${textLiteral(home.dialect, postgresDropBlock(home, leftovers))}` }]
-      : leftovers.map(({ kind, name }) => ({
-          text: `DROP ${kind} IF EXISTS ${home.dialect.quote(name)}`,
-          settings: [['foreign_key_checks', '0']],
-        }))
-  for (const step of leftovers.length > 0 ? steps : []) {
-    for (const shard of others) await withStepSettings(shard, step, () => ask(shard, step.text))
+  const unlisted = names.filter((one) => !map?.tables.some(([table]) => table === one))
+  for (const step of await dropLeftovers(set, unlisted, home, others))
     draft.steps.push({ ...step, except: home.name })
-  }
   draft.history = undefined
 }
 
@@ -180,12 +130,8 @@ async function end(set: ShardSet, signal?: AbortSignal): Promise<void> {
   const state = await peekJournal(set)
   if (state?.unfinished?.isAtomic) await recover(set, state, signal)
   await change(set, signal, (draft) => openHistory(draft) !== undefined, distribute)
-  await change(set, signal, (draft) => openHistory(draft) === undefined, dropLeftovers).catch(
-    (error: unknown) => {
-      // The application's role may lack the privilege.
-      if (outcomeOf(error) !== 'invalid') throw error
-      set.node.observer.event('shardTablesLeft', { name: set.name, error })
-    },
+  await change(set, signal, (draft) => openHistory(draft) === undefined, dropInOthers).catch(
+    (error: unknown) => warnOfLeftovers(set, error),
   )
 }
 
@@ -215,6 +161,7 @@ async function hasRowsElsewhere(set: ShardSet, { home }: History): Promise<boole
 
 /** For a migration. The history is also over once the user has loaded rows into the other databases. */
 export async function settleHistory(set: ShardSet, signal?: AbortSignal): Promise<void> {
+  await dropStagedTables(set)
   const history = await peekHistory(set)
   if (
     history &&

@@ -48,7 +48,7 @@ export const hasRows = async (shard: Shard, table: string): Promise<boolean> =>
   (await ask(shard, `SELECT 1 FROM ${shard.dialect.quote(table)} LIMIT 1`)).length > 0
 
 /** A database without Holdfast's tables has no journal. */
-const withoutTable = (error: unknown): undefined => {
+export const withoutTable = (error: unknown): undefined => {
   if (outcomeOf(error) !== 'invalid') throw error
 }
 

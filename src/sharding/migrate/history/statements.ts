@@ -20,6 +20,7 @@ import { expandDdl } from '../ddl/expand.ts'
 import type { Draft } from '../draft.ts'
 import type { History, Step } from '../journal.ts'
 import { readDdlContext } from '../schema.ts'
+import { expandRename } from './renames.ts'
 import { isShared, readRelations, wordsIn } from './state.ts'
 
 const schemaVerbs = keywords('create alter drop comment grant revoke execute')
@@ -84,9 +85,12 @@ async function expandBlock(
   return { isData, expanded: [{ on: 'default', text: edited(sql, [edit]) }] }
 }
 
+/** The part of a draft that the history needs. It updates `history`. */
+export type HistoryDraft = Pick<Draft, 'set' | 'home' | 'members' | 'settings' | 'history'>
+
 /** DO blocks and CREATE TABLE AS can write rows. Only those of the first database count. */
 function emptyingSql(
-  { set, home: { dialect } }: Draft,
+  { set, home: { dialect } }: HistoryDraft,
   { names }: History,
   table: string | undefined,
 ): string {
@@ -104,7 +108,7 @@ function emptyingSql(
  * databases, or have rows there, so the statement follows the usual rules.
  */
 export async function planInHistory(
-  draft: Draft,
+  draft: HistoryDraft,
   history: History,
   ddl: TokenizedStatement,
 ): Promise<Step[] | undefined> {
@@ -115,8 +119,11 @@ export async function planInHistory(
   const isBlock = sql.at('do')
   const { expanded, isData } = isBlock
     ? await expandBlock(context, sql, words)
-    : { expanded: expandDdl(context, sql), isData: false }
-  if (isData) return expanded.map(({ text }) => ({ text, settings, only: home.name }))
+    : {
+        expanded: (await expandRename(context, home, ddl)) ?? expandDdl(context, sql),
+        isData: false,
+      }
+  if (isData) return expanded.map(({ text }) => ({ text, settings, only: history.home }))
 
   const { table } = expanded[0] ?? {}
   const named = table === undefined ? words : [...words, table]
@@ -136,7 +143,7 @@ export async function planInHistory(
 
   const added = words.filter((word) => !existing.has(word) && !isShared(set, word))
   draft.history = { ...history, names: [...new Set([...created, ...added])] }
-  const isNeeded = named.some((name) => isShared(set, name))
+  const isNeeded = isShared(set, table ?? '') || words.some((word) => set.logicalTables.has(word))
   const steps = expanded
     .filter(({ on }) => on !== 'others' || !expanded.some((one) => one.on === 'default'))
     .map(
@@ -145,7 +152,7 @@ export async function planInHistory(
         table,
         index,
         settings,
-        except: on === 'others' ? home.name : undefined,
+        except: on === 'others' ? history.home : undefined,
         isOptional: (on === 'default' && !isNeeded) || undefined,
       }),
     )
@@ -157,5 +164,5 @@ export async function planInHistory(
       ddl.tokens.some(({ key }) => key === 'select' || key === 'values')
   if (!mayWrite) return steps
   const text = emptyingSql(draft, draft.history, isBlock ? undefined : table)
-  return [...steps, { text, except: home.name, isOptional: true }]
+  return [...steps, { text, except: history.home, isOptional: true }]
 }
