@@ -15,8 +15,7 @@ import {
 import { advanceSequences } from '../resharding/auxiliary/sequences.ts'
 import { openMoverShard } from '../resharding/mover-shards.ts'
 import { readSide, type Side } from '../resharding/schema/schema.ts'
-import { requireHarmlessDrift } from './drift.ts'
-import { isSameName, readReferences } from './foreign-keys.ts'
+import { isSameName, readReferences } from './references.ts'
 import { findSource, type Holder, hopsMax, replicate, unstableSourceError } from './replication.ts'
 import {
   formatShape,
@@ -26,6 +25,7 @@ import {
   type TableCopy,
   withSettings,
 } from './rows.ts'
+import { readSnapshot, reportDrift, requireSafeCopy, type Snapshot } from './snapshot.ts'
 import { type BroadcastState, lockState, readState, writeState } from './state.ts'
 import { writeCopies } from './write-copies.ts'
 
@@ -91,6 +91,24 @@ export async function requireCopiesInDefault(
   }
 }
 
+/** Call it before a change of the members or tables, whose snapshot undoes writes that bypassed Holdfast. @throws {ConfigurationError} */
+export async function requireHarmlessDrift(set: ShardSet): Promise<void> {
+  const source = set.broadcast.length > 0 ? (await findSource(set))?.shard : undefined
+  const latest = await source?.read(withSettings(source, readSnapshot(set, source)))
+  if (source === undefined || latest === undefined) return
+  function* compare(target: Shard, { state, copies }: Snapshot): Steps<void> {
+    const own = yield* readSnapshot(set, target)
+    for (const present of own?.state.version === state.version ? own.copies : []) {
+      const wanted = copies.find(({ table }) => table === present.table)
+      if (wanted === undefined || hasSameRows(present, wanted)) continue
+      yield* requireSafeCopy(set, target, { state }, present, wanted)
+      reportDrift(set, target, present.table, state.source)
+    }
+  }
+  for (const target of latest.state.members.map((name) => getShard(set, name)))
+    if (target !== source) await target.read(withSettings(target, compare(target, latest)))
+}
+
 /** @throws {ConfigurationError} */
 export async function requireSameShapes(set: ShardSet, shards: readonly Shard[]): Promise<void> {
   for (const table of set.broadcast) {
@@ -136,6 +154,7 @@ async function adoptTables(set: ShardSet, source: Holder): Promise<boolean> {
   const members = state.members.map((name) => getShard(set, name))
   await requireSameShapes(set, members)
   if (state.tables.length > 0) await requireHarmlessDrift(set)
+  await replicate(set, shard)
   const copies: TableCopy[] = []
   for (const table of added) {
     const copy = await findAgreedCopy(set, members, table)
@@ -186,10 +205,10 @@ export async function setMembers(
     if (holder === undefined) return undefined
     const { shard } = holder
     const source = members.includes(shard.name) ? shard.name : (members[0] ?? '')
-    if (source !== shard.name && attempt === 0) {
-      await replicate(set, shard)
+    // A copy that skips a version would miss its events.
+    await replicate(set, shard, undefined, members)
+    if (source !== shard.name && attempt === 0)
       await prepareSource(await readSuccessor(set, source))
-    }
     await proveOwnership()
     // A resharding has completed all migrations, and a new member may have no journal.
     if (await changeState(holder, { members, source, migration: undefined })) return shard

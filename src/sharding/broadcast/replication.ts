@@ -3,84 +3,149 @@
  * at any time: a database takes only a version that is newer than its own.
  */
 
-import { StoreBusyError, UnavailableError } from '../../errors.ts'
-import { findColumns } from '../database/catalog.ts'
+import { errorMessage } from '../../errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../errors.ts'
+import { notAShardError } from '../database/ownership.ts'
 import type { Shard, Steps } from '../database/shard.ts'
+import { installGuardIn, warnUnguarded } from '../guard/install.ts'
 import { getShard, openMap, ownerShards, type ShardSet } from '../map/shard-map.ts'
-import { readPosition } from '../migrate/journal.ts'
 import { abortable } from '../reads/abortable.ts'
-import { type ReadOptions, readCopy, type TableCopy, withSettings } from './rows.ts'
-import { type BroadcastState, lockState, readState, writeState } from './state.ts'
-import { writeCopies } from './write-copies.ts'
-
-export interface Snapshot {
-  readonly state: BroadcastState
-  readonly copies: readonly TableCopy[]
-  /** Gets each table of a database that has the previous version, before it is written. */
-  readonly inspect?: (target: Shard, present: TableCopy, wanted: TableCopy) => Steps<void>
-}
+import { broadcastKey, findRowLog, readEvents } from '../row-log/log.ts'
+import { toActions } from './recording/events.ts'
+import { cachedRecorder, readRecorder } from './recording/recorder.ts'
+import { eventWork, type LoggedVersion, openCopy } from './replay/copy.ts'
+import { rewritesOfActions } from './rewrites.ts'
+import { withSettings } from './rows.ts'
+import { applySnapshot, readSnapshot } from './snapshot.ts'
+import { readState, type StoredState } from './state.ts'
 
 export interface Holder {
   readonly shard: Shard
-  readonly state: BroadcastState
+  readonly state: StoredState
 }
 
 export const hopsMax = 20
 
-/** A table that has been dropped need not be named any more. */
-export function* readCopies(
-  { broadcast }: ShardSet,
+/** Returns `undefined` unless the log has all events of this version. */
+export function* readLoggedVersion(
+  source: Shard,
+  state: StoredState,
+): Steps<LoggedVersion | undefined> {
+  if (state.log === undefined || !(yield* findRowLog(source))) return undefined
+  const events = yield* readEvents(source, broadcastKey, { where: `version = ${state.version}` })
+  if (events.length !== state.log.count) return undefined
+  return { state, actions: toActions(source.dialect, events) }
+}
+
+/** The catalogs for which an installation has been tried, so that one that fails is reported once. */
+const tried = new WeakMap<Shard, string>()
+
+/** Reads the catalog of a database again, and renews its triggers if DDL has made them stale. */
+export async function refreshRecorder(
+  set: ShardSet,
   shard: Shard,
-  { tables }: BroadcastState,
-  options: ReadOptions = {},
-): Steps<TableCopy[]> {
-  const copies: TableCopy[] = []
-  for (const table of tables) {
-    if (broadcast.includes(table) || (yield* findColumns(shard, table)).length > 0)
-      copies.push(yield* readCopy(shard, table, options))
-  }
-  return copies
-}
-
-export function* readSnapshot(set: ShardSet, shard: Shard): Steps<Snapshot | undefined> {
-  const state = yield* readState(shard)
-  return state && { state, copies: yield* readCopies(set, shard, state) }
-}
-
-export const missingMigrationError = (database: string): Error =>
-  new StoreBusyError(
-    `"${database}" lacks an interrupted migration that changes broadcast tables; run the migrations again`,
+  tables: readonly string[],
+  signal?: AbortSignal,
+): Promise<void> {
+  const { canRecord, fingerprint } = await shard.read(readRecorder(set, shard, tables), signal)
+  if (canRecord || set.guard === false || tried.get(shard) === fingerprint) return
+  const { map } = await abortable(set, signal, () => openMap(set))
+  await installGuardIn(set, map, shard, signal).then(
+    () => tried.set(shard, fingerprint),
+    (error: unknown) =>
+      warnUnguarded(set, shard, errorMessage(error), 'the next broadcast tries again'),
   )
+  await shard.read(readRecorder(set, shard, tables), signal)
+}
 
-/** @returns `false` if the database already has this version. */
-export function* applySnapshot(
+async function replicateTo(
+  set: ShardSet,
+  { shard: from, state }: Holder,
   target: Shard,
-  { state, copies, inspect }: Snapshot,
-): Steps<boolean> {
-  const current = yield* lockState(target, { ...state, tables: [] })
-  if (current.version >= state.version) return false
-  // The journal writes these rows in order with the sharded rows that refer to them.
-  if (state.migration !== undefined && (yield* readPosition(target)) < state.migration)
-    throw missingMigrationError(target.name)
-  yield* writeCopies(target, copies, function* (present, wanted) {
-    if (inspect && current.version === state.version - 1) yield* inspect(target, present, wanted)
-  })
-  yield writeState(target, state)
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const { version = -1 } = (await target.read(readState(target), signal)) ?? {}
+  if (version >= state.version) return true
+  const logged =
+    version === state.version - 1
+      ? await from.read(readLoggedVersion(from, state), signal)
+      : undefined
+  if (logged) {
+    await refreshRecorder(set, target, state.tables, signal)
+    const { outcome } = await openCopy(set, target, eventWork(set, target, logged), { signal })
+    if (outcome === 'applied' || outcome === 'current') return true
+  }
+  const snapshot = await from.read(withSettings(from, readSnapshot(set, from)), signal)
+  // A newer version may have events.
+  if (snapshot?.state.version !== state.version) return false
+  const rewrites = logged && rewritesOfActions(snapshot.copies, logged.actions)
+  const steps = applySnapshot(set, target, { ...snapshot, rewrites })
+  await target.write(withSettings(target, steps), signal)
   return true
 }
 
-/** Brings all members to the version of this database. One that fails does not hold up the others. */
-export async function replicate(set: ShardSet, from: Shard, signal?: AbortSignal): Promise<void> {
-  const latest = await from.read(withSettings(from, readSnapshot(set, from)), signal)
-  if (latest === undefined) return
-  const others = latest.state.members.filter((name) => name !== from.name)
-  const results = await Promise.allSettled(
-    others.map(async (name) => {
-      const target = getShard(set, name)
-      await target.write(withSettings(target, applySnapshot(target, latest)), signal)
-    }),
-  )
-  for (const result of results) if (result.status === 'rejected') throw result.reason
+/** Only the source has the events of a version. It can be older than a copy after a restore. */
+async function preferSource(
+  set: ShardSet,
+  shard: Shard,
+  signal?: AbortSignal,
+): Promise<Holder | undefined> {
+  const state = await shard.read(readState(shard), signal)
+  if (state?.log === undefined || state.source === shard.name) return state && { shard, state }
+  const source = getShard(set, state.source)
+  const own = await source.read(readState(source), signal)
+  return own && own.version >= state.version ? { shard: source, state: own } : { shard, state }
+}
+
+/**
+ * Brings the members to the version of this database. One that fails does not hold up the others.
+ * @param only leaves out all other members.
+ */
+export async function replicate(
+  set: ShardSet,
+  from: Shard,
+  signal?: AbortSignal,
+  only?: readonly string[],
+): Promise<void> {
+  for (let hop = 0; hop < hopsMax; hop++) {
+    const holder = await preferSource(set, from, signal)
+    if (holder === undefined) return
+    const { shard, state } = holder
+    const others = state.members.filter(
+      (name) => name !== shard.name && only?.includes(name) !== false,
+    )
+    const results = await Promise.allSettled(
+      others.map(async (name) => replicateTo(set, holder, getShard(set, name), signal)),
+    )
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    if (results.every((result) => result.status === 'fulfilled' && result.value)) return
+  }
+  throw unstableSourceError(set)
+}
+
+const sources = new WeakMap<ShardSet, Shard>()
+
+/** The source at the time of the last `prepareBroadcast`, if that could record. */
+export function knownSource(set: ShardSet): Shard | undefined {
+  const source = sources.get(set)
+  return source && cachedRecorder(source)?.canRecord ? source : undefined
+}
+
+export const forgetSource = (set: ShardSet): void => void sources.delete(set)
+
+/** Finds the source, completes an interrupted copy, and reads the catalogs. Most broadcasts can skip this. */
+export async function prepareBroadcast(set: ShardSet, signal?: AbortSignal): Promise<Shard> {
+  const holder = await findSource(set, signal)
+  if (holder === undefined) throw notAShardError([...set.shards.values()][0] as Shard)
+  const { shard, state } = holder
+  await replicate(set, shard, signal).catch((error: unknown) => {
+    // The work may repair what a copy rejects. Otherwise the broadcast reports it.
+    if (outcomeOf(error) !== 'invalid') throw error
+  })
+  const members = state.members.map((name) => getShard(set, name))
+  await Promise.all(members.map((member) => refreshRecorder(set, member, state.tables, signal)))
+  sources.set(set, shard)
+  return shard
 }
 
 /** The newest state among the databases that answer. */

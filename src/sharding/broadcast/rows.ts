@@ -2,7 +2,7 @@
 
 import { ConfigurationError, LimitExceededError } from '../../errors.ts'
 import { textOf } from '../../primitives/join/runner.ts'
-import { type Column, readCatalog, readPrimaryKey } from '../database/catalog.ts'
+import { type Column, findColumns, readCatalog, readPrimaryKey } from '../database/catalog.ts'
 import type { Statement } from '../database/dialects.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import { escapeForCondition, tupleSql } from '../resharding/rows/row-sql.ts'
@@ -20,23 +20,41 @@ export interface TableCopy {
   readonly rows: ReadonlyMap<string, readonly string[]>
 }
 
-/** @throws {ConfigurationError} */
-export function* readShape(shard: Shard, table: string): Steps<Omit<TableCopy, 'rows'>> {
-  const catalog = yield* readCatalog(shard, new Map([[table, []]]))
-  const columns = [...(catalog.get(table) ?? [])].sort((one, other) =>
+export type Shape = Omit<TableCopy, 'rows'>
+
+/** Returns `undefined` if the table does not exist, or has no primary key. */
+export function* findShape(shard: Shard, table: string): Steps<Shape | undefined> {
+  const columns = (yield* findColumns(shard, table)).sort((one, other) =>
     one.name < other.name ? -1 : 1,
   )
   const fields = columns.filter(({ isGenerated }) => !isGenerated)
   const primaryKey = yield* readPrimaryKey(shard, table)
   const isKey = ({ name }: Column): boolean => primaryKey.includes(name)
   const generatedKeys = columns.filter((column) => column.isGenerated && isKey(column))
-  if (fields.some(isKey)) return { table, fields, primaryKey, generatedKeys }
+  return fields.some(isKey) ? { table, fields, primaryKey, generatedKeys } : undefined
+}
+
+/** @throws {ConfigurationError} */
+export function* readShape(shard: Shard, table: string): Steps<Shape> {
+  const shape = yield* findShape(shard, table)
+  if (shape) return shape
+  yield* readCatalog(shard, new Map([[table, []]]))
   throw new ConfigurationError(
     `the broadcast table ${table} in "${shard.name}" has no primary key; add one`,
   )
 }
 
-export const formatShape = ({ fields, primaryKey }: Omit<TableCopy, 'rows'>): string =>
+export const tooManyRowsError = (table: string, rowsMax: number): Error =>
+  new LimitExceededError(
+    `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,
+  )
+
+export const nullKeysError = (table: string): Error =>
+  new ConfigurationError(
+    `the broadcast table ${table} has several rows with the same NULL in their primary key; give each a key of its own`,
+  )
+
+export const formatShape = ({ fields, primaryKey }: Shape): string =>
   `(${fields.map(({ name, type }) => `${name} ${type}`).join(', ')}, PRIMARY KEY (${primaryKey}))`
 
 export interface ReadOptions {
@@ -68,11 +86,7 @@ export function* readCopy(
   const selected = shard.hasOldSnapshot
     ? (yield selectLatest(shard, text)).rows
     : yield* query(text)
-  if (rowsMax !== undefined && selected.length > rowsMax) {
-    throw new LimitExceededError(
-      `the broadcast table ${table} has more than ${rowsMax} rows; shard it, or raise rowsMax`,
-    )
-  }
+  if (rowsMax !== undefined && selected.length > rowsMax) throw tooManyRowsError(table, rowsMax)
   const rows = new Map<string, readonly string[]>()
   for (const row of selected) {
     const parts = columns.map((_, at) => textOf(row[`part_${at}`]))
@@ -83,10 +97,7 @@ export function* readCopy(
     )
     rows.set(escapeForCondition(dialect, equal.join(' AND ')), parts.slice(0, fields.length))
   }
-  if (rowsMax !== undefined && rows.size < selected.length)
-    throw new ConfigurationError(
-      `the broadcast table ${table} has several rows with the same NULL in their primary key; give each a key of its own`,
-    )
+  if (rowsMax !== undefined && rows.size < selected.length) throw nullKeysError(table)
   return { ...shape, rows }
 }
 

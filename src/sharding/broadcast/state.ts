@@ -4,7 +4,7 @@
  * Only the source changes the state, and each change raises the version. Another database gets a newer state together with
  * its rows, in one transaction. So at most one database names itself as the source, also while that role is handed over.
  */
-import type { Statement } from '../database/dialects.ts'
+import type { Row, Statement } from '../database/dialects.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 
 export interface BroadcastState {
@@ -17,17 +17,48 @@ export interface BroadcastState {
   readonly migration?: number | undefined
 }
 
-const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
-const encodeLists = ({ members, tables, migration }: BroadcastState): string =>
-  JSON.stringify({ members, tables, migration })
+/** How this version came from the one before. Older releases drop these fields when they write the next. */
+export interface Changes {
+  /** Set if the row log of the source has its events: their number, and the `shapesDigest` of their tables. */
+  readonly log?: { readonly count: number; readonly shapes: string } | undefined
+  /** Otherwise, the `written` of its snapshot. */
+  readonly written?: readonly string[] | undefined
+}
 
-export function* readState(shard: Shard, isLocking = false): Steps<BroadcastState | undefined> {
-  const lock = isLocking && shard.dialect.name !== 'sqlite' ? ' FOR UPDATE' : ''
-  const text = `SELECT version, name, scanned FROM holdfast_shard WHERE scope = ?${lock}`
-  const [row] = (yield { ...shard.sql(text, scopeOf(shard)), readsLatest: isLocking }).rows
+export type StoredState = BroadcastState & Changes
+
+const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
+const encodeLists = ({ members, tables, migration }: BroadcastState, changes?: Changes): string =>
+  JSON.stringify({ members, tables, migration, ...changes })
+
+function* selectState(
+  shard: Shard,
+  lock: string,
+  columns: readonly string[] = [],
+): Steps<{ state: StoredState; row: Row } | undefined> {
+  const from = shard.sql('FROM holdfast_shard WHERE scope = ?', scopeOf(shard))
+  const text = `SELECT ${['version', 'name', 'scanned', ...columns]} ${from.text}${shard.dialect.name === 'sqlite' ? '' : lock}`
+  const [row] = (yield { text, values: from.values, readsLatest: lock !== '' }).rows
   if (row === undefined) return undefined
-  const { members, tables, migration } = JSON.parse(String(row.scanned))
-  return { version: Number(row.version), source: String(row.name), members, tables, migration }
+  const { members, tables, migration, log, written } = JSON.parse(String(row.scanned))
+  const head = { version: Number(row.version), source: String(row.name) }
+  return { row, state: { ...head, members, tables, migration, log, written } }
+}
+
+export function* readState(shard: Shard, isLocking = false): Steps<StoredState | undefined> {
+  return (yield* selectState(shard, isLocking ? ' FOR UPDATE' : ''))?.state
+}
+
+/** Locks the state, and selects further expressions in the same round trip. They must contain no `?`. */
+export const lockStateWith = (
+  shard: Shard,
+  columns: readonly string[],
+): ReturnType<typeof selectState> => selectState(shard, ' FOR UPDATE', columns)
+
+/** Keeps broadcasts out of this database until the transaction ends. None can commit without it. */
+export function* shareState(shard: Shard): Steps<StoredState | undefined> {
+  const lock = shard.dialect.name === 'mysql' ? ' LOCK IN SHARE MODE' : ' FOR SHARE'
+  return (yield* selectState(shard, lock))?.state
 }
 
 /**
@@ -47,11 +78,11 @@ export function* lockState(shard: Shard, initial: BroadcastState): Steps<Broadca
   return (yield* readState(shard, true)) ?? initial
 }
 
-export const writeState = (shard: Shard, state: BroadcastState): Statement => ({
+export const writeState = (shard: Shard, state: BroadcastState, changes?: Changes): Statement => ({
   ...shard.sql(
     `UPDATE holdfast_shard SET version = ${state.version}, name = ?, scanned = ? WHERE scope = ?`,
     state.source,
-    encodeLists(state),
+    encodeLists(state, changes),
     scopeOf(shard),
   ),
   readsLatest: true,

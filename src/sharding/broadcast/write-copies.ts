@@ -6,7 +6,7 @@ import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import { type Shard, type Steps, shardError } from '../database/shard.ts'
 import { escapeForCondition, insertSql } from '../resharding/rows/row-sql.ts'
 import { query } from '../resharding/schema/engine.ts'
-import { isSameName, readOptionalReferences } from './foreign-keys.ts'
+import { isSameName, readOptionalReferences } from './references.ts'
 import { formatShape, hasSameRows, readCopy, type TableCopy } from './rows.ts'
 
 /** A statement, with `parts` as its equivalent of one statement per row. */
@@ -118,11 +118,14 @@ function* insertCycles(
   if (rejection) throw rejection.failure
 }
 
-/** @throws {ConfigurationError} the tables differ in their columns, or a trigger changes what is written. */
+/**
+ * @param inspect gets each table before it is written, and returns the rows that it is to have.
+ * @throws {ConfigurationError} the tables differ in their columns, or a trigger changes what is written.
+ */
 export function* writeCopies(
   shard: Shard,
   copies: readonly TableCopy[],
-  inspect?: (present: TableCopy, wanted: TableCopy) => Steps<void>,
+  inspect?: (present: TableCopy, wanted: TableCopy) => Steps<TableCopy>,
 ): Steps<void> {
   const changed: ({ wanted: TableCopy } & ReturnType<typeof diffRows>)[] = []
   for (const wanted of copies) {
@@ -132,8 +135,8 @@ export function* writeCopies(
         `the broadcast table ${wanted.table} in "${shard.name}" is ${formatShape(present)}; expected ${formatShape(wanted)}`,
       )
     }
-    if (inspect) yield* inspect(present, wanted)
-    changed.push({ wanted, ...diffRows(shard, present, wanted) })
+    const chosen = inspect ? yield* inspect(present, wanted) : wanted
+    changed.push({ wanted: chosen, ...diffRows(shard, present, chosen) })
   }
   // Deletions come last, so that they do not cascade to rows that are about to refer to something else.
   const changes = (['inserts', 'updates', 'deletes'] as const).flatMap((kind) =>
@@ -142,7 +145,7 @@ export function* writeCopies(
   if (changes.length === 0) return
   const rejection = yield* applyInAnyOrder(shard, changes)
   if (rejection) yield* insertCycles(shard, copies, rejection)
-  for (const wanted of copies) {
+  for (const { wanted } of changed) {
     if (hasSameRows(wanted, yield* readCopy(shard, wanted.table))) continue
     throw new ConfigurationError(
       `"${shard.name}" changes rows that are copied to the broadcast table ${wanted.table}, as a trigger would; drop that trigger, and set the value in the work`,

@@ -51,8 +51,19 @@ export interface Dialect {
   insertMissing(into: string): string
 }
 
+interface PgResult {
+  readonly rows: Row[]
+  readonly rowCount: number | null
+}
+
 interface PgClient {
-  query(text: string, values: readonly unknown[]): Promise<{ rows: Row[]; rowCount: number | null }>
+  query(text: string, values: readonly unknown[]): Promise<PgResult>
+}
+
+/** A text of several statements has a result for each. */
+function lastResult(results: PgResult | PgResult[]): QueryResult {
+  const { rows, rowCount } = Array.isArray(results) ? (results.at(-1) as PgResult) : results
+  return { rows, changed: rowCount ?? 0 }
 }
 
 const quote = (identifier: string): string => `"${identifier.replaceAll('"', '""')}"`
@@ -120,9 +131,7 @@ export const dialects: Readonly<Record<SqlDialect, Dialect>> = {
     run: (tx, statement) =>
       statement.literals
         ? queryPostgresLiterals(tx as PgClient, statement)
-        : (tx as PgClient)
-            .query(statement.text, statement.values)
-            .then(({ rows, rowCount }) => ({ rows, changed: rowCount ?? 0 })),
+        : (tx as PgClient).query(statement.text, statement.values).then(lastResult),
   },
   sqlite: {
     ...standard,

@@ -55,10 +55,10 @@ interface UseOptions {
 }
 
 /** The server ends our transactions after this idle time, so that a paused process keeps no locks. */
-const idleSeconds = 10
+export const idleSeconds = 10
 
 /** MariaDB runs the first comment and MySQL the second. MySQL has no timeout just for idle transactions. */
-const mysqlIdleTimeout = '/*M! @@idle_transaction_timeout */ /*!80000 @@wait_timeout */'
+export const mysqlIdleTimeout = '/*M! @@idle_transaction_timeout */ /*!80000 @@wait_timeout */'
 
 const envelopes = {
   postgres: (isolation: string) => ({

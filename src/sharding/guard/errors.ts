@@ -14,6 +14,8 @@ const remedies = {
   'an insert by broadcast()': 'write a sharded table in shard(key).transaction()',
   'an update or deletion by broadcast()':
     'it would reach only one database, so change sharded rows beforehand, by their keys or with each()',
+  'a repeated trigger':
+    'a trigger gives a broadcast row other values in each database, and correcting them would fire the triggers of that row again; set those values in the statement',
   'a write outside broadcast()': 'change a broadcast table only in broadcast()',
 }
 

@@ -4,6 +4,7 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, StoreBusyError } from '../../errors.ts'
+import { planRecording } from '../broadcast/recording/recorder.ts'
 import { ensureShardTables } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
 import { openMap, type ShardMap, type ShardSet } from '../map/shard-map.ts'
@@ -71,20 +72,22 @@ export async function installGuardIn(
     const foreignKeys = findLooseKeys({ schema: { foreignKeys: all } }, set).sort((one, other) =>
       JSON.stringify(one) < JSON.stringify(other) ? -1 : 1,
     )
-    return yield* planTriggers[dialect.name](shard, { set, map, dialect, foreignKeys, isFull })
+    const context = { set, map, dialect, foreignKeys, isFull }
+    const guards = yield* planTriggers[dialect.name](shard, context)
+    return [...guards.values(), ...(isFull ? (yield* planRecording(set, shard)).values() : [])]
   }
   try {
     // Shards of earlier releases lack the row log.
     if (map.owners.includes(shard.name) && !(await shard.read(findRowLog(shard), signal)))
       await ensureShardTables(set.node, shard)
     const plan = await shard.read(readPlan(await isGuardFull(set, map, shard)), signal)
-    if (plan.size === 0) return
+    if (plan.length === 0) return
     if (shard.database.migrate === false)
       return warn('its driver has migrate: false', 'start once without that option')
     // A mover of release 0.4 would roll back if the databases differed in their triggers.
     if (map.resharding !== undefined) throw new StoreBusyError('a resharding is under way')
     const failures: unknown[] = []
-    for (const steps of plan.values()) {
+    for (const steps of plan) {
       await shard.write(steps, signal).catch((error: unknown) => failures.push(error))
       if (failures.length === failuresMax) break
     }

@@ -7,7 +7,7 @@ import { type KeyKind, keySeparator } from '../map/shard-key.ts'
 import type { ShardMap, ShardSet } from '../map/shard-map.ts'
 import type { LooseKey } from '../resharding/rows/references.ts'
 import type { Violation } from './errors.ts'
-import { guardTag, listSeparator, readVariable } from './settings.ts'
+import { guardTag, isLogMode, listSeparator, mysqlDepth, readVariable } from './settings.ts'
 import { tableCheckOf } from './transaction.ts'
 
 export const events = ['INSERT', 'UPDATE', 'DELETE'] as const
@@ -22,8 +22,8 @@ export interface Refusal {
 
 export interface Rules {
   readonly refusals: readonly Refusal[]
-  /** A table key to append to the variable `recent`. */
-  readonly record?: { readonly when: string; readonly entry: string }
+  /** Keys to append to the variable `recent`. */
+  readonly records?: readonly { readonly when: string; readonly entry: string }[]
 }
 
 export interface RuleContext {
@@ -75,10 +75,10 @@ export function rulesOf(context: RuleContext, table: string, event: TriggerEvent
       violation: 'a row of another shard key',
     },
   ]
+  const broadcast = broadcastRules(context, event, concat(dialect, [keyOf('NEW'), edge]))
+  refusals.push(...broadcast.refusals)
   if (event === 'DELETE') return { refusals }
-  if (event === 'INSERT')
-    refusals.push({ when: `NOT (${hasKeys})`, violation: 'an insert by broadcast()' })
-  else {
+  if (event === 'UPDATE') {
     const when = `coalesce(${keyOf('NEW')}, '') <> ${keyOf('OLD')}`
     refusals.push({ when, violation: 'a changed shard key' })
   }
@@ -86,7 +86,38 @@ export function rulesOf(context: RuleContext, table: string, event: TriggerEvent
   const references = context.foreignKeys
     .filter(({ childTable }) => childTable === table)
     .map((key) => referenceRule(context, key, keyOf('NEW'), event))
-  return { ...placement, refusals: [...refusals, ...placement.refusals, ...references] }
+  return {
+    refusals: [...refusals, ...placement.refusals, ...references],
+    records: [...(broadcast.records ?? []), ...(placement.records ?? [])],
+  }
+}
+
+/** Each database runs the triggers of broadcast tables, so they may write its sharded rows. A direct write would reach only the source. */
+function broadcastRules(context: RuleContext, event: TriggerEvent, entry: string): Rules {
+  const { set, dialect } = context
+  const isBroadcast = `NOT (${hasKeysSql(context)})`
+  const insertion: Refusal = { when: isBroadcast, violation: 'an insert by broadcast()' }
+  if (set.broadcast.length === 0) return { refusals: event === 'INSERT' ? [insertion] : [] }
+  // SQLite has no routines, so the text of a statement shows a direct write.
+  const isNested = {
+    postgres: 'pg_trigger_depth() > 1',
+    mysql: `${mysqlDepth.read} > 0`,
+    sqlite: '1',
+  }[dialect.name]
+  const refusals: Refusal[] = [
+    { when: isLogMode(set, dialect, ['repair']), violation: 'a repeated trigger' },
+  ]
+  if (event === 'INSERT') {
+    const isRecorded = isLogMode(set, dialect, ['source', 'alone', 'copy'])
+    refusals.push({ ...insertion, when: `${isBroadcast} AND NOT (${isRecorded} AND ${isNested})` })
+    return { refusals, records: [{ when: isBroadcast, entry }] }
+  }
+  // On Postgres a statement trigger does this, because the depth of a cascade is lost by now.
+  if (dialect.name === 'mysql') {
+    const when = `${isLogMode(set, dialect, ['source'])} AND NOT (${isNested})`
+    refusals.push({ when, violation: 'an update or deletion by broadcast()' })
+  }
+  return { refusals }
 }
 
 function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
@@ -108,7 +139,7 @@ function tableRules({ set, map, dialect }: RuleContext, table: string): Rules {
   }
   const key = keySql(dialect, 'NEW', shards.keys, kinds)
   const entry = concat(dialect, [`'${table}${keySeparator}'`, key, `'${listSeparator}'`])
-  return { ...refuse(`${key} IS NULL`), record: { when: isUnchecked, entry } }
+  return { ...refuse(`${key} IS NULL`), records: [{ when: isUnchecked, entry }] }
 }
 
 function referenceRule(

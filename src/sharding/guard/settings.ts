@@ -4,7 +4,9 @@
  *   keys     the tag of the shards, then the keys: none in a broadcast. Without it the triggers do nothing.
  *   tables   the table shards that the keys imply, or `*` if the caller has checked the table keys.
  *   recent   table keys whose table only JavaScript can compute. The triggers append to it, and move it to `earlier` when it
- *            grows long, so that a bulk insert does not copy the whole list for each row.
+ *            grows long, so that a bulk insert does not copy the whole list for each row. In a broadcast, the shard keys of
+ *            the rows that triggers insert.
+ *   log      the `LogMode` of a broadcast that is recorded. Its events get `scope` and `version`.
  *   moving   the tag of the shards, if the triggers are to log the changed rows for the mover.
  */
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
@@ -14,7 +16,15 @@ import type { ShardSet } from '../map/shard-map.ts'
 import { tableIndex } from '../map/table-shards.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 
-export type Variable = 'keys' | 'tables' | 'recent' | 'earlier' | 'moving'
+export type Variable =
+  | 'keys'
+  | 'tables'
+  | 'recent'
+  | 'earlier'
+  | 'moving'
+  | 'log'
+  | 'scope'
+  | 'version'
 
 /** No key contains this, because its parts are not empty. */
 export const listSeparator: string = keySeparator.repeat(2)
@@ -45,26 +55,26 @@ export const readOnlyCopies = (set: ShardSet): string => `-${guardTag(set)}`
 export const postgresTriggerName = (set: ShardSet): string => `Holdfast_guard_${guardTag(set)}`
 
 /**
- * `changed_values` are those of unique columns to which a foreign key refers. `unenforced` rows changed with foreign keys off.
- * `written` is a list of hashes of primary keys.
+ * The part that a transaction has in a broadcast. `alone` is a source without other databases. `repair` is a copy that corrects
+ * what its triggers have written to broadcast tables.
  */
-export type RowCounter =
-  | 'inserted'
-  | 'deleted'
-  | 'changed_keys'
-  | 'changed_values'
-  | 'unenforced'
-  | 'unenforced_deleted'
-  | 'written'
+export type LogMode = 'source' | 'alone' | 'copy' | 'repair'
 
-/** The triggers of a broadcast table count in these variables. */
-export const counterVariable = (
-  { name }: Dialect,
-  set: ShardSet,
-  table: string,
-  counter: RowCounter,
-): string =>
-  `${name === 'mysql' ? '@holdfast_' : 'holdfast.'}${counter}_${guardTag(set)}_${digestOf(table)}`
+export function isLogMode(set: ShardSet, dialect: Dialect, modes: readonly LogMode[]): string {
+  const keys = readVariable(dialect, 'keys')
+  const list = modes.map((mode) => `'${mode}'`)
+  return `(coalesce(${keys}, '') = '${guardTag(set)}${listSeparator}' AND coalesce(${readVariable(dialect, 'log')}, '') IN (${list}))`
+}
+
+/** Within triggers, this is the time at which the outermost statement began. */
+const mysqlStatementTime = 'CAST(UTC_TIMESTAMP(6) AS BINARY)'
+
+/** In how many triggers of broadcast tables a write runs. An error can leave the count raised, so it holds for one statement. */
+export const mysqlDepth: { readonly read: string; add(step: number): string } = {
+  read: `IF(@holdfast_guard_time <=> ${mysqlStatementTime}, @holdfast_guard_depth, 0)`,
+  add: (step) =>
+    `SET @holdfast_guard_depth = ${mysqlDepth.read} + ${step}, @holdfast_guard_time = ${mysqlStatementTime};`,
+}
 
 export function readVariable({ name: dialect }: Dialect, name: Variable): string {
   if (dialect === 'postgres') return `current_setting('holdfast.guard_${name}', true)`
@@ -115,10 +125,30 @@ export function guardValues(
   const values: [Variable, string][] = [
     ['keys', [guardTag(set), ...keys.map(keyText), ''].join(listSeparator)],
   ]
+  // On MySQL it would outlast an earlier broadcast.
+  if (keys.length === 0) values.push(['log', ''])
   if (set.tableShards.size > 0 && areTablesChecked) values.push(['tables', '*'])
   else if (set.tableShards.size > 0) {
     const tables = keys.flatMap((key) => impliedTables(set, key))
     values.push(['tables', `,${tables},`], ['recent', ''], ['earlier', ''])
   }
   return values
+}
+
+/** The variables of a transaction that records broadcast tables. @param version of the events. A copy removes its own, and gives 0. */
+export function logValues(
+  set: ShardSet,
+  scope: string,
+  mode: LogMode,
+  version = 0,
+): [Variable, string][] {
+  if (set.guard === false) return []
+  return [
+    ...guardValues(set, [], true).filter(([name]) => name !== 'log'),
+    ['log', mode],
+    ['scope', scope],
+    ['version', String(version)],
+    ['recent', ''],
+    ['earlier', ''],
+  ]
 }

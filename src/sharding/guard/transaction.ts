@@ -4,15 +4,12 @@
 
 import { isRefusal, LimitExceededError } from '../../errors.ts'
 import { textOf } from '../../primitives/join/runner.ts'
-import { statementChecks } from '../../runtime/text/statement-checks.ts'
 import { andThen, runSteps, type Shard, type Steps, shardError } from '../database/shard.ts'
 import type { Router } from '../map/router.ts'
 import { type CanonicalKey, type KeyKind, keySeparator } from '../map/shard-key.ts'
-import type { ShardSet } from '../map/shard-map.ts'
 import { type TableShards, tableName } from '../map/table-shards.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query } from '../resharding/schema/engine.ts'
-import { findWrittenTable } from './direct-writes.ts'
 import { violationError } from './errors.ts'
 import { createSqliteVariables, guardSettings, listSeparator, readVariable } from './settings.ts'
 
@@ -59,31 +56,7 @@ export function runGuarded<Result>(
   return andThen(before, () => andThen(work(tx), (result) => runSteps(dialect, tx, after(result))))
 }
 
-export function runGuardedBroadcast<Result>(
-  set: ShardSet,
-  shard: Shard,
-  tx: unknown,
-  work: (tx: unknown) => Result | Promise<Result>,
-): Result | Promise<Result> {
-  const { dialect } = shard
-  if (set.guard === false) return work(tx)
-  if (set.shards.size > 1) {
-    statementChecks.set(tx as object, (sql) => {
-      const table = findWrittenTable(sql, dialect.name, [...set.tables.keys()])
-      if (table) throw violationError('an update or deletion by broadcast()', table)
-    })
-  }
-  function* after(result: Result): Steps<Result> {
-    if (dialect.name === 'sqlite' && !isRefusal(result)) yield* query('DELETE FROM holdfast_guard')
-    return result
-  }
-  return andThen(
-    runSteps(dialect, tx, setVariables(shard, guardSettings(set, dialect, [], true))),
-    () => andThen(work(tx), (result) => runSteps(dialect, tx, after(result))),
-  )
-}
-
-function* setVariables({ dialect }: Shard, settings: readonly string[]): Steps<unknown> {
+export function* setVariables({ dialect }: Shard, settings: readonly string[]): Steps<unknown> {
   if (dialect.name !== 'sqlite') return yield* query(`SELECT ${settings}`)
   yield* query(createSqliteVariables)
   yield* query('DELETE FROM holdfast_guard')

@@ -9,13 +9,6 @@ import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../resharding/schema/engine.ts'
 import { planRowLoggingOnPostgres, readRowLogging } from '../row-log/moving-rows.ts'
 import { reportOf, type Violation } from './errors.ts'
-import {
-  type CountedColumns,
-  countOnMysql,
-  countOnPostgres,
-  mysqlNoColumn,
-  readCountedColumns,
-} from './row-counting.ts'
 import { events, hasKeysSql, type RuleContext, rulesOf, type TriggerEvent } from './rules.ts'
 import {
   createSqliteVariables,
@@ -54,7 +47,7 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
   const replanned = `${name}::regclass IS NOT NULL`
   const [recent, earlier] = [readVariable(dialect, 'recent'), readVariable(dialect, 'earlier')]
   const branches = events.map((event) => {
-    const { refusals, record } = rulesOf(context, table, event)
+    const { refusals, records = [] } = rulesOf(context, table, event)
     const steps = refusals.map(({ when, violation, foreignKey }) => {
       const check = `IF ${replanned} AND ${when} THEN ${raise(violation)} END IF;`
       if (foreignKey === undefined) return check
@@ -62,14 +55,13 @@ function postgresBody(context: RuleContext, table: string, relation: string): st
         AND confrelid = to_regclass('${foreignKey.parent}') AND has_table_privilege(confrelid, 'SELECT')
         AND pg_get_constraintdef(oid) = ${textLiteral(dialect, foreignKey.definition ?? '')}) THEN ${check} END IF;`
     })
-    if (record !== undefined) {
+    for (const record of records) {
       steps.push(`IF ${record.when} THEN
         IF ${replanned} AND octet_length(set_config('holdfast.guard_recent', ${recent} || ${record.entry}, true)) > ${recentBytesMax} THEN
           PERFORM set_config('holdfast.guard_earlier', ${earlier} || ${recent}, true);
           PERFORM set_config('holdfast.guard_recent', '', true);
         END IF; END IF;`)
     }
-    if (!set.tables.has(table)) steps.push(countOnPostgres(context, table, event))
     return `ELSIF TG_OP = '${event}' THEN ${steps.join('\n')}`
   })
   const truncate = set.tables.has(table)
@@ -113,18 +105,16 @@ function* planOnPostgres(shard: Shard, context: RuleContext): Steps<Plan> {
   return new Map([...plan, ...(yield* planRowLoggingOnPostgres(shard, context))])
 }
 
-const mysqlErrors = { noColumn: mysqlNoColumn, noTable: 1146, triggerExists: 1359 }
+const mysqlErrors = { noColumn: 1054, noTable: 1146, triggerExists: 1359 }
 
-/** @param counted of a broadcast table. */
 function mysqlBody(
   context: RuleContext,
   table: string,
   event: TriggerEvent,
-  counted: CountedColumns | undefined,
   logMovingRow: string,
 ): string {
   const { dialect } = context
-  const { refusals, record } = rulesOf(context, table, event)
+  const { refusals, records = [] } = rulesOf(context, table, event)
   const steps = refusals.map(({ when, violation, foreignKey }) => {
     const signal = `SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '${reportOf(violation, table)}';`
     if (foreignKey === undefined) return `IF ${when} THEN ${signal} END IF;`
@@ -132,15 +122,14 @@ function mysqlBody(
     return `BEGIN DECLARE EXIT HANDLER FOR ${mysqlErrors.noColumn}, ${mysqlErrors.noTable} BEGIN END;
       IF ${when} THEN ${signal} END IF; END;`
   })
-  if (record !== undefined) {
+  for (const record of records) {
     steps.push(`IF ${record.when} THEN SET @holdfast_guard_recent = CONCAT(${readVariable(dialect, 'recent')}, ${record.entry});
       IF LENGTH(@holdfast_guard_recent) > ${recentBytesMax} THEN
         SET @holdfast_guard_earlier = CONCAT(${readVariable(dialect, 'earlier')}, @holdfast_guard_recent), @holdfast_guard_recent = '';
       END IF; END IF;`)
   }
   // The mover of release 0.4 accepts a trigger that tests its variable.
-  const check = `IF @holdfast_resharding IS NULL AND ${isActive(context, table)} THEN ${steps.join('\n')}${logMovingRow} END IF`
-  return counted ? `BEGIN ${countOnMysql(context, table, event, counted)} ${check}; END` : check
+  return `IF @holdfast_resharding IS NULL AND ${isActive(context, table)} THEN ${steps.join('\n')}${logMovingRow} END IF`
 }
 
 /**
@@ -198,15 +187,12 @@ function* planOnMysql(shard: Shard, context: RuleContext): Steps<Plan> {
   const logging = yield* readRowLogging(shard, context)
   const plan: Plan = new Map()
   for (const table of guardedTables(context)) {
-    const counted = context.set.tables.has(table)
-      ? undefined
-      : yield* readCountedColumns(shard, table)
     const changes = listChanges(
       context,
       table,
       present,
       (event) =>
-        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, counted, logging(table, event))}`,
+        `AFTER ${event} ON ${dialect.quote(table)} FOR EACH ROW ${mysqlBody(context, table, event, logging(table, event))}`,
     )
     if (changes.length > 0) plan.set(table, install(changes))
   }
@@ -219,12 +205,12 @@ function sqliteBody(
   event: TriggerEvent,
   logMovingRow: string,
 ): string {
-  const { refusals, record } = rulesOf(context, table, event)
+  const { refusals, records = [] } = rulesOf(context, table, event)
   const steps = refusals.map(
     ({ when, violation }) => `SELECT RAISE(ABORT, '${reportOf(violation, table)}') WHERE ${when};`,
   )
   // The conflict clause of the user's statement would override an OR IGNORE.
-  if (record !== undefined) {
+  for (const record of records) {
     steps.push(`INSERT INTO holdfast_guard SELECT 'recent', ${record.entry}
       WHERE ${record.when} AND NOT EXISTS (SELECT 1 FROM holdfast_guard WHERE name = 'recent' AND value = ${record.entry});`)
   }

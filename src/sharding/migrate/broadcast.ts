@@ -1,9 +1,11 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
 
-import { requireSafeCascades } from '../broadcast/cascades.ts'
-import { watchChanges } from '../broadcast/changes.ts'
-import { checkDrift } from '../broadcast/drift.ts'
+import { outcomeOf } from '../../errors.ts'
 import { agreedCopy, differentCopiesError } from '../broadcast/membership.ts'
+import { requireKeptKeys } from '../broadcast/placement.ts'
+import { readReferences } from '../broadcast/references.ts'
+import { replicate } from '../broadcast/replication.ts'
+import { compareTables } from '../broadcast/rewrites.ts'
 import {
   hasSameRows,
   readCopy,
@@ -11,13 +13,15 @@ import {
   type TableCopy,
   withSettings,
 } from '../broadcast/rows.ts'
-import { type BroadcastState, readState, writeState } from '../broadcast/state.ts'
+import { reportDrift, requireSafeCopy } from '../broadcast/snapshot.ts'
+import { type BroadcastState, readState, type StoredState, writeState } from '../broadcast/state.ts'
 import { writeCopies } from '../broadcast/write-copies.ts'
 import { readPrimaryKey } from '../database/catalog.ts'
 import type { Dialect } from '../database/dialects.ts'
 import { runSteps, type Steps } from '../database/shard.ts'
 import { guardError } from '../guard/errors.ts'
 import { clearGuardSql, guardSettings } from '../guard/settings.ts'
+import { getShard } from '../map/shard-map.ts'
 import { applySettings } from '../sql/pool/settings.ts'
 import { ask, type ConnectedShard } from './connections.ts'
 import type { Draft } from './draft.ts'
@@ -107,7 +111,7 @@ async function writeToJournal(
 interface Versions {
   /** After a restore, a database with a newer version stands in for the source. */
   readonly source: ConnectedShard
-  readonly state: BroadcastState | undefined
+  readonly state: StoredState | undefined
   readonly upToDate: readonly ConnectedShard[]
 }
 
@@ -115,7 +119,7 @@ interface Versions {
 async function readVersions({ holders }: Draft, isLocking: boolean): Promise<Versions> {
   const first = holders[0] as ConnectedShard
   const known = await first.read(readState(first))
-  const states = new Map<ConnectedShard, BroadcastState | undefined>()
+  const states = new Map<ConnectedShard, StoredState | undefined>()
   for (const shard of new Set([
     ...holders.filter(({ name }) => name === known?.source),
     ...holders,
@@ -128,10 +132,23 @@ async function readVersions({ holders }: Draft, isLocking: boolean): Promise<Ver
   return { source, state: states.get(source), upToDate }
 }
 
+/** Completes an interrupted broadcast from its row events, which a snapshot cannot replace. The draft must not have locked the states. */
+async function repeatEvents(draft: Draft): Promise<void> {
+  const { set, holders } = draft
+  const { source, state, upToDate } = await readVersions(draft, false)
+  if (state?.log === undefined || upToDate.length === holders.length) return
+  await replicate(set, getShard(set, source.name)).catch((error: unknown) => {
+    // The migration may repair what a copy rejects. Otherwise its own copy reports it.
+    if (outcomeOf(error) !== 'invalid') throw error
+  })
+}
+
 /** Call it before DDL locks a table. A broadcast visits the databases in another order, and none of them would see the deadlock. */
 export async function waitForBroadcasts(draft: Draft): Promise<void> {
-  if (draft.set.broadcast.length > 0 && !draft.hasWaitedForBroadcasts)
+  if (draft.set.broadcast.length > 0 && !draft.hasWaitedForBroadcasts) {
+    await repeatEvents(draft)
     await readVersions(draft, true)
+  }
   draft.hasWaitedForBroadcasts = true
 }
 
@@ -178,6 +195,7 @@ export async function writeBroadcast<Result>(
   altered: readonly string[] = [],
 ): Promise<Result> {
   const { set, holders } = draft
+  await waitForBroadcasts(draft)
   const { source, state, upToDate } = await readVersions(draft, true)
   if (state) await raiseVersion(draft, source, state)
   const tables: string[] = []
@@ -194,27 +212,38 @@ export async function writeBroadcast<Result>(
       tables.push(table)
   }
   const before = await readFilledTables(draft, source, tables)
-  const listChanges = await source.read(watchChanges(set, source, before))
   const firstStep = draft.steps.length
   const insertedBefore = draft.lastInsertedIn
   const result = await withGuard([source], guardSettings(set, source.dialect, [], true), () =>
     work(source),
   )
   const copies = await readFilledTables(draft, source, tables, set.rowsMax)
-  const changes = await source.read(listChanges(copies))
-  await inUtc(source, () =>
-    source.read(requireSafeCascades(set, source, changes, { isStrict: true })),
-  )
-  const inspect = checkDrift(set, source, before, altered)
+  const texts = draft.steps.slice(firstStep).map(({ text }) => text)
+  // DDL can give a table other columns and keys, which is no change of its rows.
+  const unaltered = before.filter(({ table }) => !altered.includes(table))
+  const { changes, ...comparison } = compareTables(source.dialect.name, texts, unaltered, copies)
+  function* requireShardKeys(shard: ConnectedShard): Steps<void> {
+    if (changes.length > 0)
+      yield* requireKeptKeys(set, shard, yield* readReferences(shard, set.broadcast), changes)
+  }
+  await inUtc(source, () => source.read(requireShardKeys(source)))
   const differing = new Set<ConnectedShard>()
   function* write(target: ConnectedShard): Steps<void> {
     yield* writeCopies(target, copies, function* (present, wanted) {
-      const expected = before.find(({ table }) => table === present.table)
-      if (expected ? !hasSameRows(present, expected) : present.rows.size > 0) differing.add(target)
-      if (upToDate.includes(target) && present.rows.size > 0)
-        yield* inspect(target, present, wanted)
+      const { table } = present
+      const expected = before.find((copy) => copy.table === table)
+      const differs = expected ? !hasSameRows(present, expected) : present.rows.size > 0
+      if (differs) differing.add(target)
+      const isLevel = upToDate.includes(target)
+      const written = [...comparison.written, ...(isLevel ? [] : (state?.written ?? []))]
+      const snapshot = { ...comparison, written, state: { source: source.name }, before }
+      const rows = yield* requireSafeCopy(set, target, snapshot, present, wanted)
+      const hasStrays = [...present.rows.keys()].some((id) => !wanted.rows.has(id))
+      if (isLevel && differs && present.rows.size > 0 && (hasStrays || !altered.includes(table)))
+        reportDrift(set, target, table, source.name)
+      return rows
     })
-    yield* requireSafeCascades(set, target, changes, { isStrict: true })
+    yield* requireShardKeys(target)
   }
   const targets = holders.filter((shard) => shard !== source)
   for (const target of targets) await writeToJournal(draft, target, write(target))

@@ -3,6 +3,7 @@
  * savepoints there.
  */
 import { ClosedError } from '../../errors.ts'
+import type { OpenBroadcast } from '../broadcast/source.ts'
 import type { Shard } from '../database/shard.ts'
 import type { CanonicalKey } from '../map/shard-key.ts'
 import type { Draft } from '../migrate/draft.ts'
@@ -33,6 +34,22 @@ export interface SessionState {
   interrupt?: (() => void) | undefined
 }
 
+export interface PoolBroadcast {
+  /** In the source. */
+  readonly local: LocalTransaction
+  readonly open: OpenBroadcast
+  /** The events that the transaction's other parts have repeated, once they have the new version. */
+  readonly shared?: {
+    readonly firstId: string | undefined
+    readonly lastId: string | undefined
+    readonly count: number
+  }
+  /** Whether these are all. */
+  readonly isShared?: boolean
+  /** Ends it for a migration, which copies the tables itself. */
+  verify(): Promise<void>
+}
+
 /** What a rollback to a savepoint restores. */
 interface Progress {
   /** Set once it holds the locks of a migration. */
@@ -49,11 +66,7 @@ interface Progress {
   readonly writers: Set<LocalTransaction>
   /** It wrote Holdfast's tables in the default database, which must then commit last. */
   hasOwnWrites?: boolean
-  broadcast?: {
-    readonly local: LocalTransaction
-    verify(): Promise<unknown>
-    mayHaveCascaded(): Promise<boolean>
-  }
+  broadcast?: PoolBroadcast
   /** With the local ones. */
   settings: Settings
   /** What the session has after a commit. */
@@ -93,6 +106,8 @@ export class PoolTransaction {
   lastWriter: LocalTransaction | undefined
   /** Holds its advisory locks. */
   lockHolder: LocalTransaction | undefined
+  /** The guard of the source may then have left the broadcast. On MySQL, no savepoint restores it. */
+  hasSharedBroadcast = false
   readonly #savepoints: { name: string | undefined; readonly progress: Progress }[] = []
 
   constructor(session: SessionState, characteristics: Characteristics = {}) {
@@ -210,12 +225,6 @@ export class PoolTransaction {
       throw unsupportedSql(
         `A SERIALIZABLE transaction cannot use ${both}, because no database would see all its conflicts`,
         'Keep it to one shard key, or use a lower isolation level with SELECT … FOR UPDATE',
-      )
-    }
-    if (other !== undefined && [one, other].includes(broadcastTables)) {
-      throw unsupportedSql(
-        `One transaction cannot write or lock ${both}, because broadcast tables are copied after the commit`,
-        'Change broadcast tables in a transaction of their own',
       )
     }
     if (other !== undefined && !this.context.isAtomic) throw acrossShardsRefusal(one ?? '', other)

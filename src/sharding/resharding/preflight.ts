@@ -4,9 +4,9 @@
 
 import { ConfigurationError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { requireHarmlessDrift } from '../broadcast/drift.ts'
 import {
   requireCopiesInDefault,
+  requireHarmlessDrift,
   requireSameShapes,
   requireSuccessor,
 } from '../broadcast/membership.ts'

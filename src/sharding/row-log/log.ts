@@ -9,7 +9,7 @@
 import type { SqlDialect } from '../../ports/transaction.ts'
 import { textOf } from '../../primitives/join/runner.ts'
 import { joinByKey } from '../../runtime/text/mysql-key-join.ts'
-import type { Statement } from '../database/dialects.ts'
+import type { Row, Statement } from '../database/dialects.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 
 const table = 'holdfast_shard_row'
@@ -73,24 +73,29 @@ export interface EventFilter {
   readonly limit?: number | undefined
 }
 
+/** The select list for `toEvent`. */
+export const eventColumns =
+  'CAST(id AS CHAR(20)) AS event_id, shard_key, table_name, verb, old_row, new_row, version'
+
+export const toEvent = (row: Row): RowEvent => ({
+  id: textOf(row.event_id).trim(),
+  shardKey: textOf(row.shard_key),
+  table: textOf(row.table_name),
+  verb: textOf(row.verb),
+  oldRow: row.old_row === null ? undefined : textOf(row.old_row),
+  newRow: row.new_row === null ? undefined : textOf(row.new_row),
+  version: Number(row.version),
+})
+
 /** Reads the events of one shard key, oldest first. */
 export function* readEvents(
   { sql, scope }: Shard,
   shardKey: string,
   { where = '1 = 1', limit }: EventFilter = {},
 ): Steps<RowEvent[]> {
-  const text = `SELECT CAST(id AS CHAR(20)) AS event_id, table_name, verb, old_row, new_row, version FROM ${table}
+  const text = `SELECT ${eventColumns} FROM ${table}
     WHERE scope = ? AND shard_key = ? AND ${where} ORDER BY id${limit === undefined ? '' : ` LIMIT ${limit}`}`
-  const { rows } = yield sql(text, scope, shardKey)
-  return rows.map((row) => ({
-    id: textOf(row.event_id).trim(),
-    shardKey,
-    table: textOf(row.table_name),
-    verb: textOf(row.verb),
-    oldRow: row.old_row === null ? undefined : textOf(row.old_row),
-    newRow: row.new_row === null ? undefined : textOf(row.new_row),
-    version: Number(row.version),
-  }))
+  return (yield sql(text, scope, shardKey)).rows.map(toEvent)
 }
 
 /** Deletes events that were read, without waiting for those of open transactions. @param ids at least one. */

@@ -46,7 +46,8 @@ function interruptionCases(open) {
     const users = await rowsOf(real.b, 'SELECT * FROM users')
     await expect(interrupted().migrate(replacement)).rejects.toMatchObject(unknown)
     await shop.migrate('', { discardUnfinished: true })
-    await expect(shop.pool().query(addProduct(4))).rejects.toThrow(/would cascade to users/)
+    await shop.pool().query(addProduct(4))
+    await expect(shop.broadcast(() => {})).rejects.toThrow(/would cascade to users/)
     expect(await rowsOf(real.b, 'SELECT * FROM users')).toEqual(users)
   })
 
@@ -79,14 +80,15 @@ function interruptionCases(open) {
 function indirectWriteCases(engine, open) {
   const isPostgres = engine === 'postgres'
 
-  it('refuses to read a cascade that only the source has', async () => {
+  it('reads a cascade in every database before the commit', async () => {
     const { shop } = await open()
     const connection = await connect(shop.pool())
     for (const text of ['BEGIN', 'UPDATE products SET made = NULL']) await connection.query(text)
     expect(await rowsOf(connection, 'SELECT id FROM users')).toHaveLength(8)
     await connection.query('DELETE FROM products')
-    await expect(connection.query('SELECT id FROM users')).rejects.toThrow(/result of a cascade/)
+    expect(await rowsOf(connection, 'SELECT id FROM users')).toEqual([])
     await connection.query('ROLLBACK')
+    expect(await rowsOf(connection, 'SELECT id FROM users')).toHaveLength(8)
   })
 
   it('refuses a trigger of a sharded table that writes a broadcast table', async () => {
@@ -156,9 +158,9 @@ function copyCases(engine, open) {
       reason: expect.stringContaining('would cascade to users'),
     })
     await expect(shop.migrate(addProduct(4))).rejects.toThrow(/would cascade to users/)
-    await expect(shop.pool().query(addProduct(4))).rejects.toThrow(/would cascade to users/)
+    await shop.pool().query(addProduct(4))
     await shop.pool().query(addProduct(3))
-    await expectRows([1, 2, 3])
+    await expectRows([1, 2, 3, 4])
   })
 
   it('compares and fills the copies before the first start', async () => {
@@ -171,14 +173,14 @@ function copyCases(engine, open) {
     await expectRows([1, 3])
   })
 
-  it('refuses a deletion while only the source has foreign keys switched off', async () => {
+  it('does not cascade in a copy while the source has foreign keys switched off', async () => {
     const { shop, expectRows } = await open()
     const connection = await connect(shop.pool())
     await connection.query(
       `SET ${isPostgres ? 'session_replication_role = replica' : 'foreign_key_checks = 0'}`,
     )
-    await expect(connection.query('DELETE FROM products')).rejects.toThrow(/switched off/)
-    await expectRows([1, 2])
+    await connection.query('DELETE FROM products')
+    await expectRows([])
   })
 
   it('refuses a generated id in a database that did not generate it', async () => {

@@ -19,12 +19,18 @@ export async function openFavorites(engine, url, isStarted = true) {
     expect([await ids('a', 'products'), await ids('b', 'products')]).toEqual([products, products])
     expect([...(await ids('a', 'users')), ...(await ids('b', 'users'))].sort()).toEqual(users)
   }
-  /** A process that runs `interrupt` before its first statement in "b" after "a" has committed a write of products. */
+  /** A process that runs `interrupt` before its first statement in "b" after "a" has committed a write of products. A broadcast first loses its open transaction there. */
   function interrupted(interrupt = () => Promise.reject(new Error('connection reset'))) {
     let phase = 'idle'
+    let isCopyOpen = false
     const around = async (name, text, send) => {
       if (name === 'a' && /^\s*(INSERT INTO|DELETE FROM) .?products/.test(text)) phase = 'written'
       if (name === 'a' && phase === 'written' && /^COMMIT/.test(text)) phase = 'committed'
+      if (name === 'a' && text.includes('LEFT JOIN holdfast_shard_row')) isCopyOpen = true
+      if (name === 'b' && phase === 'committed' && isCopyOpen) {
+        isCopyOpen = false
+        throw new Error('connection reset')
+      }
       if (name === 'b' && phase === 'committed') {
         phase = 'idle'
         await interrupt()

@@ -29,9 +29,9 @@ export function sessionCases(engine, open) {
     const { shop } = another(undefined, (_, name) =>
       postgres(Object.assign(urlOf(name), { username: 'tenant' }).href),
     )
-    await expect(shop.broadcast((tx) => tx.query(addProduct(3)))).rejects.toThrow(
-      /could cascade to users.*bypasses row-level/,
-    )
+    await shop.broadcast((tx) => tx.query(addProduct(3)))
+    await shop.broadcast(() => {})
+    expect(await rowsOf(real.b, 'SELECT id FROM products WHERE id IN (3, 9)')).toHaveLength(2)
   })
 
   it.runIf(engine === 'postgres')(
@@ -135,7 +135,7 @@ export function sessionCases(engine, open) {
       const { shop } = another(['a', 'b'], limited)
       await expect(
         shop.broadcast((tx) => tx.query('UPDATE products SET id = 3 WHERE id = 1')),
-      ).rejects.toThrow(/primary keys of products/)
+      ).rejects.toThrow(/foreign key/)
       await expectRows([1, 2])
     },
   )

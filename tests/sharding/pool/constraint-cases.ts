@@ -130,7 +130,7 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
       shards: { tables: { seats: 'user_id' }, broadcast: ['plans'] },
     })
 
-  it('refuses a changed primary key that another database would cascade as a deletion', async () => {
+  it('refuses a changed primary key, and does not cascade it as a deletion', async () => {
     const { pool, shop, same, refused, usersIn } = await openSeats(
       'FOREIGN KEY (plan_id) REFERENCES plans (id) ON DELETE CASCADE',
     )
@@ -138,15 +138,16 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
     await same(`INSERT INTO seats VALUES (${usersIn.b[0]}, 1)`)
     const text = 'UPDATE plans SET id = 2'
     const runner = shop.pool({ forMigrations: true })
-    for (const work of [() => pool.query(text), () => shop.migrate(text), () => runner.query(text)])
-      await refused(work, /removes and adds primary keys of plans/)
+    await refused(() => pool.query(text), /foreign key/)
+    for (const work of [() => shop.migrate(text), () => runner.query(text)])
+      await refused(work, /without row events/)
     await same('SELECT * FROM plans LEFT JOIN seats ON plan_id = id WHERE user_id > 0')
     await same('DELETE FROM plans')
     await same('SELECT * FROM seats')
   })
 
-  it('refuses a reinserted row, whose deletion only one database would cascade', async () => {
-    const { pool, shop, same, refused, usersIn } = await openSeats(
+  it('cascades for a reinserted row, but refuses it in a migration', async () => {
+    const { shop, same, refused, usersIn } = await openSeats(
       'FOREIGN KEY (plan_id) REFERENCES plans (id) ON DELETE CASCADE',
     )
     await same('INSERT INTO plans VALUES (1)')
@@ -155,21 +156,20 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
       fixture.engine === 'postgres'
         ? 'DELETE FROM plans; INSERT INTO plans VALUES (1)'
         : 'REPLACE INTO plans VALUES (1)'
-    await refused(() => pool.query(text), /deletes and inserts the same row of plans/)
-    if (fixture.engine !== 'postgres')
-      await refused(() => shop.migrate(text), /deletes and inserts the same row of plans/)
+    if (fixture.engine !== 'postgres') await refused(() => shop.migrate(text), /without row events/)
+    await same((through) => through.query(text).then(() => {}))
     await same('SELECT * FROM seats ORDER BY user_id')
   })
 
-  it('refuses shifted primary keys, which the rows of other databases would not follow', async () => {
+  it('cascades shifted primary keys, but refuses them in a migration', async () => {
     const { shop, same, refused, usersIn } = await openSeats(
       'FOREIGN KEY (plan_id) REFERENCES plans (id) ON UPDATE CASCADE',
     )
     await same('INSERT INTO plans VALUES (1), (2)')
     for (const [user] of [usersIn.a, usersIn.b]) await same(`INSERT INTO seats VALUES (${user}, 1)`)
     const text = 'UPDATE plans SET id = id - 1'
-    await refused(text, /gives a primary key of plans to another row/)
-    await refused(() => shop.migrate(text), /gives a primary key of plans to another row/)
+    await refused(() => shop.migrate(text), /without row events/)
+    await same(text)
     await same('SELECT * FROM seats ORDER BY user_id')
   })
 

@@ -2,6 +2,7 @@
 import { expect, it, vi } from 'vitest'
 import { byHash } from '../../../src/data/index.ts'
 import { refuse } from '../../../src/index.ts'
+import { dyingWith } from '../broadcast/recovery-cases.ts'
 import { type Connected, sql } from '../connect.mjs'
 import type { Fixture } from '../fixture.ts'
 import type { Tables } from '../random-query.ts'
@@ -93,23 +94,6 @@ export function broadcastCases({ engine, databases, open }: Fixture): void {
     await expectEqual(a, b)
   })
 
-  it('SH-4: refuses a changed primary key that only a copy would cascade, but accepts a deletion with an insertion', async () => {
-    const { a, b } = await databases(['a', 'b'], ...schema('ON DELETE CASCADE'))
-    const { change, addUsers } = users({ a, b })
-    await change(add('DE'), add('FR'))
-    await addUsers('DE')
-    await a.ask('DELETE FROM users')
-    const before = await rowsIn([b], 'SELECT id FROM users')
-    const newId = engine === 'postgres' ? 'DEFAULT' : 9
-    const rename = `UPDATE countries SET id = ${newId}, code = 'EU' WHERE code = 'DE'`
-    await expect(change(rename)).rejects.toThrow(/removes and adds primary keys/)
-    expect(await rowsIn([b], 'SELECT id FROM users')).toEqual(before)
-    await change(add('ES'), "DELETE FROM countries WHERE code = 'FR'")
-    await change(add('IT'), "DELETE FROM countries WHERE code = 'DE'", visit)
-    expect(await rowsIn([a, b], 'SELECT id FROM users')).toEqual([])
-    await expectEqual(a, b)
-  })
-
   it('SH-4: each database cascades for its own rows, and a changed primary key deletes none', async () => {
     const { a, b } = await databases(['a', 'b'], ...schema('ON DELETE CASCADE ON UPDATE CASCADE'))
     const { change, addUsers } = users({ a, b })
@@ -117,7 +101,9 @@ export function broadcastCases({ engine, databases, open }: Fixture): void {
     await addUsers('DE')
     await change("UPDATE countries SET code = 'EU'")
     const renumber = `UPDATE countries SET id = ${engine === 'postgres' ? 'DEFAULT' : 9}`
-    await expect(change(renumber)).rejects.toThrow(/removes and adds primary keys/)
+    // An identity column takes no value, so Postgres would need a snapshot.
+    if (engine === 'postgres') await expect(change(renumber)).rejects.toThrow(/without row events/)
+    else await change(renumber)
     expect(await rowsIn([a, b], "SELECT id FROM users WHERE country = 'EU'")).toHaveLength(12)
     await change('DELETE FROM countries')
     expect(await rowsIn([a, b], 'SELECT id FROM users')).toEqual([])
@@ -127,10 +113,7 @@ export function broadcastCases({ engine, databases, open }: Fixture): void {
     const { a, b } = await databases(['a', 'b'], ...schema())
     let isDown = async () => false
     const down = (): Promise<never> => Promise.reject(new Error('connection refused'))
-    const { change } = users({
-      a,
-      b: hooked(b, async () => ((await isDown()) ? down() : undefined)),
-    })
+    const { change } = users({ a, b: dyingWith(b, () => isDown()) })
     await change(add('DE'))
     isDown = async () => (await countIn(a, 'countries')) === 2
     await expect(change(add('FR'))).rejects.toMatchObject({
@@ -147,15 +130,13 @@ export function broadcastCases({ engine, databases, open }: Fixture): void {
 
   it('SH-5: a copy that rejects a committed deletion catches up when the row is broadcast again', async () => {
     const { a, b } = await databases(['a', 'b'], ...schema())
-    let afterCommit = async (): Promise<void> => {}
-    const { change } = users({ a, b: hooked(b, () => afterCommit()) })
+    const { change } = users({ a, b })
     await change(add('DE'))
-    afterCommit = async () => {
-      if ((await countIn(a, 'countries')) > 0) return
-      afterCommit = async () => {}
-      await b.ask("INSERT INTO users VALUES (1, 'DE')")
-    }
-    await expect(change('DELETE FROM countries')).rejects.toMatchObject({ outcome: 'unknown' })
+    const dying = users({ a, b: dyingWith(b, async () => (await countIn(a, 'countries')) === 0) })
+    await expect(dying.change('DELETE FROM countries')).rejects.toMatchObject({
+      outcome: 'unknown',
+    })
+    await b.ask("INSERT INTO users VALUES (1, 'DE')")
     await expect(change(add('FR'))).rejects.toThrow(/foreign key/i)
     const overriding = engine === 'postgres' ? 'OVERRIDING SYSTEM VALUE' : ''
     await change(`INSERT INTO countries ${overriding} VALUES (1, 'DE', 5, NULL)`)

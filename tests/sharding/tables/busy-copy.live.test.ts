@@ -7,7 +7,7 @@ import { byHash, shards } from '../../../src/data/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../src/index.ts'
 
-it('SH-4: fails a broadcast on SQLite if a database is too busy for the previous copy', async () => {
+it('SH-4: fails a broadcast on SQLite if a database is too busy to try it', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-busy-copy-'))
   const [a, b] = ['a', 'b'].map((name) => new DatabaseSync(join(folder, `${name}.db`)))
   const node = holdfast({ namespace: 'test', otherwise: sqlite(join(folder, 'node.db')) })

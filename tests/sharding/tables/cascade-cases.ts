@@ -16,34 +16,12 @@ export function cascadeCases(fixture: Fixture): void {
 
   rewrittenRowCases(fixture)
 
-  it.each([undefined, false])(
-    'SH-4: refuses a changed primary key among other changes, with guard: %s',
-    async (guard) => {
-      const { change, refused, seats, inB } = await openSeats(deleting, guard)
-      await refused(
-        /removes and adds primary keys of plans/,
-        `UPDATE plans SET id = 99 WHERE id = ${inB}`,
-        'DELETE FROM plans WHERE id = 20',
-        'UPDATE plans SET price = 1 WHERE id = 21',
-        'INSERT INTO rates VALUES (2), (3)',
-      )
-      await change(
-        `DELETE FROM plans WHERE id = ${inB}`,
-        'INSERT INTO plans VALUES (99, 99, 0, 1)',
-        'UPDATE plans SET price = 2 WHERE id = 21',
-      )
-      expect(await seats()).toHaveLength(11)
-    },
-  )
-
-  it('SH-4: refuses a changed primary key beside a reinserted row', async () => {
-    const { refused, inB } = await openSeats(deleting)
-    await refused(
-      /primary keys of plans/,
-      `UPDATE plans SET id = 99 WHERE id = ${inB}`,
-      'DELETE FROM plans WHERE id = 20',
-      'INSERT INTO plans VALUES (20, 20, 0, 1)',
-    )
+  it('SH-4: without the guard, refuses a changed primary key among other changes', async () => {
+    const { same, refused, inB } = await openSeats(deleting, false)
+    const texts = [`UPDATE plans SET id = 99 WHERE id = ${inB}`, 'DELETE FROM plans WHERE id = 20']
+    // SQLite records the rows also then, and reports the foreign key.
+    await refused(/without row events|FOREIGN KEY/, ...texts)
+    await same('INSERT INTO plans VALUES (99, 99, 0, 1)', `DELETE FROM plans WHERE id = ${inB}`)
   })
 
   it.each([
@@ -51,34 +29,21 @@ export function cascadeCases(fixture: Fixture): void {
     '(id) ON UPDATE SET NULL',
     '(id)',
     '(code) ON UPDATE CASCADE',
-  ])('SH-4: refuses to give a primary key to another row, under REFERENCES %s', async (target) => {
-    const { change, refused, inB } = await openSeats(`(plan) REFERENCES plans ${target}`)
-    const message = /gives a primary key of plans to another row.*seats/
+  ])('SH-4: gives a primary key to another row, under REFERENCES %s', async (target) => {
+    const { same, inB } = await openSeats(`(plan) REFERENCES plans ${target}`)
     const renumber = (from: number, to: number) => `UPDATE plans SET id = ${to} WHERE id = ${from}`
-    await refused(message, renumber(inB, 99), `INSERT INTO plans VALUES (${inB}, 99, 5, 1)`)
-    await refused(message, renumber(inB, 99), renumber(20, inB), renumber(99, 20))
-    await refused(message, renumber(inB, 99), renumber(20, inB))
-    await change(renumber(20, 99))
-    await change('UPDATE plans SET id = id, price = 1', 'INSERT INTO plans VALUES (30, 30, 0, 1)')
-    await change('INSERT INTO plans VALUES (20, 99, 5, 1)')
-    await change('UPDATE rates SET id = 2', 'INSERT INTO rates VALUES (1)')
+    await same(renumber(inB, 99), renumber(20, inB), renumber(99, 20))
+    await same(renumber(inB, 99), `INSERT INTO plans VALUES (${inB}, 99, 5, 1)`)
   })
 
-  it('SH-4: refuses a referenced value that the copies would never have', async () => {
-    const { change, refused, seats, inB } = await openSeats(
+  it('SH-4: cascades a referenced value that no row keeps', async () => {
+    const { same, inB } = await openSeats(
       '(plan) REFERENCES plans (code) ON UPDATE CASCADE ON DELETE CASCADE',
     )
-    const recode = (code, id = inB) => `UPDATE plans SET code = ${code} WHERE id = ${id}`
-    const remove = `DELETE FROM plans WHERE id = ${inB}`
-    for (const then of [remove, recode(99), recode(inB)])
-      await refused(/changes a referenced value of plans.*seats/, recode(null), then)
-    await change('UPDATE plans SET code = code', recode(99), 'DELETE FROM plans WHERE id = 20')
-    await change('INSERT INTO plans (id) VALUES (30)', recode(30, 30))
-    await change(recode(null, 30))
-    await refused(/a referenced value/, recode(30, 30), recode(null), recode(98))
-    await change(recode(null), recode(30, 30))
-    await change(remove)
-    expect(await seats()).toHaveLength(12)
+    const recode = (code) => `UPDATE plans SET code = ${code} WHERE id = ${inB}`
+    await same(recode(98), recode(99))
+    await same(recode(null), recode(inB))
+    await same(`DELETE FROM plans WHERE id = ${inB}`)
   })
 
   it('SH-4: refuses to change sharded rows, also if the source has none of them', async () => {
@@ -92,13 +57,13 @@ export function cascadeCases(fixture: Fixture): void {
   })
 
   it.runIf(engine !== 'sqlite')(
-    'SH-4: notices foreign keys that the work switches off and on',
+    'SH-4: follows foreign keys that the work switches off and on',
     async () => {
-      const { refused, inB } = await openSeats(
+      const { same, inB } = await openSeats(
         '(plan) REFERENCES plans (code) ON UPDATE SET NULL ON DELETE CASCADE',
       )
-      for (const verb of ['DELETE FROM plans', 'UPDATE plans SET code = 99'])
-        await refused(/switched off/, `SET ${off}`, `${verb} WHERE id = ${inB}`, `SET ${on}`)
+      for (const verb of ['UPDATE plans SET code = 99', 'DELETE FROM plans'])
+        await same(`SET ${off}`, `${verb} WHERE id = ${inB}`, `SET ${on}`)
     },
   )
 
@@ -115,7 +80,7 @@ export function cascadeCases(fixture: Fixture): void {
     await refused(/a changed shard key/, zone, `UPDATE plans SET code = 99 WHERE id = ${inA}`)
   })
 
-  it.runIf(!isMysql)('SH-4: checks a deferred foreign key in the dry run', async () => {
+  it.runIf(!isMysql)('SH-4: checks a deferred foreign key before the source commits', async () => {
     const { change, refused, inB } = await openSeats(
       '(plan) REFERENCES plans (id) DEFERRABLE INITIALLY DEFERRED',
     )
@@ -124,9 +89,8 @@ export function cascadeCases(fixture: Fixture): void {
   })
 
   it.runIf(engine === 'sqlite')('SH-4: copies a row with NULL in its primary key', async () => {
-    const { change, refused, b } = await openSeats(deleting)
-    await change('INSERT INTO rates VALUES (NULL)')
-    await refused(/the same NULL/, 'INSERT INTO rates VALUES (NULL)')
+    const { change, b } = await openSeats(deleting)
+    await change('INSERT INTO rates VALUES (NULL), (NULL)')
     await change('DELETE FROM rates')
     expect(await b.ask('SELECT * FROM rates')).toEqual([])
   })
@@ -135,7 +99,7 @@ export function cascadeCases(fixture: Fixture): void {
     const { refused, b } = await openSeats('(plan) REFERENCES plans (code) ON UPDATE SET NULL')
     await b.ask('UPDATE plans SET code = 99 WHERE id = 20')
     await b.ask('UPDATE seats SET plan = 99')
-    await refused(/would cascade to seats/, 'INSERT INTO rates VALUES (2)')
+    await refused(/would cascade to seats/, 'UPDATE plans SET price = 1')
   })
 
   it('SH-4: copies new rows that refer to each other', async () => {
@@ -151,15 +115,6 @@ export function cascadeCases(fixture: Fixture): void {
       'UPDATE rates SET inverse = 104 - id',
     )
     expect(await b.ask('SELECT id FROM rates WHERE id + inverse = 104')).toHaveLength(103)
-  })
-
-  it('SH-4: refuses to insert a row again that a cascade has deleted', async () => {
-    const { refused } = await openSeats(deleting)
-    await refused(
-      /the same row of plans/,
-      'DELETE FROM regions',
-      'INSERT INTO plans VALUES (1, 1, 0, NULL)',
-    )
   })
 
   it.runIf(['postgres', 'mysql'].includes(engine))(
@@ -183,14 +138,10 @@ export function cascadeCases(fixture: Fixture): void {
   })
 
   it.runIf(engine === 'postgres')('SH-4: checks the rows of partitions', async () => {
-    const { change, refused, seats, inB } = await openSeats(deleting, true, partitionedTables)
-    const message = /primary keys of plans/
-    const remove = `DELETE FROM plans WHERE id = ${inB}`
-    await refused(message, remove, `INSERT INTO plans VALUES (${inB}, 0, 0, 1)`)
-    for (const id of [49, 99])
-      await refused(message, `UPDATE plans SET id = ${id} WHERE id = ${inB}`)
-    await change(remove, 'UPDATE plans SET price = 1')
-    expect(await seats()).toHaveLength(11)
+    const { same, inB } = await openSeats(`${deleting} ON UPDATE CASCADE`, true, partitionedTables)
+    await same(`UPDATE plans SET id = 49 WHERE id = ${inB}`)
+    await same('UPDATE plans SET id = id + 50')
+    await same('DELETE FROM plans WHERE id = 99', 'INSERT INTO plans VALUES (99, 0, 0, 1)')
   })
 
   it.each(['UPDATE CASCADE', 'UPDATE SET NULL', 'DELETE SET NULL'])(

@@ -17,8 +17,8 @@ export function seatsOf({ engine, databases, open }: Fixture) {
 
   /** Plans 1 to 12 have one seat each, and 20 and 21 have none. */
   async function openSeats(foreignKey: string, guard?: boolean, tables = broadcastTables) {
-    const { a, b } = await databases(
-      ['a', 'b'],
+    const { a, b, plain } = await databases(
+      ['a', 'b', 'plain'],
       ...tables,
       `CREATE TABLE seats (id INT PRIMARY KEY, owner INT, plan INT, FOREIGN KEY ${foreignKey})`,
     )
@@ -31,11 +31,14 @@ export function seatsOf({ engine, databases, open }: Fixture) {
     })
     const change = (...texts: string[]) => broadcast((tx) => inTurn(tx, texts))
     const used = Array.from({ length: 12 }, (_, at) => at + 1)
-    await change(
+    const firstRows = [
       'INSERT INTO regions VALUES (1)',
       'INSERT INTO rates (id) VALUES (1)',
       `INSERT INTO plans VALUES ${[...used, 20, 21].map((id) => `(${id}, ${id}, 0, 1)`)}`,
-    )
+    ]
+    await change(...firstRows)
+    const firstSeats = `INSERT INTO seats VALUES ${used.map((id) => `(${id}, ${id}, ${id})`)}`
+    await plain.transaction((tx) => inTurn(tx, [...firstRows, firstSeats]))
     for (const id of used)
       await shard(id).transaction((tx) => sql(tx, `INSERT INTO seats VALUES (${id}, ${id}, ${id})`))
     const seats = () => rowsIn([a, b], 'SELECT * FROM seats')
@@ -48,9 +51,20 @@ export function seatsOf({ engine, databases, open }: Fixture) {
       })
       expect(await dump()).toEqual(before)
     }
+    /** Expects the outcome and the rows of a plain database, which has run only the statements of `same`. */
+    async function same(...texts: string[]) {
+      const calls = [plain.transaction((tx) => inTurn(tx, texts)), change(...texts)]
+      const [expected, actual] = await Promise.allSettled(calls)
+      expect(actual.status, `${texts}: ${actual.reason}`).toBe(expected.status)
+      expect(await seats(), String(texts)).toEqual(await rowsIn([plain], 'SELECT * FROM seats'))
+      for (const copy of [a, b])
+        expect(await rowsIn([copy], 'SELECT * FROM plans')).toEqual(
+          await rowsIn([plain], 'SELECT * FROM plans'),
+        )
+    }
     const [{ id: inB }] = await b.ask('SELECT id FROM seats')
     const [{ id: inA }] = await a.ask('SELECT id FROM seats')
-    return { change, refused, seats, inA, inB, a, b }
+    return { change, same, refused, seats, inA, inB, a, b }
   }
   const deleting = '(plan) REFERENCES plans (id) ON DELETE CASCADE'
   const [off, on] = isMysql

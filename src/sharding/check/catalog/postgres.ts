@@ -79,7 +79,7 @@ const selects = [
    WHERE contype = 'f' AND conparentid = 0 AND coalesce(c.root, p.root) IS NOT NULL
      AND a.attrelid = c.id AND a.attnum = own AND b.attrelid = p.id AND b.attnum = other`,
   `${fact('code', `${attached('pg_trigger', "'trigger'", 'tgname', "''")}, 'locals', json_build_array(tgoldtable, tgnewtable)`)}
-   FROM relation r JOIN pg_trigger o ON tgrelid = r.id WHERE NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgname !~* '^holdfast_'`,
+   FROM relation r JOIN pg_trigger o ON tgrelid = r.id WHERE NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgname !~* '^[!~]?holdfast_'`,
   `${fact('code', attached('pg_rewrite', "CASE ev_type WHEN '1' THEN 'view' ELSE 'rule' END", "CASE ev_type WHEN '1' THEN r.relname ELSE rulename END", 'pg_get_ruledef(o.oid)'))}
    FROM relation r JOIN pg_rewrite o ON ev_class = r.id WHERE ev_enabled IN ('O', 'A')`,
   `${fact('code', attached('pg_policy', "'policy'", 'polname', "concat(pg_get_expr(polqual, r.id), ';', pg_get_expr(polwithcheck, r.id))"))}

@@ -20,8 +20,8 @@ import type { LocalTransaction } from '../local-transaction.ts'
 import type { StatementFacts } from '../statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from '../transaction.ts'
 import type { ReadShards, ShardAccess, WriteTarget } from '../types.ts'
-import { broadcastLocal, requireUnaffected } from './broadcast.ts'
-import { fenceKeys } from './fence.ts'
+import { sendBroadcast, shareBroadcast, shareForRead } from './broadcast.ts'
+import { describeKey, fenceKeys } from './fence.ts'
 import { anyLocal, readInTransaction, readNewest } from './reads.ts'
 import { trySingleWrite } from './single-write.ts'
 
@@ -94,6 +94,7 @@ export function sendUnsharded(
     const local = await transaction.localOf(context.home)
     if (isWrite || (await transaction.isolation()) === 'serializable')
       await transaction.bind([unshardedTables])
+    if (isWrite) await shareBroadcast(transaction)
     if (isGuarded) await guardAllKeys(transaction, local)
     if (isWrite) await transaction.addWriter(local)
     return local.send(request)
@@ -167,7 +168,7 @@ export class StatementAccess implements ShardAccess {
   readonly broadcast: Send = (request) =>
     inTransaction(this.session, async (transaction) => {
       requireWritable(transaction)
-      return (await broadcastLocal(transaction)).send(request)
+      return sendBroadcast(transaction, this.router, request)
     })
 
   readonly writeOne: ShardAccess['writeOne'] = async (key, request) =>
@@ -224,6 +225,10 @@ export class StatementAccess implements ShardAccess {
 
   async #fence(transaction: PoolTransaction, keys: readonly CanonicalKey[]) {
     requireWritable(transaction)
+    if (transaction.progress.broadcast) {
+      await transaction.bind(keys.map(describeKey))
+      await shareBroadcast(transaction)
+    }
     const { lastWriter } = transaction
     const groups = await fenceKeys(transaction, this.router, keys)
     this.#requireLastWriter(
@@ -246,7 +251,7 @@ export class StatementAccess implements ShardAccess {
       const readOnce: ReadShards = (scope, work) =>
         inTransaction(session, async (transaction) => {
           if (transaction.progress.broadcast && scope !== 'any')
-            await requireUnaffected(transaction, this.#facts.tables)
+            await shareForRead(transaction, this.#facts.tables)
           const read = isPrimary
             ? readNewest(transaction, this.router, purpose)
             : readInTransaction(transaction, this.router)

@@ -55,7 +55,8 @@ export async function anyLocal(
   const { context, progress, locals } = transaction
   const owners = isForBroadcast ? context.open.current?.owners : undefined
   const [writer] = progress.writers
-  if (writer && (progress.broadcast || !isForBroadcast)) return writer
+  if (isForBroadcast && progress.broadcast) return progress.broadcast.local
+  if (writer && !isForBroadcast) return writer
   let failure: unknown
   for (const shard of new Set([...locals.keys(), context.home, ...context.set.shards.values()])) {
     try {

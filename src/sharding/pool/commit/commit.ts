@@ -4,9 +4,10 @@
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { BranchOutcome, SessionBranch } from '../../../ports/database-store.ts'
-import { copyCommitted } from '../../broadcast/broadcast.ts'
+import type { Proposal } from '../../broadcast/proposal.ts'
 import { preparedScope } from '../../database/fenced-transaction.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
+import { endBroadcast } from '../access/broadcast.ts'
 import { unknownCommitError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { PoolTransaction } from '../transaction.ts'
@@ -15,18 +16,19 @@ import { adoptOnPostgres } from './first-branch.ts'
 
 /** Releases all its connections, also if it fails. */
 export async function commit(transaction: PoolTransaction): Promise<void> {
-  const { progress, context, lockHolder, failure } = transaction
-  const [writer = transaction.first, another] = progress.writers
+  const { progress, lockHolder, failure } = transaction
+  let broadcast: Proposal | undefined
   try {
     if (failure) throw failure
     // A lock that was lost with its connection has not protected the writes.
     if (lockHolder && !progress.writers.has(lockHolder)) await lockHolder.run('SELECT 1')
-    await progress.broadcast?.verify()
+    broadcast = await endBroadcast(transaction)
+    const [writer = transaction.first, another] = progress.writers
     if (progress.migration) await progress.migration.commit(() => commitInTwoPhases(transaction))
     else if (another) await commitInTwoPhases(transaction)
     else if (writer) await commitOne(writer)
   } catch (error) {
-    await transaction.rollback()
+    await Promise.all([broadcast?.withdraw(), transaction.rollback()])
     throw error
   } finally {
     for (const { shard } of progress.writers) shard.replicas?.noteWrite()
@@ -35,7 +37,7 @@ export async function commit(transaction: PoolTransaction): Promise<void> {
   // The rest have only read, so their failure changes nothing. They end last, because they may hold advisory locks.
   const readers = [...transaction.locals.values()].filter((local) => !local.isReleased)
   await Promise.all(readers.map((local) => commitOne(local).catch(() => local.destroy())))
-  if (progress.broadcast) await copyCommitted(context.set, progress.broadcast.local.shard)
+  await broadcast?.complete()
 }
 
 async function commitOne(local: LocalTransaction): Promise<void> {

@@ -3,14 +3,14 @@
  * in between would miss the cascade, or get one that it should not. So rows are copied only between equal referenced values.
  */
 import { UnavailableError } from '../../../errors.ts'
-import { findReferencedColumns, isSameName, readReferences } from '../../broadcast/foreign-keys.ts'
+import { isSameName, readReferences } from '../../broadcast/references.ts'
 import { readShape } from '../../broadcast/rows.ts'
 import { readState } from '../../broadcast/state.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import type { Selection } from './row-sql.ts'
 import { type Checksum, checksumOfEach, isSameChecksum } from './row-steps.ts'
 
-/** Selects the columns of broadcast tables whose updates cascade, with their primary keys. Most schemas have none. */
+/** Selects the broadcast tables whose updates cascade. Most schemas have none. */
 export function* selectReferencedValues(
   shard: Shard,
   tables: readonly string[],
@@ -20,11 +20,7 @@ export function* selectReferencedValues(
   for (const table of tables.filter((name) =>
     cascading.some(({ parent }) => isSameName(parent, name)),
   )) {
-    const shape = yield* readShape(shard, table)
-    const referenced = findReferencedColumns(cascading, shape)
-    if (referenced.length === 0) continue
-    const names = [...shape.primaryKey, ...referenced]
-    const fields = shape.fields.filter(({ name }) => names.some((one) => isSameName(one, name)))
+    const { fields } = yield* readShape(shard, table)
     selections.push({ table: shard.dialect.quote(table), fields, where: '1 = 1' })
   }
   return selections

@@ -192,9 +192,6 @@ export const probes = [
         check(network.bytes < 80_000, `one row took ${network.bytes} bytes`)
       },
     },
-    failing: {
-      'cost/broadcast': 'A change of one broadcast row reads all broadcast tables.',
-    },
   }),
   probe({
     name: 'resharding',

@@ -1,12 +1,13 @@
-/** The foreign keys that refer to broadcast tables, and what their actions reach. */
+/** The foreign keys that refer to broadcast tables, and the rows that use them. */
 
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import { textOf } from '../../primitives/join/runner.ts'
 import type { Dialect, Row } from '../database/dialects.ts'
 import type { Shard, Steps } from '../database/shard.ts'
 import type { ShardSet } from '../map/shard-map.ts'
+import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../resharding/schema/engine.ts'
-import type { TableCopy } from './rows.ts'
+import { selectLatest } from './rows.ts'
 
 /** `undefined` stands for RESTRICT and NO ACTION. */
 export type Action = 'CASCADE' | 'SET NULL' | 'SET DEFAULT' | undefined
@@ -111,26 +112,17 @@ export function* readOptionalReferences(
   return optional
 }
 
-const enforcementChecks = {
-  postgres: "SELECT 1 WHERE current_setting('session_replication_role') <> 'replica'",
-  mysql: 'SELECT 1 FROM DUAL WHERE @@foreign_key_checks',
-  sqlite: 'SELECT 1 FROM pragma_foreign_keys WHERE foreign_keys',
-}
-
-export function* enforcesForeignKeys({ dialect }: Shard): Steps<boolean> {
-  return (yield* query(enforcementChecks[dialect.name])).length > 0
-}
-
 /** Call it before a change of these tables. Its result checks deferred constraints, for which SQLite has no statement but COMMIT. */
 export function* watchDeferred(
   { dialect, name }: Shard,
   tables: readonly string[],
+  { areAllDeferred }: { readonly areAllDeferred?: boolean } = {},
 ): Steps<() => Steps<void>> {
   function* countViolations(): Steps<number> {
     if (dialect.name !== 'sqlite' || tables.length === 0) return 0
     const [row] =
       yield* query(`SELECT count(*) AS total FROM pragma_foreign_keys CROSS JOIN sqlite_master m CROSS JOIN pragma_foreign_key_check(m.name)
-      WHERE foreign_keys AND m.type = 'table' AND m.sql LIKE '%deferred%' AND parent COLLATE NOCASE IN (${quoteNames(tables)})`)
+      WHERE foreign_keys AND m.type = 'table' AND m.sql LIKE '%${areAllDeferred ? 'references' : 'deferred'}%' AND parent COLLATE NOCASE IN (${quoteNames(tables)})`)
     return Number(row?.total)
   }
   const before = yield* countViolations()
@@ -149,40 +141,8 @@ const rowsPerQuery = 100
 export const isSameName = (one: string, other = ''): boolean =>
   one.toLowerCase() === other.toLowerCase()
 
-/** Returns the columns outside the primary key to which foreign keys refer. */
-export function findReferencedColumns(
-  references: readonly Reference[],
-  { table, primaryKey }: Pick<TableCopy, 'table' | 'primaryKey'>,
-): string[] {
-  const all = references.flatMap(({ parent, parentColumns }) =>
-    isSameName(parent, table) ? parentColumns : [],
-  )
-  return [...new Set(all)].filter((name) => !primaryKey.some((key) => isSameName(key, name))).sort()
-}
-
-/**
- * Returns a table that is not copied, and that an event in `table` reaches. A deletion reaches the tables that it changes. An update
- * reaches all that refer to the row, because a copy would not restrict it either.
- */
-export function findDependent(
-  set: ShardSet,
-  references: readonly Reference[],
-  table: string,
-  event: 'onDelete' | 'onUpdate',
-): string | undefined {
-  const reached = new Set([table])
-  for (const name of reached) {
-    for (const { parent, child, [event]: action } of references) {
-      if ((event === 'onDelete' && action === undefined) || !isSameName(parent, name)) continue
-      if (!set.broadcast.some((copied) => isSameName(copied, child))) return child
-      if (action === 'CASCADE') reached.add(child)
-    }
-  }
-  return undefined
-}
-
 /** Returns conditions that select the children of the parent rows that `ids` select. */
-export function referringConditions(
+function referringConditions(
   { dialect: { name, quote } }: Shard,
   { child, parent, columns, parentColumns }: Reference,
   ids: readonly string[],
@@ -201,52 +161,50 @@ export function referringConditions(
   return conditions
 }
 
-const postgresNoPrivilege = '42501'
-
+/** @throws {ConfigurationError} this role cannot see all rows of the table. The transaction stays usable. */
 export function* hasMatch(
-  { dialect, name }: Shard,
+  shard: Shard,
   table: string,
   conditions: readonly string[],
 ): Steps<boolean> {
-  try {
-    for (const condition of conditions) {
-      const rows = yield* query(`SELECT 1 FROM ${dialect.quote(table)} WHERE ${condition} LIMIT 1`)
-      if (rows.length > 0) return true
-    }
-    return false
-  } catch (cause) {
-    if (Object(cause).code !== postgresNoPrivilege) throw cause
-    throw new ConfigurationError(
-      `copying the broadcast tables to "${name}" could cascade to ${table}, whose rows this role cannot all read; broadcast with a role that has SELECT on it and bypasses row-level security`,
-      { cause },
+  const { dialect, name } = shard
+  if (conditions.length === 0) return false
+  const from = dialect.quote(table)
+  if (dialect.name === 'postgres') {
+    const relation = `${textLiteral(dialect, from)}::regclass`
+    const hidden = yield* query(
+      `SELECT 1 WHERE row_security_active(${relation}) OR NOT has_any_column_privilege(${relation}, 'SELECT')`,
     )
+    if (hidden.length > 0) {
+      throw new ConfigurationError(
+        `copying the broadcast tables to "${name}" could cascade to ${table}, whose rows this role cannot all read; broadcast with a role that has SELECT on it and bypasses row-level security`,
+      )
+    }
   }
+  for (const condition of conditions) {
+    const { rows } = yield selectLatest(shard, `SELECT 1 FROM ${from} WHERE ${condition} LIMIT 1`)
+    if (rows.length > 0) return true
+  }
+  return false
 }
 
 export const everyRow = '1 = 1'
 
-/** Whether a table that is not copied refers to one of these rows, or to any row of a broadcast table that does. */
+/** Whether this foreign key leads from one of these rows to a table that is not copied, also by way of any row of another copy. */
 export function* isReferenced(
   set: ShardSet,
   shard: Shard,
   references: readonly Reference[],
-  table: string,
+  first: Reference,
   ids: readonly string[],
 ): Steps<boolean> {
-  const pending = [{ table, ids }]
-  const reached = new Set<string>()
-  for (const parent of pending) {
-    for (const reference of references.filter((one) => isSameName(one.parent, parent.table))) {
-      const { child } = reference
-      if (
-        reached.has(child) ||
-        !(yield* hasMatch(shard, child, referringConditions(shard, reference, parent.ids)))
-      )
-        continue
-      if (!set.broadcast.some((copied) => isSameName(copied, child))) return true
-      reached.add(child)
-      pending.push({ table: child, ids: [everyRow] })
-    }
+  const pending = new Map([[first, ids]])
+  for (const [reference, parents] of pending) {
+    const { child } = reference
+    if (!(yield* hasMatch(shard, child, referringConditions(shard, reference, parents)))) continue
+    if (!set.broadcast.some((copied) => isSameName(copied, child))) return true
+    for (const next of references)
+      if (isSameName(next.parent, child) && !pending.has(next)) pending.set(next, [everyRow])
   }
   return false
 }
