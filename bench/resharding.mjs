@@ -1,5 +1,5 @@
 // One large tenant moves to another database on Postgres while it is written 100 times a second. The baseline is
-// `pg_dump | psql` of the same table, without writers. The mover has a process of its own, whose peak memory is reported.
+// `pg_dump` to a file and then `psql`, of the same tables, without writers. The mover has a process of its own, whose peak memory is reported.
 // A second part counts the round trips and the rows read during the write pause, for a small and a large tenant.
 // It starts a Postgres of its own, and needs pg_dump and psql.
 //
@@ -8,6 +8,9 @@
 // With --owner the mover is the owner of the tables instead of a superuser, so foreign keys stay enforced.
 import { exec, fork } from 'node:child_process'
 import { once } from 'node:events'
+import { rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
@@ -111,10 +114,14 @@ async function writeUntil(isOver, pool, rows) {
 
 async function measureRate(server, rows) {
   const urls = await createDatabases(server, rows)
+  const dump = join(tmpdir(), `holdfast-bench-${process.pid}.sql`)
   const startMs = performance.now()
   // The guard's functions are not dumped with the tables, so their triggers fail to restore, which psql skips.
-  await promisify(exec)(`pg_dump -t tenants -t events '${urls.a}' | psql -q '${urls.restored}'`)
+  await promisify(exec)(
+    `pg_dump -t tenants -t events -f '${dump}' '${urls.a}' && psql -q -f '${dump}' '${urls.restored}'`,
+  )
   const dumpSeconds = (performance.now() - startMs) / 1_000
+  rmSync(dump)
   const count = async (url) => Number((await ask(url, 'SELECT count(*) FROM events'))[0].count)
   if ((await count(urls.restored)) !== rows) throw new Error('the restore has lost rows')
 

@@ -49,9 +49,9 @@ const relayMs = 2_000
 /** On SQLite nothing else in the process runs until the mover sleeps. */
 const busyMaxMs = 50
 /** A database that keeps up takes less than this for a page. */
-const healthyPageMs = 250
+const healthyPageMs = 500
 /** The least idle time after a write, as a share of its duration. */
-const idleShare = 0.1
+const idleShare = 0.05
 
 /** The id of a move begins with this, so rows that were copied before a change of the columns are copied again. */
 export const schemaStamp = (catalog: Catalog): string =>
@@ -163,7 +163,7 @@ async function moveGroup(
   await target.write(
     statements(addBuckets(target, buckets, 'left'), markArriving, incrementVersion(target)),
   )
-  await catchUp(copy)
+  await catchUp({ ...copy, isVerifiedLater: true })
   await verify(copy, () => catchUp(copy))
   await waitForStandbys(mover, target)
   await shrinkBacklog(mover, async () => {

@@ -121,15 +121,19 @@ const shop = (engine: string, count: number): Load => ({
   ],
 })
 
+export function cascadeCase(fixture: Fixture): void {
+  it('OR-2: cascades and changed primary keys arrive', async () => {
+    const load = { ...shop(fixture.engine, 800), isOwner: fixture.engine === 'postgres' }
+    await moveUnderLoad(fixture, load)
+  }, 240_000)
+}
+
 export function busyCases(fixture: Fixture): void {
   it('OR-2: two large keys that are always written move without a second copy', async () => {
     expect(await moveUnderLoad(fixture, ledger(11_000))).toBe(0)
   }, 240_000)
 
-  it('OR-2: cascades and changed primary keys arrive', async () => {
-    const load = { ...shop(fixture.engine, 800), isOwner: fixture.engine === 'postgres' }
-    await moveUnderLoad(fixture, load)
-  }, 240_000)
+  cascadeCase(fixture)
 
   it('OR-2: a writer without the guard logs no rows, and loses no write', async () => {
     await moveUnderLoad(fixture, { ...ledger(200), writer: { guard: false } })

@@ -34,8 +34,8 @@ function* readArray({ target, tables }: CopyContext, chunk: Selection): Steps<Ch
     FROM ${chunk.table} WHERE ${chunk.where}`)
   const columns = chunk.fields.map(({ name }) => quote(name))
   // The empty array gives the parameter its type. The table's name would not do: it may also be that of a built-in type.
-  const text = `INSERT INTO ${chunk.table} (${columns}) OVERRIDING SYSTEM VALUE SELECT ${columns}
-    FROM unnest(coalesce($1, ARRAY(SELECT holdfast_row FROM ${chunk.table} holdfast_row WHERE false)))`
+  const text = `INSERT INTO ${chunk.table} (${columns}) OVERRIDING SYSTEM VALUE SELECT ${columns.map((column) => `(one).${column}`)}
+    FROM (SELECT unnest(coalesce($1, ARRAY(SELECT holdfast_row FROM ${chunk.table} holdfast_row WHERE false))) AS one) AS chunk`
   return function* () {
     yield { text, values: [textOf(row?.chunk)] }
   }
@@ -68,7 +68,7 @@ export function* appendChunk(
   if (yield* hasRows(chunk)) return false
   yield* requireReferencedValues(target.shard, copy.referenced, rows.referencedSums)
   yield* rows.insert()
-  const added = yield* tally(target, copy, [chunk])
+  const added = copy.isVerifiedLater ? rows.sums : yield* tally(target, copy, [chunk])
   if (!isSameChecksum(added.get(key), rows.sums.get(key)))
     throw changedByTargetError(copy, shardedName(copy.tables, chunk.table) ?? '')
   yield* requireParentRows(target, copy, [chunk], rows.orphans)

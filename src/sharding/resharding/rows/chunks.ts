@@ -44,10 +44,11 @@ export async function walkChunks<Result>(
   cursor: readonly Field[] | undefined,
   steps: (chunk: Selection) => Steps<Result>,
   visit: (result: Result) => Promise<void>,
+  rowsMax?: number,
 ): Promise<void> {
   const { dialect } = side.shard
   const physical = dialect.name === 'sqlite' ? rowid : [{ name: 'ctid', type: 'tid' }]
-  const walk = startWalk(whole, cursor ?? physical)
+  const walk = startWalk(whole, cursor ?? physical, rowsMax)
   let offset = 0
   function* nextByOffset(): Steps<Selection> {
     for (; ; walk.rows = Math.ceil(walk.rows / 4)) {

@@ -15,6 +15,8 @@ export interface CopyContext extends Layout {
   readonly idColumns: IdColumns
   /** Whether writers may log their rows in place of their keys. */
   readonly isLogged: boolean
+  /** Set if a comparison of all rows follows this copy. */
+  readonly isVerifiedLater?: boolean
   bucketOfKey(key: string): number
   /** From `selectReferencedValues`. */
   readonly referenced: readonly Selection[]

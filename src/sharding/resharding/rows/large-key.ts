@@ -30,6 +30,7 @@ import {
   type Checksum,
   checksum,
   checksumOfEach,
+  chunkRowsMax,
   deletePage,
   insertTuples,
   isSameChecksum,
@@ -68,7 +69,7 @@ function* fingerprint(
 ): Steps<string> {
   if (dialect.name !== 'sqlite') return Object.values(yield* checksum(dialect, chunk)).join()
   const columns = cursor.map(({ name }) => dialect.quote(name))
-  if ((yield* measure(dialect, [chunk])) > 2) return `too much to compare in ${name}`
+  if ((yield* measure(dialect, [chunk], chunkRowsMax)) > 2) return `too much to compare in ${name}`
   const [row] =
     yield* query(`SELECT length(CAST(joined AS BLOB)) AS bytes, joined FROM (SELECT group_concat(tuple, ';') AS joined
     FROM (SELECT ${tupleSql(dialect, chunk.fields)} AS tuple FROM ${chunk.table} WHERE ${chunk.where} ORDER BY ${columns} LIMIT -1))`)
@@ -84,7 +85,7 @@ async function deleteAtTarget({ copy, table, key }: Pass, selection: Selection):
       throw new TooManyRowsError(`rows of ${table} cannot be replaced`)
     yield forgetTotals(target.shard, [key])
     const id = yield* readRowIdColumns(target, table)
-    return (yield* deletePage(target.shard.dialect, selection, id)) < pageRowsMax
+    return (yield* deletePage(target.shard.dialect, selection, id)) < chunkRowsMax
   }
   while (!(await write(target, page))) await copy.throttle(true)
 }
@@ -155,7 +156,7 @@ async function passByCursor(pass: Pass, cursor: readonly Field[]): Promise<boole
   const { copy, mode, key, table, whole } = pass
   const { source, target } = copy
   const { order } = target.schema
-  const walk = startWalk(whole, cursor)
+  const walk = startWalk(whole, cursor, chunkRowsMax)
   const isEmpty = async (selection: Selection): Promise<boolean> =>
     mode === 'copy' && !(await read(target, hasRows(selection)))
   let isAppending = await isEmpty(whole)
@@ -280,7 +281,9 @@ async function tablesToVisit(copy: CopyContext, key: string): Promise<readonly s
   const { order } = target.schema
   if (dialect.name === 'sqlite' || order.length === 1) return order
   const sides = [source, target]
-  const counts = await Promise.all(sides.map((side) => read(side, countRows(side, copy, [key]))))
+  const counts = await Promise.all(
+    sides.map((side) => read(side, countRows(side, copy, [key], pageRowsMax + 1))),
+  )
   const large = counts.flat().flatMap(({ table, count }) => (count > pageRowsMax ? table : []))
   const small = order.filter((table) => !large.includes(table))
   const selections = small.map((table) => selectKeys(source, copy, table, [key]))

@@ -12,7 +12,7 @@ import { chooseCursor, walkChunks } from './chunks.ts'
 import { type CopyContext, pageKeysMax, read, selectKeys, write } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
-import { type Checksum, deletePage, measure, noRows, pageRowsMax, rowid } from './row-steps.ts'
+import { type Checksum, chunkRowsMax, deletePage, measure, noRows, rowid } from './row-steps.ts'
 import {
   addRows,
   countRows,
@@ -26,6 +26,8 @@ import {
 } from './row-totals.ts'
 
 type Throttle = CopyContext['throttle']
+
+const summedRowsMax = 100_000
 
 /** Only SQLite needs these. Its primary keys may contain NULL, except in a table without rowid. */
 export function* readRowIdColumns({ shard, schema }: Side, table: string): Steps<readonly Field[]> {
@@ -92,7 +94,7 @@ export function* deleteKeys(
       // This rolls back. The count of the next attempt names the key.
       if (left < 0)
         throw new StoreBusyError(`"${shard.name}" got new rows of keys that were being deleted`)
-      if (deleted >= pageRowsMax) return false
+      if (deleted >= chunkRowsMax) return false
     }
     yield* runTogether(shard, all.slice(0, atOnce).reverse().map(deleteSql))
   }
@@ -111,13 +113,15 @@ async function tallyLargeKey(
     total = { count: total.count + count, sum: total.sum + sum }
     return throttle(false)
   }
-  const steps = (chunk: Selection) => tally(side, layout, [chunk])
-  for (const { table, count } of await read(side, countRows(side, layout, [key]))) {
+  // Only on SQLite do the rows pass through this process. A server's chunks need not be limited by bytes.
+  const isServer = side.shard.dialect.name !== 'sqlite'
+  for (const { table, count } of await read(side, countRows(side, layout, [key], summedRowsMax))) {
     const whole = selectKeys(side, layout, table, [key])
+    const steps = (chunk: Selection) => tally(side, layout, [{ ...chunk, fields: whole.fields }])
     const cursor = await read(side, chooseCursor(side, layout, table, whole))
-    const isAtOnce = side.shard.dialect.name !== 'sqlite' && (!cursor || count <= pageRowsMax)
-    if (isAtOnce) await add(await read(side, steps(whole)))
-    else await walkChunks(side, whole, cursor, steps, add)
+    if (!isServer) await walkChunks(side, whole, cursor, steps, add)
+    else if (!cursor || count < summedRowsMax) await add(await read(side, steps(whole)))
+    else await walkChunks(side, { ...whole, fields: [] }, cursor, steps, add, summedRowsMax)
   }
   return total
 }

@@ -12,26 +12,33 @@ import {
   escapeForCondition,
   type Field,
   insertSql,
+  joinBalanced,
   type Selection,
   sizeSql,
   tupleSql,
 } from './row-sql.ts'
 
 export const pageRowsMax = 5_000
+/** A chunk of one large key has more rows than a page, but not more bytes. */
+export const chunkRowsMax: number = 4 * pageRowsMax
 /** A single row may be larger. */
 export const pageBytesMax = 2_000_000
 export const rowid: readonly Field[] = [{ name: '_rowid_', type: 'integer' }]
 const insertLengthMax = 500_000
 
 /** @returns the share of a page that the selections fill. Above 1 it is a lower bound. */
-export function* measure(dialect: Dialect, selections: readonly Selection[]): Steps<number> {
+export function* measure(
+  dialect: Dialect,
+  selections: readonly Selection[],
+  rowsMax: number = pageRowsMax,
+): Steps<number> {
   const parts = selections.map(
     ({ table, fields, where }) => `SELECT count(*) AS count, sum(size) AS bytes FROM
-      (SELECT ${sizeSql(dialect, fields)} AS size FROM ${table} WHERE ${where} LIMIT ${2 * pageRowsMax}) AS found`,
+      (SELECT ${sizeSql(dialect, fields)} AS size FROM ${table} WHERE ${where} LIMIT ${2 * rowsMax}) AS found`,
   )
   const rows = yield* query(parts.join(' UNION ALL '))
   const total = (name: string): number => rows.reduce((sum, row) => sum + Number(row[name] ?? 0), 0)
-  return Math.max(total('count') / pageRowsMax, total('bytes') / pageBytesMax)
+  return Math.max(total('count') / rowsMax, total('bytes') / pageBytesMax)
 }
 
 export interface Tuple {
@@ -110,6 +117,28 @@ function* sqliteChecksums(
   )
 }
 
+/** Equal values of these types are identical, and have the same hash in every database. */
+const plainType = /^(bigint|boolean|date|uuid|timestamp[\w() ]*)$/
+const integerType = /^(smallint|integer)$/
+const textType = /^(text|character varying(\(\d+\))?)$/
+
+/** Printing a row costs far more than hashing it, so only columns of other types are printed. */
+function postgresHash({ quote }: Dialect, fields: readonly Field[]): string {
+  const printed: string[] = []
+  const hashes = fields.flatMap(({ name, type }, at) => {
+    const column = quote(name)
+    if (integerType.test(type)) return `coalesce(hashint8extended(${column}::int8, ${at + 1}), 0)`
+    if (plainType.test(type)) return `hash_array_extended(ARRAY[${column}], ${at + 1})`
+    if (textType.test(type))
+      return `coalesce(hashtextextended(${column}::text COLLATE "C", ${at + 1}), 0)`
+    printed.push(column)
+    return []
+  })
+  if (printed.length > 0) hashes.push(`hashtextextended(ROW(${printed})::text COLLATE "C", 0)`)
+  // The second hash shows values that have passed between rows.
+  return `hashint8extended(${hashes.length > 0 ? joinBalanced(hashes, '#') : 0}, 1)`
+}
+
 /** Takes one round trip. @param selections each with an expression by which its rows are grouped. */
 export function* checksums(
   dialect: Dialect,
@@ -122,7 +151,7 @@ export function* checksums(
   }
   const sum = (fields: readonly Field[]): string =>
     dialect.name === 'postgres'
-      ? `sum(hashtextextended(ROW(${fields.map(({ name }) => dialect.quote(name))})::text COLLATE "C", 0))::text`
+      ? `sum(${postgresHash(dialect, fields)})::text`
       : `CONCAT(SUM(CAST(CONV(LEFT(SHA2(${tupleSql(dialect, fields)}, 256), 15), 16, 10) AS UNSIGNED)))`
   const results = yield* queryEach(
     selections.map(
@@ -173,13 +202,13 @@ export function* insertTuples(
   }
 }
 
-/** Deletes about a page of rows. @param id identifies a row on SQLite. @returns how many. */
+/** Deletes about `chunkRowsMax` rows. @param id identifies a row on SQLite. @returns how many. */
 export function* deletePage(
   dialect: Dialect,
   { table, where }: Selection,
   id: readonly Field[],
 ): Steps<number> {
-  const some = `FROM ${table} WHERE ${where} LIMIT ${pageRowsMax}`
+  const some = `FROM ${table} WHERE ${where} LIMIT ${chunkRowsMax}`
   const columns = id.map(({ name }) => dialect.quote(name))
   const text = {
     // Partitions repeat a ctid, so the condition is repeated too.
@@ -194,15 +223,21 @@ export function* deletePage(
 export interface Walk {
   readonly whole: Selection
   readonly cursor: readonly Field[]
+  readonly rowsMax: number
   after: readonly string[] | undefined
   /** The row count of the next chunk, which adapts to the size of the rows. */
   rows: number
   isDone: boolean
 }
 
-export const startWalk = (whole: Selection, cursor: readonly Field[]): Walk => ({
+export const startWalk = (
+  whole: Selection,
+  cursor: readonly Field[],
+  rowsMax: number = pageRowsMax,
+): Walk => ({
   whole,
   cursor,
+  rowsMax,
   after: undefined,
   rows: 1_000,
   isDone: false,
@@ -226,7 +261,7 @@ export function* nextChunk(dialect: Dialect, walk: Walk): Steps<Selection> {
       ...whole,
       where: bound ? `${rest} AND ${boundCondition(dialect, cursor, bound, '<=')}` : rest,
     }
-    const [filled, rows] = [yield* measure(dialect, [chunk]), walk.rows]
+    const [filled, rows] = [yield* measure(dialect, [chunk], walk.rowsMax), walk.rows]
     walk.rows = Math.max(1, Math.min(4 * rows, Math.floor((0.8 * rows) / filled)))
     if (filled > 1 && rows > 1) continue
     walk.after = bound

@@ -44,13 +44,23 @@ const placeholders = (keys: readonly string[]): string => keys.map(() => '?').jo
 export const countOf = (counts: readonly RowCount[], key: string): number =>
   counts.reduce((sum, one) => (one.key === key ? sum + one.count : sum), 0)
 
-export function* countRows(side: Side, layout: Layout, keys: readonly string[]): Steps<RowCount[]> {
+/** @param limit stops counting a table at so many rows. */
+export function* countRows(
+  side: Side,
+  layout: Layout,
+  keys: readonly string[],
+  limit?: number,
+): Steps<RowCount[]> {
   const { dialect } = side.shard
   const { order } = side.schema
   const results = yield* queryEach(
     order.map((name) => {
       const { table, where } = selectKeys(side, layout, name, keys)
-      return `SELECT ${dialect.keyText(keyColumns(dialect, layout, name))} AS label, count(*) AS count FROM ${table} WHERE ${where} GROUP BY 1`
+      const columns = keyColumns(dialect, layout, name)
+      const rows = `SELECT ${columns} FROM ${table} WHERE ${where}${limit ? ` LIMIT ${limit}` : ''}`
+      // On MySQL, two spellings of a key can be equal as columns.
+      const groups = dialect.name === 'mysql' ? 1 : columns
+      return `SELECT ${dialect.keyText(columns)} AS label, count(*) AS count FROM (${rows}) AS counted GROUP BY ${groups}`
     }),
   )
   return order.flatMap((table, at) =>
@@ -101,7 +111,11 @@ export function* tally(side: Side, layout: Layout, selections: readonly Selectio
   return sums
 }
 
-export function addRows({ count, digest }: Total, added: Checksum = noRows, removed: Checksum = noRows): Total {
+export function addRows(
+  { count, digest }: Total,
+  added: Checksum = noRows,
+  removed: Checksum = noRows,
+): Total {
   const change = Number(BigInt.asUintN(sumBits, added.sum - removed.sum))
   return {
     count: count + added.count - removed.count,

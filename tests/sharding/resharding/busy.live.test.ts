@@ -1,0 +1,67 @@
+/** Keys that are written throughout their move. `busy.long.test.ts` has more cases and engines. */
+import { describe, expect, it } from 'vitest'
+import { byHash } from '../../../src/data/index.ts'
+import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
+import type { Connected } from '../connect.mjs'
+import { type Fixture, fixture } from '../fixture.ts'
+import { busyCases, cascadeCase } from './busy-cases.ts'
+import { committed, countIn, hasState, moving, numbers } from './moving.ts'
+
+/** Counts the statements and the returned rows in the pause. The pool changes one row just before it. */
+async function measurePause(servers: Fixture, rows: number) {
+  const { a, b, start } = await moving(
+    { ...servers, open: (options) => servers.open(options, `${servers.records()}${rows}`) },
+    { events: 'tenant' },
+    ['CREATE TABLE events (tenant INT, id INT, amount INT, PRIMARY KEY (tenant, id))'],
+    [`INSERT INTO events SELECT 1, n, 0 FROM ${numbers(rows)}`],
+  )
+  const pause = { statements: 0, rows: 0 }
+  let isPaused = false
+  const counted = (database: Connected): Connected => ({
+    ...database,
+    async session() {
+      const session = await database.session()
+      const client = session.tx as {
+        query(text: string, values: unknown): Promise<{ rows?: unknown[] }>
+      }
+      async function query(text: string, values: unknown) {
+        if (text.includes('pg_advisory_xact_lock(') && (await hasState(a, 'leaving'))) {
+          await opened.pool().query('UPDATE events SET amount = 1 WHERE tenant = 1 AND id = 7')
+          isPaused = true
+        }
+        isPaused &&= !text.includes("SET state = 'owned'")
+        const result = await client.query(text, values)
+        pause.statements += Number(isPaused)
+        pause.rows += isPaused ? (result.rows?.length ?? 0) : 0
+        return result
+      }
+      return { ...session, tx: { query } }
+    },
+  })
+  const opened = await start({
+    placement: byHash({ buckets: 1 }),
+    moverDatabases: { a: counted(a), b: counted(b) },
+  })
+  expect(await opened.run(15_000)).toEqual(committed)
+  expect([await countIn(b, 'events'), await countIn(b, 'events WHERE amount = 1')]).toEqual([
+    rows,
+    1,
+  ])
+  return pause
+}
+
+describe('sqlite', () => busyCases(fixture('sqlite')))
+
+engineSuiteWith(describe, { controlled: true })('postgres', 'postgres', () => {
+  const servers = fixture('postgres')
+  cascadeCase(servers)
+  it('OR-5: the pause costs the same for a small and a large key', async () => {
+    const small = await measurePause(servers, 10)
+    expect(small.statements).toBeGreaterThan(0)
+    expect(await measurePause(servers, 25_000)).toEqual(small)
+  }, 240_000)
+})
+
+engineSuiteWith(describe, { controlled: true })('mysql', 'mysql', () =>
+  cascadeCase(fixture('mysql')),
+)
