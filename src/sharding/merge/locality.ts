@@ -1,6 +1,9 @@
 /**
  * Proves that each row of a SELECT, before it is grouped or paged, comes from one partition. The first partitioned relation
  * anchors the row. Every other one, and every subquery, must be tied by equalities to a relation that is already local.
+ *
+ *     orders o JOIN items i ON i.order_id = o.id    local, by the foreign key
+ *     orders a JOIN orders b ON a.cents = b.cents   `b` is an obstacle
  */
 
 import { isAggregate } from '../routing/analysis/shape.ts'

@@ -1,6 +1,9 @@
 /**
  * Plans a query of several shard keys. A subquery that no shard can answer alone is merged in a step before the query, if it is
  * not correlated. Any other obstacle is a refusal.
+ *
+ *     SELECT * FROM orders WHERE cents > (SELECT avg(cents) FROM orders)
+ *       → a step with the goal `rows` for the subquery, and one with the goal `result` for the query
  */
 
 import type { Page } from '../query/merging/split.ts'
@@ -266,7 +269,10 @@ function requireStateless(partitions: Partitions, node: SyntaxNode): void {
     node.with?.isRecursive &&
     node.with.tables.some(({ body }) => isPartitioned(partitions, body))
   )
-    throw refusal('WITH RECURSIVE over a sharded table')
+    throw refusal(
+      'WITH RECURSIVE over a sharded table',
+      'Start from one shard key, and let each step follow a foreign key or repeat that key',
+    )
   for (const part of node.kind === 'select' ? resultParts(node) : []) {
     const columns = isAggregate(scopes, part)
       ? partsOf(part).flatMap((inner) => scopes.bindings.get(inner) ?? [])

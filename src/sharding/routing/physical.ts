@@ -1,5 +1,8 @@
 /**
  * Edits that replace logical tables by physical ones. Several physical tables become a `UNION ALL` under the logical name.
+ *
+ *     FROM orders WHERE id = 3    → FROM orders_1 AS orders WHERE id = 3
+ *     FROM orders                 → FROM (SELECT … FROM orders_0 UNION ALL SELECT … FROM orders_1) AS orders
  */
 
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'

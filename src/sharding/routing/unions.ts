@@ -1,5 +1,8 @@
 /**
  * A union of physical tables has no primary key, cannot be locked, and on MySQL has no enums. These edits make up for that.
+ *
+ *     SELECT id, status FROM orders GROUP BY id    → … GROUP BY id, orders.status
+ *     SELECT * FROM orders FOR UPDATE              → each branch of the union has its own FOR UPDATE
  */
 
 import type { QueryColumn } from '../query/logical-catalog.ts'

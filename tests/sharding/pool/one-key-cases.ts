@@ -49,6 +49,11 @@ export function oneKeyCases(fixture: PoolFixture): void {
       'SELECT * FROM spending ORDER BY cents, buyer LIMIT 3',
       // The limit of the view applies before the condition.
       ...range(3).map((user) => `SELECT id FROM top_orders WHERE user_id = ${user} ORDER BY id`),
+      ...(fixture.engine === 'mariadb'
+        ? [
+            `${subtree('CYCLE id RESTRICT').replace('t AS', 't (id) AS')} SELECT * FROM t ORDER BY id`,
+          ]
+        : []),
       'SELECT * FROM questions WHERE user_id = 3 ORDER BY id',
       "UPDATE users SET name = 'author' WHERE id = 2 AND id IN (SELECT author FROM titles)",
       ...(isPostgres
@@ -85,6 +90,8 @@ export function oneKeyCases(fixture: PoolFixture): void {
 
   const joined = 'orders o JOIN users u ON u.id = o.user_id'
   const shorthands = [
+    `SELECT o.id FROM orders o JOIN (SELECT status, avg(cents) AS mean FROM orders GROUP BY status) c ON c.status = o.status
+      WHERE cents > mean ORDER BY 1`,
     'SELECT id, rank() OVER w, sum(cents) OVER w AS total FROM orders WINDOW w AS (PARTITION BY user_id ORDER BY cents, id) ORDER BY id',
     `SELECT id, sum(cents) OVER (v ROWS 1 PRECEDING) AS near FROM orders
       WINDOW w AS (PARTITION BY user_id), v AS (w ORDER BY id) ORDER BY count(*) OVER w, id LIMIT 7`,

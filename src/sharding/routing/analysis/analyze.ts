@@ -1,5 +1,8 @@
 /**
  * Walks a statement, resolves its names, and records its regions with their conditions.
+ *
+ *     SELECT * FROM users u LEFT JOIN orders o ON o.user_id = u.id WHERE u.id = 7
+ *       the region of `u` has `u.id` = 7, and that of `o`, inside it, has `o.user_id` = `u.id`
  */
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type {

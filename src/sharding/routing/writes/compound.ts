@@ -1,5 +1,8 @@
 /**
  * A statement with writes in WITH cannot be split. So it must name one shard key, and one physical table for each write.
+ *
+ *     WITH gone AS (DELETE FROM carts WHERE user_id = 7 RETURNING cents) SELECT sum(cents) FROM gone
+ *       → the same statement, under the fence of 7
  */
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type { BoundStatement } from '../call.ts'

@@ -1,6 +1,10 @@
 /**
  * Finds the shard key and the physical table of each row of an INSERT. The database evaluates a key that is not a plain value,
  * such as a `Date` or `gen_random_uuid()`, and the row then states the result.
+ *
+ *     INSERT INTO users (id) VALUES (gen_random_uuid())
+ *       → SELECT gen_random_uuid()
+ *       → INSERT INTO users (id) VALUES ('0b7e…')
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { findCounterProblem } from '../../guard/counters.ts'
