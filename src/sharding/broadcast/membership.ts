@@ -12,7 +12,7 @@ import {
   type StoredMap,
   writeMap,
 } from '../map/shard-map.ts'
-import { advanceSequences } from '../resharding/auxiliary/sequences.ts'
+import { advanceSequences, followSequences } from '../resharding/auxiliary/sequences.ts'
 import { openMoverShard } from '../resharding/mover-shards.ts'
 import { readSide, type Side } from '../resharding/schema/schema.ts'
 import { isSameName, readReferences } from './references.ts'
@@ -207,8 +207,12 @@ export async function setMembers(
     const source = members.includes(shard.name) ? shard.name : (members[0] ?? '')
     // A copy that skips a version would miss its events.
     await replicate(set, shard, undefined, members)
-    if (source !== shard.name && attempt === 0)
+    if (source !== shard.name && attempt === 0) {
+      const [from, to] = [await openMoverShard(set, shard.name), await openMoverShard(set, source)]
+      const syncSequences = await followSequences(set, from, to)
+      await syncSequences()
       await prepareSource(await readSuccessor(set, source))
+    }
     await proveOwnership()
     // A resharding has completed all migrations, and a new member may have no journal.
     if (await changeState(holder, { members, source, migration: undefined })) return shard

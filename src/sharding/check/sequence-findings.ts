@@ -53,6 +53,20 @@ function willRepeat([lower, higher]: CounterPair): boolean {
   return position - lower.next < rangeMin
 }
 
+/** Prefers two counters of different databases. */
+function findRivals(
+  definition: Definition,
+  counters: readonly UniqueCounter[],
+): CounterPair | undefined {
+  let local: CounterPair | undefined
+  for (const pair of rivalCounters(definition, [{ counters }])) {
+    if (!willRepeat(pair)) continue
+    if (pair[0].database !== pair[1].database) return pair
+    local ??= pair
+  }
+  return local
+}
+
 function offsetsRemedy(counters: readonly UniqueCounter[]): string {
   const distinct = groupBy(counters, ({ database, name }) => `${database} ${name}`).flatMap(
     (same) => same.slice(0, 1),
@@ -80,7 +94,7 @@ export function counterFindings(
   return groupBy(all, ({ logical, column }) => `${logical}.${column}`).flatMap((counters) => {
     const [first] = counters as [UniqueCounter]
     const { logical: table, column, name, start, increment } = first
-    const pair = [...rivalCounters(definition, [{ counters }])].find(willRepeat)
+    const pair = findRivals(definition, counters)
     if (pair === undefined && !(isAlone && increment === 1n)) return []
     const places = pair?.map((one) => `${one.table}.${column} in "${one.database}"`).join(' and ')
     const source = start === undefined ? '' : ` from ${name}`

@@ -26,20 +26,15 @@ const integerType = /^((tiny|small|medium|big)?int(eger|\d)?\b|(numeric|decimal)
 /** The unique indexes whose equal values can be in different physical tables. */
 export function spreadIndexes(
   definition: Definition,
-  { indexes, references }: SchemaCatalog,
-  { resolve }: SchemaGraph,
+  { indexes }: SchemaCatalog,
+  { resolve, parentsOf }: SchemaGraph,
 ): SpreadIndex[] {
   return indexes.flatMap((index) => {
     const owner = resolve([index.table]).placed
     if (owner === undefined) return []
     const lacks = (column: string): boolean => !index.columns.map(fold).includes(fold(column))
     // The children of one row are in its database.
-    const hasParent = references.some(
-      ({ child, parent, columns }) =>
-        resolve(child).placed === owner &&
-        (resolve(parent).placed?.key.length ?? 0) > 0 &&
-        !columns.some(lacks),
-    )
+    const hasParent = parentsOf(owner).some(({ columns }) => !columns.some(lacks))
     const shardKey = hasParent ? [] : (definition.logicalTables.get(owner.logical) ?? [])
     const keys = new Set([...shardKey, ...(definition.tableShards.get(owner.logical)?.keys ?? [])])
     const missing = [...keys].filter(lacks)
@@ -52,15 +47,13 @@ export const hasGeneratedId = ({ generatedIds }: Definition, index: SpreadIndex)
     index.columns.map(fold).includes(fold(column)),
   )
 
-const columnsOf = ({ columns }: SchemaCatalog, index: UniqueIndex): TableColumn[] =>
-  columns.filter(
-    ({ table, name }) => fold(table) === fold(index.table) && index.columns.includes(name),
-  )
+const columnsOf = (graph: SchemaGraph, index: UniqueIndex): TableColumn[] =>
+  graph.columnsOf(index.table).filter(({ name }) => index.columns.includes(name))
 
 /** The rule for sequences checks the offsets of a counter. */
 function isFilledByDatabase(catalog: SchemaCatalog, index: UniqueIndex): boolean {
   const fills = (table = '', column = ''): boolean =>
-    fold(table) === fold(index.table) && index.columns.includes(column)
+    index.columns.includes(column) && fold(table) === fold(index.table)
   return (
     catalog.allCounters.some(({ table, column }) => fills(table, column)) ||
     catalog.code.some(
@@ -71,11 +64,11 @@ function isFilledByDatabase(catalog: SchemaCatalog, index: UniqueIndex): boolean
 }
 
 function judgePrimaryKey(
-  catalog: SchemaCatalog,
+  graph: SchemaGraph,
   index: SpreadIndex,
   samples: readonly (Sample & { readonly logical: string })[],
 ): SchemaFinding['severity'] | undefined {
-  const types = columnsOf(catalog, index).map(({ type }) => type)
+  const types = columnsOf(graph, index).map(({ type }) => type)
   if (types.length === 1 && uuidType.test(types[0] ?? '')) return undefined
   if (types.length === 1 && integerType.test(types[0] ?? '')) return 'warning'
   const looksGenerated = index.columns.some((column) => {
@@ -110,7 +103,7 @@ export function uniqueFindings(
     if (isCovered || hasGeneratedId(definition, index) || isFilledByDatabase(catalog, index))
       return []
     const unchecked = hasPool ? 'error' : 'warning'
-    const severity = isPrimary ? judgePrimaryKey(catalog, index, named) : unchecked
+    const severity = isPrimary ? judgePrimaryKey(graph, index, named) : unchecked
     if (severity === undefined) return []
     const table = owner.logical
     const kind = isPrimary ? 'primary-key' : 'unique-index'
@@ -122,7 +115,7 @@ export function uniqueFindings(
       severity,
       table,
       problem: `the ${isPrimary ? 'primary key' : 'unique index'} of ${table} (${columns}) lacks ${missing}${hasPool && !isPrimary ? ', and the pool cannot check it' : ''}, so another shard would accept the same value`,
-      remedy: `list "${table}.${columnsOf(catalog, index)[0]?.name ?? 'column'}" in generatedIds if its values never repeat, or ${other}`,
+      remedy: `list "${table}.${columnsOf(graph, index)[0]?.name ?? 'column'}" in generatedIds if its values never repeat, or ${other}`,
     }
   })
 }

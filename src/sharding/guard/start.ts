@@ -47,7 +47,7 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
         await installGuardIn(set, map, shard, signal)
         if (set.guard !== false && !(await isGuardFull(set, map, shard)))
           partlyGuarded.push(shard.name)
-        return [[shard.name, await inspect(set, shard, catalogs, signal)] as const]
+        return [[shard.name, await inspect(set, shard, probe, catalogs, signal)] as const]
       } catch (error) {
         if (error instanceof ConfigurationError || error instanceof CapabilityMissingError)
           throw error
@@ -83,11 +83,12 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
 async function inspect(
   set: ShardSet,
   shard: Shard,
+  probe: Shard,
   catalogs: Map<string, SchemaCatalog>,
   signal: AbortSignal,
 ): Promise<Uniqueness> {
   try {
-    const catalog = await shard.read(readSchemaCatalog(set, shard), signal)
+    const catalog = await probe.read(readSchemaCatalog(set, shard), signal)
     catalogs.set(shard.name, catalog)
     return catalog
   } catch (error) {

@@ -20,6 +20,8 @@ async function findTableOfTriggers(
   table: string,
 ): Promise<string | undefined> {
   const { set } = schema.router
+  // One database has all rows. `check()` reports the trigger before a second is added.
+  if (set.shards.size === 1) return undefined
   const steps = readObjects(set, schema.isPostgres ? 'postgres' : 'mysql')
   let step = steps.next()
   while (!step.done) {

@@ -1,5 +1,5 @@
 /** `check()` on each engine: what its reader finds, and what a start and a resharding do with it. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { byHash, type Shards, type ShardsOptions } from '../../../src/data/index.ts'
 import { connect } from '../connect.mjs'
 import type { Fixture } from '../fixture.ts'
@@ -71,6 +71,26 @@ export function checkCases(fixture: Fixture): void {
     const accepting = await start({ accept: ['unsharded-table:orders.audited:log'] })
     expect(await accepting.check()).toEqual([])
     await accepting.expectMoved()
+  })
+
+  it('OR-4: a start with one database logs each error, and the warnings of one kind together', async () => {
+    const databases = await fixture.databases(
+      ['a'],
+      'CREATE TABLE orders (id INT PRIMARY KEY, user_id INT)',
+      'CREATE TABLE items (id INT PRIMARY KEY, user_id INT)',
+      ...['notes', 'refunds'].map(
+        (name) => `CREATE TABLE ${name} (id INT, FOREIGN KEY (id) REFERENCES orders (id))`,
+      ),
+    )
+    const { node } = fixture.open({ databases, placement, tables: { ...tables, items: 'user_id' } })
+    const event = vi.spyOn(node.observer, 'event')
+    await node.start()
+    const logged = event.mock.calls.filter(([type]) => type === 'shardSchemaFlagged')
+    expect(logged.map(([, fields]) => fields?.findings)).toEqual([
+      'the error foreign-key:notes.id:orders',
+      'the error foreign-key:refunds.id:orders',
+      expect.stringMatching(/^the warnings primary-key:\w+.id, primary-key:\w+.id/),
+    ])
   })
 
   it('OR-6: a text primary key is an error unless its rows look generated', async () => {

@@ -36,7 +36,8 @@ engineSuiteWith(describe, { controlled: true })('postgres18', 'shards on Postgre
     expect(await rowsOf(pool, update)).toEqual(Array(3).fill({ added: 1 }))
 
     const problems: string[] = []
-    const event = (_name, { problem }) => void (problem && problems.push(problem))
+    const event = (name, { problem }) =>
+      void (name === 'shardUniquenessLimited' && problems.push(problem))
     const otherwise = sqlite(`${folder}/node.db`)
     await using next = holdfast({ namespace: node.namespace, otherwise, observe: [{ event }] })
     shards(next, 'shop', definition)

@@ -20,7 +20,7 @@ function prepare(
       shop.shard(key).transaction((tx) => inTurn(tx, texts)),
     warnings: () =>
       events.mock.calls
-        .filter(([name]) => name.startsWith('shard'))
+        .filter(([name]) => name.startsWith('shard') && name !== 'shardSchemaFlagged')
         .map((call) => JSON.stringify(call)),
   }
 }

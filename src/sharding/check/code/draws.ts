@@ -4,6 +4,7 @@
 import { dialects } from '../../database/dialects.ts'
 import type { Code, Relation } from '../catalog/objects.ts'
 import { fold, type PlacedTable } from '../finding.ts'
+import { type Item, isGroup } from './tokens.ts'
 import type { Reach, SchemaGraph } from './walk.ts'
 
 export interface SequenceUse {
@@ -18,23 +19,22 @@ export interface SequenceUse {
   readonly text: string
 }
 
+const hasDraw = (items: readonly Item[]): boolean =>
+  items.some((item) => (isGroup(item) ? hasDraw(item) : ['nextval', 'next'].includes(item.word)))
+
 /** Variables are not followed, so every column that a trigger sets counts. */
-function filledColumns({ objects }: SchemaGraph, code: Code, owner: PlacedTable, reach: Reach) {
+function filledColumns({ columnsOf }: SchemaGraph, code: Code, owner: PlacedTable, reach: Reach) {
   const bodies = [...reach.bodies.values()]
   const isSet = (name: string): boolean =>
     code.kind === 'default'
       ? name === fold(code.name)
       : bodies.some((one) => one.assigned.has(name))
-  const own = objects.columns.filter(
-    ({ table, name }) => fold(table) === fold(owner.physical) && isSet(fold(name)),
-  )
+  const own = columnsOf(owner.physical).filter(({ name }) => isSet(fold(name)))
   const inserted = reach.tables.flatMap(({ source, placed }) => {
-    const all = objects.columns.filter(({ table }) => fold(table) === fold(placed?.physical ?? ''))
+    const all = columnsOf(placed?.physical ?? '')
     const names = source.columns ?? all.map(({ name }) => fold(name))
     const draws = (name: string): boolean =>
-      source.rows.some((row) =>
-        /"next(val)?"/.test(JSON.stringify(row[names.indexOf(name)]?.items)),
-      )
+      source.rows.some((row) => hasDraw(row[names.indexOf(name)]?.items ?? []))
     return all.filter(({ name }) => draws(fold(name)))
   })
   return [...(owner.key.length > 0 ? own : []), ...inserted].map(({ table, name }) => ({

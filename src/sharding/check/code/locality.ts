@@ -52,9 +52,7 @@ function namesIn(items: readonly Item[]): (readonly string[])[] {
 export function judgeLocality(context: LocalityContext, uses: readonly TableUse[]): number[] {
   const { graph, owner } = context
   const columnsOf = ({ physical }: PlacedTable): string[] =>
-    graph.objects.columns.flatMap(({ table, name }) =>
-      fold(table) === fold(physical) ? fold(name) : [],
-    )
+    graph.columnsOf(physical).map(({ name }) => fold(name))
 
   function resolve(path: readonly string[], scope: Scope | undefined): Value[] {
     const [name = '', qualifier] = path.toReversed()
@@ -129,14 +127,10 @@ function tieStrength(context: LocalityContext, column: Column, value: Value, par
   const isId = ({ table, name }: Column): boolean => String(context.primaryKeyOf(table)) === name
   const idOf = ({ table, name }: Column): string => `${table.logical}.${name}`
   const parentsOf = (child: Column): string[] =>
-    context.graph.objects.references.flatMap((reference) => {
-      const table = context.graph.resolve(reference.parent).placed
-      const isOwn =
-        context.graph.resolve(reference.child).placed === child.table &&
-        fold(String(reference.columns)) === child.name
-      if (!isOwn || !table || table.key.length === 0) return []
-      return idOf({ table, name: fold(String(reference.parentColumns)) })
-    })
+    context.graph
+      .parentsOf(child.table)
+      .filter(({ columns }) => String(columns) === child.name)
+      .map(({ table, parentColumns }) => idOf({ table, name: String(parentColumns) }))
   if (value === 'variable') {
     if (isKey(column)) return locality.proven
     return isId(column) || parentsOf(column).length > 0 ? locality.likely : locality.unrelated

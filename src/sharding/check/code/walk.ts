@@ -3,7 +3,7 @@
  * writes, and lists everything that it reaches.
  */
 import type { Definition } from '../../definition.ts'
-import type { Code, Path, Relation, SchemaObjects } from '../catalog/objects.ts'
+import type { Code, Path, Relation, SchemaObjects, TableColumn } from '../catalog/objects.ts'
 import { fold, type PlacedTable, placedTables } from '../finding.ts'
 import { type Body, readBody } from './body.ts'
 import type { CodeStatement, Source } from './statements.ts'
@@ -31,11 +31,20 @@ export interface Reach {
   readonly unknown: string[]
 }
 
+export interface Parent {
+  readonly table: PlacedTable
+  readonly columns: readonly string[]
+  readonly parentColumns: readonly string[]
+}
+
 export interface SchemaGraph {
   readonly objects: SchemaObjects
   /** The code that belongs to tables and materialized views, each with its owner. */
   readonly attached: readonly (readonly [Code, Target])[]
   resolve(path: Path): Target
+  columnsOf(table: string): readonly TableColumn[]
+  /** Its foreign keys to sharded tables, with their columns in lower case. */
+  parentsOf(table: PlacedTable): readonly Parent[]
   reach(start: Code): Reach
 }
 
@@ -144,5 +153,22 @@ export function schemaGraph(objects: SchemaObjects, definition: Definition): Sch
     const owner = resolve([code.schema, code.table ?? ''])
     return code.kind === 'view' && owner.relation?.kind === 'view' ? [] : [[code, owner] as const]
   })
-  return { objects, attached, resolve, reach }
+  const columns = indexBy(objects.columns, ({ table }) => table)
+  const references = indexBy(
+    objects.references,
+    ({ child }) => resolve(child).placed?.physical ?? '',
+  )
+  return {
+    objects,
+    attached,
+    resolve,
+    reach,
+    columnsOf: (table) => columns.get(fold(table)) ?? [],
+    parentsOf: ({ physical }) =>
+      (references.get(fold(physical)) ?? []).flatMap(({ parent, columns, parentColumns }) => {
+        const table = resolve(parent).placed
+        if (table === undefined || table.key.length === 0) return []
+        return { table, columns: columns.map(fold), parentColumns: parentColumns.map(fold) }
+      }),
+  }
 }
