@@ -2,8 +2,9 @@
  * Resharding under faults: buckets move between three databases, and some reshardings are cancelled, while processes
  * write and read. The databases answer late, lose answers, and get some transactions after their time limit.
  *
- * Each user has one row, which every write replaces by one with the next number. The checkers:
- *   lost    A transaction finds exactly the row that the last one has written.
+ * Each user has one row, which every write replaces by one with the next number, and a history of the last numbers, whose rows
+ * move one by one through the row log. One writer has no guard, so it logs whole keys. The checkers:
+ *   lost    A transaction finds exactly the rows that the last ones have written.
  *   stale   A query gives each user once, at least as new as when it began.
  *   placed  After each resharding each row is there once, in a database that the last committed one named.
  */
@@ -45,7 +46,8 @@ function remote(connection: UserDatabase, { timers, random }: Runtime): Database
 
 export function reshardingScenario(): (world: World) => void {
   return (world) => {
-    const table = 'CREATE TABLE visits (user_id INT, number INT)'
+    const table =
+      'CREATE TABLE visits (user_id INT, number INT); CREATE TABLE history (user_id INT, number INT, PRIMARY KEY (user_id, number))'
     const files = Object.entries({
       a: userDatabase(table),
       b: userDatabase(table),
@@ -55,13 +57,14 @@ export function reshardingScenario(): (world: World) => void {
     let holders = ['a', 'b', 'c']
     let round = 0
 
-    const define = (node: HoldfastNode, connect = remote): Shards<SyncSqlite> =>
+    const define = (node: HoldfastNode, connect = remote, hasGuard = true): Shards<SyncSqlite> =>
       shards(node, 'visits', {
         databases: Object.fromEntries(
           files.map(([name, file]) => [name, connect(file, node.runtime)]),
         ),
         placement: byHash({ buckets: 6 }),
-        tables: { visits: 'user_id' },
+        tables: { visits: 'user_id', history: 'user_id' },
+        ...(!hasGuard && { guard: false }),
         timeoutMs: 300,
       })
 
@@ -73,6 +76,15 @@ export function reshardingScenario(): (world: World) => void {
           world.fail('lost', `user ${user} has ${JSON.stringify(found)}, not ${last}`)
         }
         tx.prepare('INSERT INTO visits VALUES (?, ?)').run(user, (last ?? 0) + 1)
+        const kept = tx
+          .prepare('SELECT number FROM history WHERE user_id = ? ORDER BY number')
+          .all(user)
+          .map(({ number }) => number)
+        const expected = [(last ?? 0) - 1, last ?? 0].filter((number) => number > 0)
+        if (String(kept) !== String(expected))
+          world.fail('lost', `user ${user} has the history ${kept}, not ${expected}`)
+        tx.prepare('DELETE FROM history WHERE user_id = ? AND number < ?').run(user, last ?? 0)
+        tx.prepare('INSERT INTO history VALUES (?, ?)').run(user, (last ?? 0) + 1)
         numbers.set(user, (last ?? 0) + 1)
       })
 
@@ -92,7 +104,7 @@ export function reshardingScenario(): (world: World) => void {
     for (const name of ['one', 'two']) {
       world.process(name, async (node) => {
         const { random, timers } = node.runtime
-        const visits = define(node)
+        const visits = define(node, remote, name === 'one')
         await node.start()
         while (round < goals.length) {
           await sleep(timers, 100 * random.fraction('think'))

@@ -9,7 +9,7 @@ const driver = (await load(`./drivers/${engine}`))[engine]
 const shop = shards(node, 'shop', {
   databases: Object.fromEntries(Object.entries(urls).map(([name, url]) => [name, driver(url)])),
   placement: byHash({ buckets: 128 }),
-  tables: { accounts: 'user_id', orders: 'user_id' },
+  tables: { accounts: 'user_id', orders: 'user_id', meters: 'user_id' },
 })
 const pool = hasPool ? shop.pool({ acrossShards: 'atomic' }) : undefined
 const db = new Kysely({
@@ -36,10 +36,14 @@ function transaction(userId, work) {
 }
 
 /** @returns whether the account had the expected revision, so that a repeated change does nothing. */
-async function apply(run, { userId, revision, kind, id, cents }) {
+async function apply(run, { userId, revision, kind, id, meter, cents }) {
   const account = db.updateTable('accounts').set({ revision: revision + 1 })
   if ((await run(account.where('user_id', '=', userId).where('revision', '=', revision))) === 0)
     return false
+  if (meter !== undefined) {
+    const meters = db.updateTable('meters').set({ revision: revision + 1 })
+    await run(meters.where('user_id', '=', userId).where('id', '=', meter))
+  }
   // The pool finds the shard key by itself.
   const row = (eb) => eb.and({ id, ...(!hasPool && { user_id: userId }) })
   const queries = {
@@ -83,8 +87,16 @@ await serve({
         .limit(5_000)
     return hasPool ? select(db).execute() : shop.query(select)
   }),
-  open: (account) =>
-    transaction(account.user_id, (run) => run(db.insertInto('accounts').values(account))),
+  open: ({ meters, ...account }) =>
+    transaction(account.user_id, async (run) => {
+      await run(db.insertInto('accounts').values(account))
+      const rows = Array.from({ length: meters }, (_, id) => ({
+        user_id: account.user_id,
+        id,
+        revision: 0,
+      }))
+      while (rows.length > 0) await run(db.insertInto('meters').values(rows.splice(0, 5_000)))
+    }),
   reshard: withOutcome(({ id, databases }) =>
     shop.resharding.begin({ databases, pauseMaxMs: 3_000 }, { id }),
   ),

@@ -20,7 +20,7 @@ import {
 import { type Random, seededRandom } from '../../jobs/disturbances/workload.ts'
 import { type Fixture, fixture } from '../fixture.ts'
 import { urlsOf } from '../resharding/movers.ts'
-import { type Call, createOracle, type Row, schema } from './oracle.ts'
+import { type Call, createOracle, type Meter, type Row, schema } from './oracle.ts'
 
 const names = ['a', 'b', 'c'] as const
 /** Only guards against hanging. */
@@ -110,6 +110,8 @@ async function soak({ engine, databases, server }: Fixture, deployed: Deployment
       rows.push(...(own as unknown as Row[]))
     }
     oracle.check(rows)
+    const meters = await Promise.all(names.map((name) => shards[name].ask('SELECT * FROM meters')))
+    oracle.checkMeters(meters.flat() as unknown as Meter[])
     print(`consistent after ${JSON.stringify({ reshardings, interruptions, ...oracle.counts })}`)
   }
 
@@ -137,8 +139,8 @@ async function soak({ engine, databases, server }: Fixture, deployed: Deployment
   print(`output in ${deployed.folder}`)
   await start('old')
   await start('old')
-  for (const { userId, client } of oracle.accounts)
-    await members[0]?.call('open', { user_id: userId, client, revision: 0 })
+  for (const { userId, client, meters } of oracle.accounts)
+    await members[0]?.call('open', { user_id: userId, client, revision: 0, meters: meters.length })
   await reshard(1, () => replace('SIGKILL', 'old'))
   await oracle.underLoad(1, () => replace('SIGTERM').then(() => sleep(15_000)))
   // The last process of the previous release leaves a resharding in flight.
