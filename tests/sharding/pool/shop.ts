@@ -67,7 +67,12 @@ function rowsOfUser(user: number, table: (name: string, order: number) => string
   ]
 }
 
-async function createDatabase(engine: Engine, serverUrl: string, options: ShopOptions, schema) {
+export async function createDatabase(
+  engine: Engine,
+  serverUrl: string,
+  options: ShopOptions,
+  schema,
+) {
   const { require = createRequire(import.meta.url), client } = options
   const connect = (url: string) =>
     engine === 'postgres'
