@@ -173,3 +173,22 @@ draw(
     send(1, 0, 'rows', 'good'),
   ],
 )
+
+draw(
+  'resharding',
+  'How a bucket moves',
+  ['Your ORM', 'Database A', 'Mover', 'Database B'],
+  [
+    phase('Copy: writes continue, and triggers log the rows that change'),
+    send(1, 2, 'all rows, in pages'),
+    send(2, 3, 'insert, and compare checksums'),
+    send(0, 1, 'update one order', 'good'),
+    phase('Pause: its length depends only on the rows that changed'),
+    note(1, 'writes wait', 'bad'),
+    send(1, 2, 'that order'),
+    send(2, 3, 'replace it'),
+    send(2, 1, 'the bucket has left'),
+    phase('Afterwards: A redirects, and the mover deletes the old rows'),
+    send(0, 3, 'the next write', 'good'),
+  ],
+)
