@@ -147,8 +147,6 @@ export interface Shards<Tx> extends ShardMigrations<Tx> {
    * Returns how `pool()` would run a query or write: its shard keys, its databases, the SQL for each, and the reason. It runs no
    * part of the statement, so it cannot foresee a failure that depends on stored rows.
    * @throws {InvalidArgumentError} the refusal that the statement would get. @throws {CapabilityMissingError} as `pool()`.
-   * @example
-   * const { databases, steps } = await shop.explain('SELECT * FROM orders WHERE user_id = $1', [7])
    */
   explain(
     sql: string,

@@ -32,7 +32,11 @@ const ofOneKey = {
   'in a DELETE': `DELETE FROM pages WHERE id IN (${tree(root, children, 'SELECT id FROM t')})`,
 }
 
+const everyRoot = 'id FROM pages WHERE parent_id IS NULL'
+const countsAll = 'SELECT id FROM t WHERE (SELECT count(*) FROM t) > 5'
+
 const ofAnyKey = {
+  'a key that only one use has': `SELECT * FROM pages WHERE user_id = 7 AND id IN (${tree(everyRoot, children, countsAll)})`,
   'no foreign key': tree(root, 'p.id FROM pages p JOIN t ON p.link_id = t.id'),
   'a step that gives another column': tree(
     root,

@@ -9,6 +9,7 @@ const schema = [
   "CREATE VIEW titles (author, heading) AS SELECT user_id, concat('第', title) FROM live_pages",
   'CREATE VIEW spending AS SELECT u.id AS buyer, sum(cents) AS cents FROM users u JOIN orders o ON o.user_id = u.id GROUP BY u.id',
   'CREATE VIEW top_orders AS SELECT id, user_id FROM orders ORDER BY cents DESC, id LIMIT 5',
+  'CREATE VIEW newest AS SELECT id, user_id FROM pages ORDER BY title DESC',
   'CREATE VIEW twins AS SELECT a.user_id FROM orders a JOIN orders b ON a.cents = b.cents',
   "CREATE VIEW questions AS SELECT id, user_id, 'it''s 😀?' AS mark FROM pages",
 ]
@@ -54,6 +55,7 @@ export function oneKeyCases(fixture: PoolFixture): void {
             `${subtree('CYCLE id RESTRICT').replace('t AS', 't (id) AS')} SELECT * FROM t ORDER BY id`,
           ]
         : []),
+      'SELECT id FROM newest WHERE user_id = 3',
       'SELECT * FROM questions WHERE user_id = 3 ORDER BY id',
       "UPDATE users SET name = 'author' WHERE id = 2 AND id IN (SELECT author FROM titles)",
       ...(isPostgres

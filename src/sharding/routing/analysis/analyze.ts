@@ -144,7 +144,7 @@ function declareCommonTables(state: Analysis, tree: Query | Write, outer: Scope,
     const mayRecurse =
       isRecursive &&
       descendants(body).some((node) => node.kind === 'table' && later.includes(node.name.name))
-    return mayRecurse ? recursiveTable(state, body, () => visitBody(own)) : visitBody
+    return mayRecurse ? recursiveTable(state, body, own, visitBody) : visitBody
   }
 
   for (const table of tables) {

@@ -133,9 +133,11 @@ function provenClaims(
 export function recursiveTable(
   { schema, results }: { readonly schema: Schema; readonly results: Map<Query, QueryRelation> },
   body: Query,
-  visitBody: () => unknown,
+  parent: Region,
+  visitBody: (region: Region) => unknown,
 ): (region: Region) => Relation {
   const branches = branchesOf(body)
+  const barrier = regionIn(parent)
   const selfUses: Use[] = []
   let claims: (Claim | undefined)[] | undefined
   let hasStarted = false
@@ -144,7 +146,7 @@ export function recursiveTable(
       hasStarted = true
       // They can be left from another use of an enclosing common table expression.
       for (const branch of branches) results.delete(branch)
-      visitBody()
+      visitBody(barrier)
       const relations = branches.map((branch) => results.get(branch) ?? unknownRelation)
       claims = provenClaims(schema, relations, selfUses)
     }
@@ -152,8 +154,13 @@ export function recursiveTable(
     if (anchor === undefined) return unknownRelation
     // Postgres requires one type for all branches, and MySQL takes that of the first.
     const columns = anchor.columns.map(({ name, label, domain }) => ({ name, label, domain }))
-    if (claims) assume(schema, claims, { region, columns })
-    else selfUses.push({ region, columns })
-    return { columns, isOpen: anchor.isOpen }
+    if (claims === undefined) {
+      selfUses.push({ region, columns })
+      return { columns, isOpen: anchor.isOpen }
+    }
+    // The body runs once for all uses, so what holds for one of them says nothing about the rows that it must read.
+    const outer = columns.map((column) => ({ ...column, barrier }))
+    assume(schema, claims, { region, columns: outer })
+    return { columns: outer, isOpen: anchor.isOpen }
   }
 }

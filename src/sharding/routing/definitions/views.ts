@@ -48,13 +48,15 @@ async function readView(
   const [[, text, database] = [], ...rest] = textRows(access, result)
   if (!text || !database) return undefined
   const columns = rest.map(([, column]) => column ?? '')
-  return { query: queryOf(text), database, columns, obstacle: mysqlObstacle(text) }
+  const query = queryOf(text)
+  return { query, database, columns, obstacle: mysqlObstacle(query) }
 }
 
-/** The catalog shows a character outside of its own character set as `?` or as an escape. */
-function mysqlObstacle(definition: string): string | undefined {
-  if (/[?\\]/.test(definition)) return 'has a text that the catalog may not show exactly'
-  return /current_(user|role)/i.test(definition) ? 'depends on its definer' : undefined
+function mysqlObstacle({ text, tree }: ViewDefinition['query']): string | undefined {
+  // The catalog shows a character outside of its own character set as `?` or as an escape.
+  if (/[?\\]/.test(text)) return 'has a text that the catalog may not show exactly'
+  if (tree.order.length > 0 && !tree.limit) return 'has an order that a subquery can lose'
+  return /current_(user|role)/i.test(text) ? 'depends on its definer' : undefined
 }
 
 /** A view can contain itself after it has been replaced. */
