@@ -19,22 +19,21 @@ import { writeCopies } from '../broadcast/write-copies.ts'
 import { readPrimaryKey } from '../database/catalog.ts'
 import type { Dialect } from '../database/dialects.ts'
 import { runSteps, type Steps } from '../database/shard.ts'
-import { guardError } from '../guard/errors.ts'
-import { clearGuardSql, guardSettings } from '../guard/settings.ts'
+import { guardSettings } from '../guard/settings.ts'
 import { getShard } from '../map/shard-map.ts'
-import { applySettings } from '../sql/pool/settings.ts'
 import { ask, type ConnectedShard } from './connections.ts'
 import type { Draft } from './draft.ts'
+import type { Step } from './journal.ts'
+import { withGuard, writeWithEvents } from './row-events.ts'
 import { existingTables } from './schema.ts'
+import { useSettings } from './settings.ts'
 
 const utc = ['time_zone', "'+00:00'"] as const
 
 /** MySQL shows and takes a TIMESTAMP in the session's time zone, which can differ between the databases. */
 async function inUtc<Result>(shard: ConnectedShard, work: () => Promise<Result>): Promise<Result> {
   if (shard.dialect.name !== 'mysql') return work()
-  const options = { isAutocommit: false }
-  const restore = await shard.use((tx) => applySettings('mysql', tx, new Map([utc])), options)
-  return work().finally(() => shard.use(restore, options))
+  return work().finally(await useSettings(shard, new Map([utc])))
 }
 
 /** Undoes the steps, with the settings that they need on Postgres, and returns the writes that succeeded. */
@@ -98,14 +97,24 @@ async function writeToJournal(
   target: ConnectedShard,
   steps: Steps<void>,
 ): Promise<void> {
-  const settings =
-    target.dialect.name === 'mysql' ? [...(draft.settings ?? []), utc] : draft.settings
-  await inUtc(target, async () => {
+  const isMysql = target.dialect.name === 'mysql'
+  // With these, the rows pass the user's BEFORE triggers unchanged.
+  const own: NonNullable<Step['settings']> = isMysql
+    ? [utc, ['@holdfast_resharding', '1']]
+    : [['holdfast.guard_log', "'snapshot'"]]
+  const settings = [...(draft.settings ?? []), ...own]
+  const restore = await useSettings(target, new Map(own))
+  try {
     for (const text of (await dryRun(target, steps)).writes) {
       draft.steps.push({ text, only: target.name, settings })
       await target.send({ text, values: [] })
     }
-  })
+  } catch (error) {
+    // On Postgres, the rollback restores them.
+    if (isMysql) await restore()
+    throw error
+  }
+  await restore()
 }
 
 interface Versions {
@@ -170,34 +179,39 @@ async function raiseVersion(
   }
 }
 
-/** A migration activates the guard only for single statements. @param settings from `guardSettings`. */
-export async function withGuard<Result>(
-  shards: readonly ConnectedShard[],
-  settings: readonly string[],
-  work: () => Promise<Result>,
-): Promise<Result> {
-  if (settings.length === 0) return work()
-  await Promise.all(shards.map((shard) => ask(shard, `SELECT ${settings}`)))
-  const clear = () => shards.map((shard) => ask(shard, clearGuardSql(shard.dialect)))
-  const result = await work().catch(async (error: unknown) => {
-    // An aborted transaction on Postgres takes no statement, but its rollback restores the variables.
-    await Promise.allSettled(clear())
-    throw guardError(error)
-  })
-  await Promise.all(clear())
-  return result
+/** Returns the versions before the write. */
+async function beginWrite(draft: Draft): Promise<Versions> {
+  await waitForBroadcasts(draft)
+  const versions = await readVersions(draft, true)
+  if (versions.state) await raiseVersion(draft, versions.source, versions.state)
+  return versions
 }
 
-/** @param altered the tables that DDL has just changed. */
 export async function writeBroadcast<Result>(
   draft: Draft,
+  work: (source: ConnectedShard) => Promise<Result>,
+): Promise<Result> {
+  const versions = await beginWrite(draft)
+  const { source, state, upToDate } = versions
+  const next = state && { ...state, version: state.version + 1 }
+  const written =
+    next && upToDate.length === draft.holders.length
+      ? await writeWithEvents(draft, source, next, () => work(source))
+      : undefined
+  return written ? written.result : writeWithSnapshot(draft, versions, work)
+}
+
+/**
+ * For DDL, which fires no triggers, and for tables that cannot record or whose copies differ.
+ * @param altered the tables that DDL has just changed.
+ */
+async function writeWithSnapshot<Result>(
+  draft: Draft,
+  { source, state, upToDate }: Versions,
   work: (source: ConnectedShard) => Promise<Result>,
   altered: readonly string[] = [],
 ): Promise<Result> {
   const { set, holders } = draft
-  await waitForBroadcasts(draft)
-  const { source, state, upToDate } = await readVersions(draft, true)
-  if (state) await raiseVersion(draft, source, state)
   const tables: string[] = []
   for (const table of await existingTables(set, source)) {
     if (!set.broadcast.includes(table)) continue
@@ -259,8 +273,8 @@ export async function writeBroadcast<Result>(
   return result
 }
 
-export const repairCopies = (draft: Draft, altered?: readonly string[]): Promise<void> =>
-  writeBroadcast(draft, async () => {}, altered)
+export const repairCopies = async (draft: Draft, altered?: readonly string[]): Promise<void> =>
+  writeWithSnapshot(draft, await beginWrite(draft), async () => {}, altered)
 
 /**
  * Compares the tables that no start has adopted yet, as the start does.

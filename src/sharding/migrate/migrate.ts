@@ -245,6 +245,10 @@ async function applyParts(
       throw at > 0 && outcomeOf(typedError(error)) !== 'unknown' ? unfinishedError(error) : error
     })
     await forgetPending(shards, change)
+    // On MySQL the triggers that record broadcast tables name their columns, and the next part needs them.
+    const tokens = part.isAtomic ? [] : (part.statements[0]?.source.tokens ?? [])
+    if (at < parts.length - 1 && tokens.some(({ value }) => set.broadcast.includes(value)))
+      await refreshGuard(set)
   }
 }
 

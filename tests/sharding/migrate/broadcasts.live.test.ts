@@ -125,12 +125,35 @@ function indirectWriteCases(engine, open) {
     await expect(caught).rejects.toMatchObject({ outcome: 'invalid' })
   })
 
-  it.runIf(isPostgres)('refuses one statement that changes a key and reuses it', async () => {
+  it.runIf(isPostgres)('copies one statement that changes a key and reuses it', async () => {
     const { shop, expectRows } = await open()
     const text = `WITH moved AS (UPDATE products SET id = 9 WHERE id = 1 RETURNING 1)
       INSERT INTO products (id) SELECT 1 FROM moved`
-    await expect(shop.migrate(text)).rejects.toThrow(/primary keys of products/)
-    await expectRows([1, 2])
+    await shop.migrate(text)
+    await expectRows([1, 2, 9])
+  })
+
+  it('repeats the row events of a write after DDL, also from the journal', async () => {
+    const { shop, real, interrupted, expectRows } = await open()
+    await shop.migrate(
+      isPostgres
+        ? `CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.made = clock_timestamp(); RETURN NEW; END';
+          CREATE TRIGGER touch BEFORE UPDATE ON products FOR EACH ROW EXECUTE FUNCTION touch()`
+        : 'CREATE TRIGGER touch BEFORE UPDATE ON products FOR EACH ROW SET NEW.made = sysdate(6)',
+    )
+    const reinsert = isPostgres
+      ? `DELETE FROM products WHERE id = 1; ${addProduct(1)}`
+      : 'DELETE FROM products WHERE id = 0; REPLACE INTO products (id) VALUES (1)'
+    const text = `ALTER TABLE products ADD added timestamp(6) DEFAULT current_timestamp(6), ADD n int;
+      ${reinsert}; UPDATE products SET n = 7`
+    await expect(interrupted().migrate(text, { id: 'x' })).rejects.toMatchObject(unknown)
+    await shop.migrate(text, { id: 'x' })
+    await expectRows([1, 2], [])
+    const read = (name) =>
+      rowsOf(real[name], 'SELECT concat(id, made, added, n) FROM products ORDER BY id')
+    expect(await read('b')).toEqual(await read('a'))
+    for (const name of ['a', 'b'])
+      expect(await rowsOf(real[name], 'SELECT id FROM holdfast_shard_row')).toEqual([])
   })
 }
 
@@ -157,8 +180,10 @@ function copyCases(engine, open) {
     expect(await shop.resharding.run({ databases: ['a'] })).toMatchObject({
       reason: expect.stringContaining('would cascade to users'),
     })
-    await expect(shop.migrate(addProduct(4))).rejects.toThrow(/would cascade to users/)
-    await shop.pool().query(addProduct(4))
+    await expect(shop.migrate('ALTER TABLE products ADD n int')).rejects.toThrow(
+      /would cascade to users/,
+    )
+    await shop.migrate(addProduct(4), { discardUnfinished: true })
     await shop.pool().query(addProduct(3))
     await expectRows([1, 2, 3, 4])
   })

@@ -138,16 +138,16 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
     await same(`INSERT INTO seats VALUES (${usersIn.b[0]}, 1)`)
     const text = 'UPDATE plans SET id = 2'
     const runner = shop.pool({ forMigrations: true })
-    await refused(() => pool.query(text), /foreign key/)
-    for (const work of [() => shop.migrate(text), () => runner.query(text)])
-      await refused(work, /without row events/)
+    await refused(() => shop.migrate(text), /foreign key/)
+    for (const through of [pool, runner])
+      await expect(through.query(text)).rejects.toThrow(/foreign key/)
     await same('SELECT * FROM plans LEFT JOIN seats ON plan_id = id WHERE user_id > 0')
     await same('DELETE FROM plans')
     await same('SELECT * FROM seats')
   })
 
-  it('cascades for a reinserted row, but refuses it in a migration', async () => {
-    const { shop, same, refused, usersIn } = await openSeats(
+  it('cascades for a reinserted row', async () => {
+    const { same, usersIn } = await openSeats(
       'FOREIGN KEY (plan_id) REFERENCES plans (id) ON DELETE CASCADE',
     )
     await same('INSERT INTO plans VALUES (1)')
@@ -156,19 +156,18 @@ export function broadcastReferenceCases(fixture: PoolFixture): void {
       fixture.engine === 'postgres'
         ? 'DELETE FROM plans; INSERT INTO plans VALUES (1)'
         : 'REPLACE INTO plans VALUES (1)'
-    if (fixture.engine !== 'postgres') await refused(() => shop.migrate(text), /without row events/)
     await same((through) => through.query(text).then(() => {}))
     await same('SELECT * FROM seats ORDER BY user_id')
   })
 
-  it('cascades shifted primary keys, but refuses them in a migration', async () => {
-    const { shop, same, refused, usersIn } = await openSeats(
+  it('cascades shifted primary keys, also in a migration', async () => {
+    const { shop, same, usersIn } = await openSeats(
       'FOREIGN KEY (plan_id) REFERENCES plans (id) ON UPDATE CASCADE',
     )
     await same('INSERT INTO plans VALUES (1), (2)')
     for (const [user] of [usersIn.a, usersIn.b]) await same(`INSERT INTO seats VALUES (${user}, 1)`)
     const text = 'UPDATE plans SET id = id - 1'
-    await refused(() => shop.migrate(text), /without row events/)
+    await same(text, [], shop.pool({ forMigrations: true }))
     await same(text)
     await same('SELECT * FROM seats ORDER BY user_id')
   })
