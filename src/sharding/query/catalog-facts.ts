@@ -6,11 +6,10 @@ import { textOf } from '../../primitives/join/runner.ts'
 import type { Row, Statement } from '../database/dialects.ts'
 import type { Shard } from '../database/shard.ts'
 import { sequencesSql } from '../guard/uniqueness.ts'
-import { mysqlUniqueFacts, postgresUniqueFacts } from './unique-indexes.ts'
 
 /**
  * The details of a column are its type, collation and flags. Those of a key are its name, and any parent table and column.
- * `clock` is a table whose defaults may read the time, and the detail of a counter is its increment. `unique-indexes.ts` has the
+ * `clock` is a table whose defaults may read the time, and the detail of a counter is its increment. `unique-indexes.ts` reads the
  * kinds `unique`, `default` and `before`.
  */
 export type Fact = readonly [
@@ -35,11 +34,68 @@ export type Fact = readonly [
   ...details: (string | number | boolean | null)[],
 ]
 
+export interface QueryColumn {
+  readonly name: string
+  /** In lower case. */
+  readonly type: string
+  /** As SQL names the type. */
+  readonly declaredType: string
+  /** Empty if the type has none, and on SQLite. */
+  readonly collation: string
+  readonly isNullable: boolean
+  readonly isGenerated: boolean
+}
+
 /** On Postgres, the partitions and inheriting tables of these tables, each with its `root`. */
 export const partitionsSql = (names: string): string => `WITH RECURSIVE below (id, root) AS (
     SELECT oid, relname FROM pg_class WHERE relname IN (${names}) AND relhassubclass AND pg_table_is_visible(oid)
     UNION SELECT inhrelid, root FROM below JOIN pg_inherits ON inhparent = id)
   SELECT relname, root FROM below JOIN pg_class ON oid = id WHERE relname <> root`
+
+/**
+ * The facts of `unique-indexes.ts`. Printing an expression locks its table, so plain columns and defaults are printed without the table.
+ * @param isOurs a condition on `pg_class t`.
+ */
+function postgresUniqueFacts(fact: (items: string) => string, isOurs: string): string[] {
+  const isPredictable = `NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':(?:op)?funcid ([0-9]+)', 'g') m
+    JOIN pg_proc p ON p.oid = m[1]::oid WHERE provolatile <> 'i' AND proname NOT IN ('now', 'date', 'timestamp', 'timestamptz'))`
+  return [
+    `${fact(`'unique', t.relname, i.relname, place, indisprimary,
+        CASE WHEN coalesce(oprname, '=') = '=' AND collisdeterministic IS NOT FALSE THEN attname END,
+        CASE WHEN own = 0 THEN pg_get_indexdef(indexrelid, place::int, true) ELSE quote_ident(attname) END, NULL,
+        'OPERATOR(' || oprnamespace::regnamespace || '.' || oprname || ')', collnamespace::regnamespace || '.' || quote_ident(collname),
+        pg_get_expr(indpred, indrelid), NOT indimmediate, to_jsonb(x) -> 'indnullsnotdistinct'`)}
+     FROM pg_class t JOIN pg_index x ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
+       CROSS JOIN unnest(indkey) WITH ORDINALITY AS k (own, place)
+       LEFT JOIN pg_attribute ON attrelid = t.oid AND attnum = own
+       LEFT JOIN pg_constraint ON indisexclusion AND conrelid = t.oid AND conindid = indexrelid AND conexclop IS NOT NULL
+       LEFT JOIN pg_operator o ON o.oid = conexclop[place]
+       LEFT JOIN pg_collation c ON c.oid = indcollation[place - 1] AND c.oid <> coalesce(attcollation, 100)
+     WHERE ${isOurs} AND (indisunique OR indisexclusion) AND indisvalid AND place <= indnkeyatts`,
+    `${fact(`'default', relname, attname, 0, CASE WHEN attgenerated <> '' THEN pg_get_expr(tree, t.oid)
+        WHEN attidentity = '' AND ${isPredictable} THEN pg_get_expr(tree, 0) END`)}
+     FROM pg_class t JOIN pg_attribute ON attrelid = t.oid JOIN pg_type y ON y.oid = atttypid
+       LEFT JOIN pg_attrdef ON adrelid = t.oid AND adnum = attnum, LATERAL (SELECT coalesce(adbin, typdefaultbin) AS tree) d
+     WHERE ${isOurs} AND (tree IS NOT NULL OR attidentity <> '')`,
+    `${fact(`'before', relname, '', 0, prosrc`)} FROM pg_class t JOIN pg_trigger ON tgrelid = t.oid JOIN pg_proc p ON p.oid = tgfoid
+     WHERE ${isOurs} AND tgtype & 3 = 3 AND tgenabled <> 'D' AND tgname NOT LIKE 'holdfast%'`,
+  ]
+}
+
+/** Only MySQL runs the comments with a version, and only MariaDB those with an M. */
+function mysqlUniqueFacts(fact: (items: string) => string, names: string): string[] {
+  const isOurs = `table_schema = DATABASE() AND table_name IN (${names})`
+  return [
+    `${fact(`'unique', table_name, CONCAT(/*!80019 table_name, '.', */ index_name), seq_in_index, index_name = 'PRIMARY',
+        column_name, COALESCE(/*!80013 expression, */ NULL), sub_part`)}
+     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
+    `${fact(`'default', table_name, column_name, 0, COALESCE(NULLIF(generation_expression, ''), column_default),
+        extra LIKE '%GENERATED%', /*M! 1 + */ 0`)} FROM information_schema.columns
+     WHERE ${isOurs} AND (generation_expression <> '' OR column_default IS NOT NULL OR extra LIKE '%auto_increment%')`,
+    `${fact(`'before', event_object_table, '', 0, action_statement`)} FROM information_schema.triggers
+     WHERE event_object_schema = DATABASE() AND event_object_table IN (${names}) AND action_timing = 'BEFORE' AND trigger_name NOT LIKE 'holdfast%'`,
+  ]
+}
 
 function postgresFacts(names: string): string[] {
   const isOurs = `t.relname IN (${names}) AND pg_table_is_visible(t.oid)`

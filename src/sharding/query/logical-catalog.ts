@@ -4,20 +4,10 @@
  */
 import type { SqlDialect } from '../../ports/transaction.ts'
 import type { Definition } from '../definition.ts'
-import { type Fact, mysqlAggregates } from './catalog-facts.ts'
+import { type Fact, mysqlAggregates, type QueryColumn } from './catalog-facts.ts'
 import { indexId, type UniqueIndex, uniqueIndexesOf } from './unique-indexes.ts'
 
-export interface QueryColumn {
-  readonly name: string
-  /** In lower case. */
-  readonly type: string
-  /** As SQL names the type. */
-  readonly declaredType: string
-  /** Empty if the type has none, and on SQLite. */
-  readonly collation: string
-  readonly isNullable: boolean
-  readonly isGenerated: boolean
-}
+export type { QueryColumn }
 
 export interface ForeignKey {
   readonly table: string

@@ -2,8 +2,7 @@
  * The unique indexes and exclusion constraints of a table, with all that a query needs to compute a new row's index entry: the
  * index's expressions and condition, the generated columns that these read, and the defaults.
  */
-import type { Fact } from './catalog-facts.ts'
-import type { QueryColumn } from './logical-catalog.ts'
+import type { Fact, QueryColumn } from './catalog-facts.ts'
 
 /** SQL over the unqualified columns of one row. */
 export interface Formula {
@@ -46,51 +45,6 @@ export interface UniqueIndex {
   readonly inputs: readonly IndexInput[]
   /** The generated columns that it reads, each after those that it reads itself. */
   readonly generated: readonly (Formula & { readonly column: QueryColumn })[]
-}
-
-/**
- * The facts on Postgres. Printing an expression locks its table, so plain columns and defaults are printed without the table.
- * @param isOurs a condition on `pg_class t`.
- */
-export function postgresUniqueFacts(fact: (items: string) => string, isOurs: string): string[] {
-  const isPredictable = `NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':(?:op)?funcid ([0-9]+)', 'g') m
-    JOIN pg_proc p ON p.oid = m[1]::oid WHERE provolatile <> 'i' AND proname NOT IN ('now', 'date', 'timestamp', 'timestamptz'))`
-  return [
-    `${fact(`'unique', t.relname, i.relname, place, indisprimary,
-        CASE WHEN coalesce(oprname, '=') = '=' AND collisdeterministic IS NOT FALSE THEN attname END,
-        CASE WHEN own = 0 THEN pg_get_indexdef(indexrelid, place::int, true) ELSE quote_ident(attname) END, NULL,
-        'OPERATOR(' || oprnamespace::regnamespace || '.' || oprname || ')', collnamespace::regnamespace || '.' || quote_ident(collname),
-        pg_get_expr(indpred, indrelid), NOT indimmediate, to_jsonb(x) -> 'indnullsnotdistinct'`)}
-     FROM pg_class t JOIN pg_index x ON indrelid = t.oid JOIN pg_class i ON i.oid = indexrelid
-       CROSS JOIN unnest(indkey) WITH ORDINALITY AS k (own, place)
-       LEFT JOIN pg_attribute ON attrelid = t.oid AND attnum = own
-       LEFT JOIN pg_constraint ON indisexclusion AND conrelid = t.oid AND conindid = indexrelid AND conexclop IS NOT NULL
-       LEFT JOIN pg_operator o ON o.oid = conexclop[place]
-       LEFT JOIN pg_collation c ON c.oid = indcollation[place - 1] AND c.oid <> coalesce(attcollation, 100)
-     WHERE ${isOurs} AND (indisunique OR indisexclusion) AND indisvalid AND place <= indnkeyatts`,
-    `${fact(`'default', relname, attname, 0, CASE WHEN attgenerated <> '' THEN pg_get_expr(tree, t.oid)
-        WHEN attidentity = '' AND ${isPredictable} THEN pg_get_expr(tree, 0) END`)}
-     FROM pg_class t JOIN pg_attribute ON attrelid = t.oid JOIN pg_type y ON y.oid = atttypid
-       LEFT JOIN pg_attrdef ON adrelid = t.oid AND adnum = attnum, LATERAL (SELECT coalesce(adbin, typdefaultbin) AS tree) d
-     WHERE ${isOurs} AND (tree IS NOT NULL OR attidentity <> '')`,
-    `${fact(`'before', relname, '', 0, prosrc`)} FROM pg_class t JOIN pg_trigger ON tgrelid = t.oid JOIN pg_proc p ON p.oid = tgfoid
-     WHERE ${isOurs} AND tgtype & 3 = 3 AND tgenabled <> 'D' AND tgname NOT LIKE 'holdfast%'`,
-  ]
-}
-
-/** Only MySQL runs the comments with a version, and only MariaDB those with an M. */
-export function mysqlUniqueFacts(fact: (items: string) => string, names: string): string[] {
-  const isOurs = `table_schema = DATABASE() AND table_name IN (${names})`
-  return [
-    `${fact(`'unique', table_name, CONCAT(/*!80019 table_name, '.', */ index_name), seq_in_index, index_name = 'PRIMARY',
-        column_name, COALESCE(/*!80013 expression, */ NULL), sub_part`)}
-     FROM information_schema.statistics WHERE ${isOurs} AND non_unique = 0`,
-    `${fact(`'default', table_name, column_name, 0, COALESCE(NULLIF(generation_expression, ''), column_default),
-        extra LIKE '%GENERATED%', /*M! 1 + */ 0`)} FROM information_schema.columns
-     WHERE ${isOurs} AND (generation_expression <> '' OR column_default IS NOT NULL OR extra LIKE '%auto_increment%')`,
-    `${fact(`'before', event_object_table, '', 0, action_statement`)} FROM information_schema.triggers
-     WHERE event_object_schema = DATABASE() AND event_object_table IN (${names}) AND action_timing = 'BEFORE' AND trigger_name NOT LIKE 'holdfast%'`,
-  ]
 }
 
 const quoteForMysql = (name: string): string => `\`${name.replaceAll('`', '``')}\``
