@@ -21,12 +21,12 @@ import { unsupportedSql } from '../sql/refusal.ts'
 import { render } from '../sql/syntax/render.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
-import { completeCopies, writeBroadcast } from './broadcast.ts'
 import { type ConnectedShard, engineOf } from './connections.ts'
+import { completeCopies, writeBroadcast } from './copies/broadcast.ts'
+import { withGuard } from './copies/row-events.ts'
 import { type Draft, openHistory, requireDefaultDatabase } from './draft.ts'
 import { firstTable } from './history/state.ts'
 import { sendToHistory } from './history/statements.ts'
-import { withGuard } from './row-events.ts'
 
 type Statement = ParsedStatement<Query | Write>
 

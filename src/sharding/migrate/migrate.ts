@@ -15,7 +15,6 @@ import { loadLexer, parseStatement } from '../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
-import { repairCopies, skipDiscardedVersion, waitForBroadcasts } from './broadcast.ts'
 import { rememberFindings, reportNewFindings } from './checks/findings.ts'
 import {
   ask,
@@ -26,6 +25,7 @@ import {
   withConnections,
   withSpareConnections,
 } from './connections.ts'
+import { repairCopies, skipDiscardedVersion, waitForBroadcasts } from './copies/broadcast.ts'
 import { executeData } from './data.ts'
 import { useEach } from './ddl/context.ts'
 import { type Draft, openDraft, openHistory, prepareCommit } from './draft.ts'

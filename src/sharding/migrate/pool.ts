@@ -19,7 +19,6 @@ import { loadLexer } from '../sql/syntax/parser.ts'
 import type { TokenizedStatement } from '../sql/syntax/tokens.ts'
 import type { ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { descendants } from '../sql/syntax/walk.ts'
-import { repairCopies, waitForBroadcasts } from './broadcast.ts'
 import { rememberFindings, reportNewFindings } from './checks/findings.ts'
 import {
   connectedShard,
@@ -28,6 +27,7 @@ import {
   sortedShards,
   withSpareConnections,
 } from './connections.ts'
+import { repairCopies, waitForBroadcasts } from './copies/broadcast.ts'
 import { executeData } from './data.ts'
 import { checkDefaultOnly } from './ddl/default-only.ts'
 import { type Draft, openDraft, openHistory, prepareCommit } from './draft.ts'

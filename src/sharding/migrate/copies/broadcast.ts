@@ -1,32 +1,37 @@
 /** Writes to broadcast tables in a migration. The copies change in the same transactions, because later statements refer to them. */
 
-import { outcomeOf } from '../../errors.ts'
-import { agreedCopy, differentCopiesError } from '../broadcast/membership.ts'
-import { requireKeptKeys } from '../broadcast/placement.ts'
-import { readReferences } from '../broadcast/references.ts'
-import { replicate } from '../broadcast/replication.ts'
-import { compareTables } from '../broadcast/rewrites.ts'
+import { outcomeOf } from '../../../errors.ts'
+import { agreedCopy, differentCopiesError } from '../../broadcast/membership.ts'
+import { requireKeptKeys } from '../../broadcast/placement.ts'
+import { readReferences } from '../../broadcast/references.ts'
+import { replicate } from '../../broadcast/replication.ts'
+import { compareTables } from '../../broadcast/rewrites.ts'
 import {
   hasSameRows,
   readCopy,
   selectLatest,
   type TableCopy,
   withSettings,
-} from '../broadcast/rows.ts'
-import { reportDrift, requireSafeCopy } from '../broadcast/snapshot.ts'
-import { type BroadcastState, readState, type StoredState, writeState } from '../broadcast/state.ts'
-import { writeCopies } from '../broadcast/write-copies.ts'
-import { readPrimaryKey } from '../database/catalog.ts'
-import type { Dialect } from '../database/dialects.ts'
-import { runSteps, type Steps } from '../database/shard.ts'
-import { guardSettings } from '../guard/settings.ts'
-import { getShard } from '../map/shard-map.ts'
-import { ask, type ConnectedShard } from './connections.ts'
-import type { Draft } from './draft.ts'
-import type { Step } from './journal.ts'
+} from '../../broadcast/rows.ts'
+import { reportDrift, requireSafeCopy } from '../../broadcast/snapshot.ts'
+import {
+  type BroadcastState,
+  readState,
+  type StoredState,
+  writeState,
+} from '../../broadcast/state.ts'
+import { writeCopies } from '../../broadcast/write-copies.ts'
+import { readPrimaryKey } from '../../database/catalog.ts'
+import type { Dialect } from '../../database/dialects.ts'
+import { runSteps, type Steps } from '../../database/shard.ts'
+import { guardSettings } from '../../guard/settings.ts'
+import { getShard } from '../../map/shard-map.ts'
+import { ask, type ConnectedShard } from '../connections.ts'
+import type { Draft } from '../draft.ts'
+import type { Step } from '../journal.ts'
+import { existingTables } from '../schema.ts'
+import { useSettings } from '../settings.ts'
 import { withGuard, writeWithEvents } from './row-events.ts'
-import { existingTables } from './schema.ts'
-import { useSettings } from './settings.ts'
 
 const utc = ['time_zone', "'+00:00'"] as const
 

@@ -2,19 +2,19 @@
  * Gives the copies the row events of a migration's write to broadcast tables, so each database cascades and runs triggers as the
  * source has. The journal gets the statements of that replay, and the log keeps no event.
  */
-import type { Action } from '../broadcast/recording/events.ts'
-import { type Recorder, readRecorder } from '../broadcast/recording/recorder.ts'
-import { applyActions, type LoggedVersion, sessionSql } from '../broadcast/replay/copy.ts'
-import { type OpenBroadcast, readRecorded, sourceSettings } from '../broadcast/source.ts'
-import type { StoredState } from '../broadcast/state.ts'
-import type { Dialect, Statement } from '../database/dialects.ts'
-import { runSteps } from '../database/shard.ts'
-import { guardError } from '../guard/errors.ts'
-import { clearGuardSql } from '../guard/settings.ts'
-import { broadcastKey } from '../row-log/log.ts'
-import { ask, type ConnectedShard } from './connections.ts'
-import type { Draft } from './draft.ts'
-import type { Step } from './journal.ts'
+import type { Action } from '../../broadcast/recording/events.ts'
+import { type Recorder, readRecorder } from '../../broadcast/recording/recorder.ts'
+import { applyActions, type LoggedVersion, sessionSql } from '../../broadcast/replay/copy.ts'
+import { type OpenBroadcast, readRecorded, sourceSettings } from '../../broadcast/source.ts'
+import type { StoredState } from '../../broadcast/state.ts'
+import type { Dialect, Statement } from '../../database/dialects.ts'
+import { runSteps } from '../../database/shard.ts'
+import { guardError } from '../../guard/errors.ts'
+import { clearGuardSql } from '../../guard/settings.ts'
+import { broadcastKey } from '../../row-log/log.ts'
+import { ask, type ConnectedShard } from '../connections.ts'
+import type { Draft } from '../draft.ts'
+import type { Step } from '../journal.ts'
 
 /** A migration activates the guard only for single statements. @param settings from `guardSettings`. */
 export async function withGuard<Result>(
