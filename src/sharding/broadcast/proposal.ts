@@ -6,8 +6,9 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { andThen, runSteps, type Shard, type Steps } from '../database/shard.ts'
 import { getShard } from '../map/shard-map.ts'
+import { hasHiddenCascade, withCascades } from './moving.ts'
 import { requireKeptKeys } from './placement.ts'
-import type { Change } from './recording/events.ts'
+import { type Change, changesOf } from './recording/events.ts'
 import { readReferences, watchDeferred } from './references.ts'
 import {
   type CopyWork,
@@ -24,6 +25,7 @@ import { applySnapshot, missingMigrationError, type Snapshot } from './snapshot.
 import {
   afterWork,
   endAtSource,
+  hasCascaded,
   type OpenBroadcast,
   type Recorded,
   readRecorded,
@@ -85,6 +87,7 @@ function* readOwnSnapshot(
     state,
     copies,
     rewrites,
+    changes: recorded.actions.flatMap(changesOf),
     before: recorded.actions.length === 0 ? copies : undefined,
   }
 }
@@ -154,9 +157,10 @@ function* writeCopies(
   let pending = previous.members
     .filter((name) => name !== source.name)
     .map((name) => getShard(set, name))
+  let { state } = open
   if (isLogged) {
     const { actions } = recorded
-    const state = { ...open.state, log }
+    state = withCascades({ ...state, log }, previous, hasCascaded(open, actions))
     const version: LoggedVersion = {
       state,
       actions,
@@ -178,11 +182,17 @@ function* writeCopies(
   const needsSnapshot = pending.length > 0 || open.before !== undefined
   const own = needsSnapshot ? yield* atSource(readOwnSnapshot(open, recorded)) : undefined
   if (own) {
-    const snapshot: Snapshot = isForMigration ? { ...own, written: 'any' } : own
+    if (open.before)
+      state = withCascades(
+        state,
+        previous,
+        hasHiddenCascade(recorder.references, own.changes, own.rewrites),
+      )
+    const snapshot: Snapshot = { ...own, state, written: isForMigration ? 'any' : own.written }
     yield* offer(pending, (target) => snapshotWork(open, target, snapshot, own.changes))
   }
   const written = own?.written.slice(0, writtenMax)
-  yield* atSource(endAtSource(open, { log, written }, recorded?.events[0]?.id))
+  yield* atSource(endAtSource({ ...open, state }, { log, written }, recorded?.events[0]?.id))
 }
 
 /** Call it after the work, on the connection of the source. It stays synchronous if that is. */

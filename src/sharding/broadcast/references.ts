@@ -7,6 +7,7 @@ import type { Shard, Steps } from '../database/shard.ts'
 import type { ShardSet } from '../map/shard-map.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../resharding/schema/engine.ts'
+import type { Change } from './recording/events.ts'
 import { selectLatest } from './rows.ts'
 
 /** `undefined` stands for RESTRICT and NO ACTION. */
@@ -140,6 +141,17 @@ const rowsPerQuery = 100
 
 export const isSameName = (one: string, other = ''): boolean =>
   one.toLowerCase() === other.toLowerCase()
+
+export function changesReferredValue(
+  { parent, parentColumns }: Reference,
+  { table, verb, before, after }: Change,
+): boolean {
+  if (verb !== 'UPDATE' || !isSameName(parent, table)) return false
+  return [...(before?.values ?? [])].some(
+    ([name, value]) =>
+      parentColumns.some((one) => isSameName(one, name)) && after?.values.get(name) !== value,
+  )
+}
 
 /** Returns conditions that select the children of the parent rows that `ids` select. */
 function referringConditions(

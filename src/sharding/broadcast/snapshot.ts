@@ -13,7 +13,14 @@ import type { ShardSet } from '../map/shard-map.ts'
 import { readPosition } from '../migrate/journal.ts'
 import { query } from '../resharding/schema/engine.ts'
 import type { Change, Image } from './recording/events.ts'
-import { everyRow, isReferenced, isSameName, type Reference, readReferences } from './references.ts'
+import {
+  changesReferredValue,
+  everyRow,
+  isReferenced,
+  isSameName,
+  type Reference,
+  readReferences,
+} from './references.ts'
 import { hasSameRows, type ReadOptions, readCopy, type TableCopy } from './rows.ts'
 import { type BroadcastState, lockState, readState, type StoredState, writeState } from './state.ts'
 import { writeCopies } from './write-copies.ts'
@@ -90,18 +97,10 @@ export function* requireMigration(target: Shard, { migration }: BroadcastState):
 }
 
 /** Returns whether a copy that writes this change would delete or detach the rows that refer to it. */
-function detaches(
-  { parent, parentColumns, onDelete, onUpdate }: Reference,
-  change: Change,
-): boolean {
-  if (!isSameName(parent, change.table) || change.verb === 'INSERT') return false
-  if (change.verb === 'DELETE') return onDelete !== undefined
-  const isChanged = [...(change.before?.values ?? [])].some(
-    ([name, value]) =>
-      parentColumns.some((one) => isSameName(one, name)) &&
-      change.after?.values.get(name) !== value,
-  )
-  return isChanged && onUpdate !== undefined && onUpdate !== 'CASCADE'
+function detaches(reference: Reference, change: Change): boolean {
+  const { parent, onDelete, onUpdate = 'CASCADE' } = reference
+  if (change.verb === 'DELETE') return isSameName(parent, change.table) && onDelete !== undefined
+  return onUpdate !== 'CASCADE' && changesReferredValue(reference, change)
 }
 
 /**

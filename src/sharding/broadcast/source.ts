@@ -19,10 +19,12 @@ import type { ShardSet } from '../map/shard-map.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query } from '../resharding/schema/engine.ts'
 import { eventColumns, type RowEvent, toEvent } from '../row-log/log.ts'
+import { hasHiddenCascade } from './moving.ts'
 import { requireKeptKeys, requireOwnKeys } from './placement.ts'
 import { type Action, changesOf, hasImages, toActions } from './recording/events.ts'
 import { cachedRecorder, fingerprintSql, type Recorder } from './recording/recorder.ts'
 import { recordOnSqlite } from './recording/sqlite.ts'
+import { rewritesOfActions } from './rewrites.ts'
 import { type TableCopy, tooManyRowsError, withSettings } from './rows.ts'
 import { readCopies } from './snapshot.ts'
 import { type Changes, lockStateWith, readState, type StoredState, writeState } from './state.ts'
@@ -200,6 +202,12 @@ export function* readRecorded(
   if (dialect.name === 'mysql' || set.guard === false)
     yield* requireKeptKeys(set, source, recorder.references, actions.flatMap(changesOf))
   return { events, actions }
+}
+
+/** Whether the mover must copy again what it has read before these actions. */
+export function hasCascaded({ recorder }: OpenBroadcast, actions: readonly Action[]): boolean {
+  const rewrites = rewritesOfActions([...recorder.shapes.values()], actions)
+  return hasHiddenCascade(recorder.references, actions.flatMap(changesOf), rewrites)
 }
 
 /**

@@ -15,6 +15,8 @@ export interface BroadcastState {
   readonly tables: readonly string[]
   /** The position in the journal of the last migration that wrote the tables. Every member took part in it. */
   readonly migration?: number | undefined
+  /** For the mover: the `last` version that has cascaded. It holds only while `knownAt` is the version. */
+  readonly cascades?: { readonly last: number; readonly knownAt: number } | undefined
 }
 
 /** How this version came from the one before. Older releases drop these fields when they write the next. */
@@ -28,8 +30,10 @@ export interface Changes {
 export type StoredState = BroadcastState & Changes
 
 const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
-const encodeLists = ({ members, tables, migration }: BroadcastState, changes?: Changes): string =>
-  JSON.stringify({ members, tables, migration, ...changes })
+const encodeLists = (
+  { members, tables, migration, cascades }: BroadcastState,
+  changes?: Changes,
+): string => JSON.stringify({ members, tables, migration, cascades, ...changes })
 
 function* selectState(
   shard: Shard,
@@ -40,9 +44,9 @@ function* selectState(
   const text = `SELECT ${['version', 'name', 'scanned', ...columns]} ${from.text}${shard.dialect.name === 'sqlite' ? '' : lock}`
   const [row] = (yield { text, values: from.values, readsLatest: lock !== '' }).rows
   if (row === undefined) return undefined
-  const { members, tables, migration, log, written } = JSON.parse(String(row.scanned))
+  const { members, tables, migration, cascades, log, written } = JSON.parse(String(row.scanned))
   const head = { version: Number(row.version), source: String(row.name) }
-  return { row, state: { ...head, members, tables, migration, log, written } }
+  return { row, state: { ...head, members, tables, migration, cascades, log, written } }
 }
 
 export function* readState(shard: Shard, isLocking = false): Steps<StoredState | undefined> {

@@ -43,6 +43,7 @@ export interface PoolBroadcast {
     readonly firstId: string | undefined
     readonly lastId: string | undefined
     readonly count: number
+    readonly hasCascaded: boolean
   }
   /** Whether these are all. */
   readonly isShared?: boolean

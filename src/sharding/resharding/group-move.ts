@@ -5,6 +5,7 @@
 import { UnavailableError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
+import { readReach } from '../broadcast/moving.ts'
 import { type Catalog, readCatalog } from '../database/catalog.ts'
 import {
   addBuckets,
@@ -22,7 +23,6 @@ import { readIdColumns } from '../row-log/row-ids.ts'
 import { type AuxiliarySync, createAuxiliarySync } from './auxiliary/sync.ts'
 import { PauseExceededError, transition } from './mover-fence.ts'
 import { type CopyContext, pageKeysMax } from './rows/copy.ts'
-import { selectReferencedValues } from './rows/referenced-values.ts'
 import { copyChanges } from './rows/row-copy.ts'
 import { cleanUp } from './rows/row-delete.ts'
 import { copyLoggedRows } from './rows/row-events.ts'
@@ -121,8 +121,7 @@ export async function moveGroups(
   )
   const page = { keys: pageKeysMax }
   const source = sides.source.shard
-  const referenced =
-    broadcast.length > 0 ? await source.read(selectReferencedValues(source, broadcast)) : []
+  const reach = await source.read(readReach(source, broadcast, [...tables.keys()]))
   const idColumns = await source.read(readIdColumns(source, tables))
   for (const group of groups) {
     const copy = {
@@ -130,7 +129,7 @@ export async function moveGroups(
       tables,
       kinds,
       broadcast,
-      referenced,
+      reach,
       page,
       idColumns,
       isLogged: group.moveId.endsWith(rowLogMark),

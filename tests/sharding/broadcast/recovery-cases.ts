@@ -1,8 +1,10 @@
 /** Copies that lag or differ, and broadcasts without row events. */
 import { expect, it, vi } from 'vitest'
+import { byHash } from '../../../src/data/index.ts'
 import { type Connected, connect } from '../connect.mjs'
 import type { Fixture } from '../fixture.ts'
-import { countIn, rowsIn } from '../resharding/moving.ts'
+import { intercepted } from '../migrate/empty-shop.ts'
+import { committed, countIn, inTurn, rowsIn } from '../resharding/moving.ts'
 import { orders, plans, swap, twoPlans } from './event-cases.ts'
 import { openShop, tenants } from './shop.ts'
 
@@ -86,6 +88,45 @@ export function recoveryCases(fixture: Fixture): void {
     await expectEqualCopies()
     expect(await prices()).toEqual([])
   })
+
+  it.runIf(engine === 'postgres')(
+    'SH-4: a resharding writes no page that has missed a swap of keys',
+    async () => {
+      const { a, b } = await fixture.databases(['a', 'b'], plans, orders)
+      const definition = {
+        placement: byHash({ buckets: 1 }),
+        tables: { orders: 'tenant' },
+        broadcast: ['plans'],
+      }
+      await a.ask(`${twoPlans}; INSERT INTO orders VALUES (1, 1)`)
+      const { node } = fixture.open({ ...definition, databases: { a } })
+      await node.start().then(() => node.stop())
+      const writer = fixture.open({ ...definition, databases: { a, b } })
+      let phase = 'idle'
+      const watched = intercepted(async (name, text, send) => {
+        if (name === 'a' && phase === 'idle' && /format\('%L', "plan"\)/.test(text)) phase = 'read'
+        if (name === 'b' && phase === 'read' && text.startsWith('BEGIN')) {
+          phase = 'swapped'
+          await writer.broadcast((tx) => inTurn(tx, swap))
+        }
+        return send()
+      })
+      const mover = fixture.open({
+        ...definition,
+        databases: { a: watched(a, 'a'), b: watched(b, 'b') },
+      })
+      const events = vi.spyOn(mover.node.observer, 'event')
+      await mover.node.start()
+      expect(await mover.resharding.run({ databases: ['b'] })).toEqual(committed)
+      expect(await b.ask('SELECT price FROM orders JOIN plans ON id = plan')).toEqual([
+        { price: 10 },
+      ])
+      const interruptions = events.mock.calls.filter(([name]) => name === 'reshardingInterrupted')
+      expect(interruptions.map(([, { error }]) => String(error))).toEqual([
+        expect.stringMatching(/a broadcast may have changed/),
+      ])
+    },
+  )
 
   it('SH-4: repairs a copy whose old row differs, unless that would cascade', async () => {
     const { change, prices, expectEqualCopies, eventNames, a, b } = await openPlans()

@@ -5,6 +5,7 @@
  * there. It shares the broadcast: its own parts repeat the events, and in an atomic pool they all commit in two phases.
  */
 import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
+import { withCascades } from '../../broadcast/moving.ts'
 import { completeCopies, type Proposal, propose } from '../../broadcast/proposal.ts'
 import { applyActions, type Outcome, sessionSql, takeVersion } from '../../broadcast/replay/copy.ts'
 import {
@@ -18,14 +19,17 @@ import { mayCascade } from '../../broadcast/rewrites.ts'
 import {
   beginAtSource,
   endAtSource,
+  hasCascaded,
   type OpenBroadcast,
   readRecorded,
   sourceSettings,
 } from '../../broadcast/source.ts'
+import { writeState } from '../../broadcast/state.ts'
 import { runSteps, type Steps } from '../../database/shard.ts'
 import { clearGuardSql, guardSettings } from '../../guard/settings.ts'
 import type { Router } from '../../map/router.ts'
 import { getShard } from '../../map/shard-map.ts'
+import { statements } from '../../resharding/schema/engine.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
@@ -131,13 +135,17 @@ async function share(transaction: PoolTransaction, isFinal: boolean): Promise<vo
   const recorded = await run(local, readRecorded(open, { afterId: shared?.lastId, isFinal }))
   if (recorded === undefined && others.length > 0) throw notAppliedError(local, 'stale')
   const { events = [], actions = [] } = recorded ?? {}
-  const state = { ...open.state, log: { count: 0, shapes: recorder.shapesDigest } }
+  const cascades = shared?.hasCascaded === true || hasCascaded(open, actions)
+  const log = { count: 0, shapes: recorder.shapesDigest }
+  const state = withCascades({ ...open.state, log }, open.previous, cascades)
   const version = { state, actions, router }
   await restoreGuard(transaction, local)
   for (const name of others) {
     const copy = await transaction.localOf(getShard(set, name))
     if (isAtomic) await transaction.addWriter(copy)
     let outcome = shared ? 'applied' : await run(copy, takeVersion(copy.shard, version))
+    if (shared && cascades !== shared.hasCascaded)
+      await run(copy, statements(writeState(copy.shard, state, { log })))
     if (outcome === 'applied' && actions.length > 0) {
       const { enter, leave } = sessionSql(set, copy.shard, actions)
       copy.hasGuard = true
@@ -158,6 +166,7 @@ async function share(transaction: PoolTransaction, isFinal: boolean): Promise<vo
       firstId: shared?.firstId ?? events[0]?.id,
       lastId: events.at(-1)?.id ?? shared?.lastId,
       count: (shared?.count ?? 0) + events.length,
+      hasCascaded: cascades,
     },
   }
 }
@@ -209,9 +218,11 @@ export async function endBroadcast(
     return local.asOwner(() => local.use((tx) => propose(open, tx, { isForMigration })))
   requireRecorded(open)
   await share(transaction, !isForMigration)
-  const { firstId, count = 0 } = transaction.progress.broadcast?.shared ?? {}
+  const { shared } = transaction.progress.broadcast as PoolBroadcast
+  const count = shared?.count ?? 0
+  const state = withCascades(open.state, open.previous, shared?.hasCascaded === true)
   const log = open.before ? undefined : { count, shapes: open.recorder.shapesDigest }
-  await run(local, endAtSource(open, { log }, firstId))
+  await run(local, endAtSource({ ...open, state }, { log }, shared?.firstId))
   return {
     async complete() {
       for (const { shard } of transaction.locals.values()) shard.replicas?.noteWrite()

@@ -2,26 +2,20 @@
  * The first copy of a chunk of a large key, into a range in which the target has no rows.
  */
 import { textOf } from '../../../primitives/join/runner.ts'
+import { readBroadcastMark, requireBroadcastMark } from '../../broadcast/moving.ts'
 import type { Steps } from '../../database/shard.ts'
 import { query } from '../schema/engine.ts'
 import { shardedName } from '../schema/schema.ts'
 import { type CopyContext, changedByTargetError } from './copy.ts'
-import { requireReferencedValues } from './referenced-values.ts'
 import { countOrphans, requireParentRows } from './references.ts'
 import type { Selection } from './row-sql.ts'
-import {
-  type Checksum,
-  checksumOfEach,
-  insertTuples,
-  isSameChecksum,
-  readTuples,
-} from './row-steps.ts'
+import { insertTuples, isSameChecksum, readTuples } from './row-steps.ts'
 import { type Tally, tally, updateTotals } from './row-totals.ts'
 
 export interface ChunkRows {
   readonly sums: Tally
   readonly orphans: ReadonlyMap<string, number>
-  readonly referencedSums: readonly Checksum[]
+  readonly broadcastMark: number | undefined
   insert(): Steps<unknown>
 }
 
@@ -49,7 +43,7 @@ export function* readChunkRows(copy: CopyContext, chunk: Selection): Steps<Chunk
     insert: tuples ? () => insertTuples(dialect, chunk, tuples) : yield* readArray(copy, chunk),
     sums: yield* tally(source, copy, [chunk]),
     orphans: yield* countOrphans(source, copy, [chunk]),
-    referencedSums: yield* checksumOfEach(dialect, copy.referenced),
+    broadcastMark: yield* readBroadcastMark(copy.source.shard, copy.reach),
   }
 }
 
@@ -66,7 +60,7 @@ export function* appendChunk(
 ): Steps<boolean> {
   const { target } = copy
   if (yield* hasRows(chunk)) return false
-  yield* requireReferencedValues(target.shard, copy.referenced, rows.referencedSums)
+  yield* requireBroadcastMark(target.shard, copy.reach, rows.broadcastMark)
   yield* rows.insert()
   const added = copy.isVerifiedLater ? rows.sums : yield* tally(target, copy, [chunk])
   if (!isSameChecksum(added.get(key), rows.sums.get(key)))

@@ -6,10 +6,10 @@
  * the deletion safe, and the parents of each row come along because the target may lack them.
  */
 import { outcomeOf } from '../../../errors.ts'
+import { readBroadcastMark, requireBroadcastMark } from '../../broadcast/moving.ts'
 import type { Steps } from '../../database/shard.ts'
 import { shardedName } from '../schema/schema.ts'
 import { type CopyContext, changedByTargetError, isMissingParent, read, write } from './copy.ts'
-import { requireReferencedValues } from './referenced-values.ts'
 import { countOrphans, requireParentRows } from './references.ts'
 import { deleteSql, runTogether } from './row-delete.ts'
 import {
@@ -143,7 +143,7 @@ function* readRows(copy: CopyContext, { rows, expanded, depth }: RowSet) {
     tuples: yield* readTuplesOfEach(dialect, selections),
     sums: yield* checksumOfEach(dialect, selections),
     orphans: yield* countOrphans(copy.source, copy, selections),
-    referencedSums: yield* checksumOfEach(dialect, copy.referenced),
+    broadcastMark: yield* readBroadcastMark(copy.source.shard, copy.reach),
   }
 }
 
@@ -159,7 +159,7 @@ function* replaceRows(
   const { target } = copy
   const { dialect } = target.shard
   const { selections, tuples } = page
-  yield* requireReferencedValues(target.shard, copy.referenced, page.referencedSums)
+  yield* requireBroadcastMark(target.shard, copy.reach, page.broadcastMark)
   const atTarget = new Set((yield* listRows(copy, selections)).map(nameOf))
   const removed = page.kept.flatMap((kept) => {
     const name = nameOf(kept)

@@ -2,6 +2,7 @@
  * One copy between two databases, and the transactions that it runs in them.
  */
 import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
+import type { BroadcastReach } from '../../broadcast/moving.ts'
 import type { QueryResult, Statement } from '../../database/dialects.ts'
 import { isContention, type Shard, type Steps } from '../../database/shard.ts'
 import type { IdColumns } from '../../row-log/row-ids.ts'
@@ -18,8 +19,7 @@ export interface CopyContext extends Layout {
   /** Set if a comparison of all rows follows this copy. */
   readonly isVerifiedLater?: boolean
   bucketOfKey(key: string): number
-  /** From `selectReferencedValues`. */
-  readonly referenced: readonly Selection[]
+  readonly reach: BroadcastReach
   /** How many keys the next page takes. It adapts to their size. */
   readonly page: { keys: number }
   onCopied(rows: number, key: string | undefined): void

@@ -4,6 +4,7 @@
  */
 
 import { outcomeOf } from '../../../errors.ts'
+import { readBroadcastMark, requireBroadcastMark } from '../../broadcast/moving.ts'
 import { deleteChanges, logKeys } from '../../database/ownership.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import { query, statements } from '../schema/engine.ts'
@@ -16,7 +17,6 @@ import {
   write,
 } from './copy.ts'
 import { copyLargeKey } from './large-key.ts'
-import { requireReferencedValues } from './referenced-values.ts'
 import { countOrphans, requireParentRows } from './references.ts'
 import { deleteKeys, deleteSql, requireNoCascade, runTogether } from './row-delete.ts'
 import { copyLoggedRows, findKeysWithEvents, logKeysWithEvents } from './row-events.ts'
@@ -60,7 +60,7 @@ interface Page {
   readonly rows: readonly TableRows[] | undefined
   readonly totals: Totals
   readonly orphans: ReadonlyMap<string, number>
-  readonly referencedSums: readonly Checksum[]
+  readonly broadcastMark: number | undefined
   readonly isLast: boolean
 }
 
@@ -140,7 +140,7 @@ function* readPage(copy: CopyContext, lastId: string | undefined): Steps<Page | 
     keys,
     totals: new Map(taken.keys.map((key) => [key, addRows(empty, tallied.get(key))])),
     orphans: yield* countOrphans(source, copy, selections),
-    referencedSums: yield* checksumOfEach(dialect, copy.referenced),
+    broadcastMark: yield* readBroadcastMark(copy.source.shard, copy.reach),
     changeIds: changes.filter((row) => keys.has(String(row.shard_key))).map(({ id }) => id),
     rows: taken.isLarge ? undefined : rows,
     isLast: changes.length < pageChangesMax && keys.size === all.size,
@@ -160,12 +160,12 @@ function* acknowledge(
 /** Commits only if the target has the count and checksum of the source in each table. */
 function* replaceRows(
   copy: CopyContext,
-  { keys, rows: all = [], totals, orphans, referencedSums }: Page,
+  { keys, rows: all = [], totals, orphans, broadcastMark }: Page,
   isEnforced: boolean,
 ): Steps<void> {
   const { target } = copy
   const { dialect } = target.shard
-  yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
+  yield* requireBroadcastMark(target.shard, copy.reach, broadcastMark)
   const present = yield* countRows(target, copy, [...keys.keys()])
   yield* requireOnlyCopies(target, copy, [...keys.keys()], present)
   yield* acknowledge(target.shard, { keys, totals, changeIds: [] })
@@ -266,9 +266,9 @@ export async function synchronizeLargeKey(
 ): Promise<string | undefined> {
   const { source, target } = copy
   const keys = new Map([[key, copy.bucketOfKey(key)]])
-  const referencedSums = await read(source, checksumOfEach(source.shard.dialect, copy.referenced))
+  const broadcastMark = await read(source, readBroadcastMark(source.shard, copy.reach))
   await write(target, function* () {
-    yield* requireReferencedValues(target.shard, copy.referenced, referencedSums)
+    yield* requireBroadcastMark(target.shard, copy.reach, broadcastMark)
     const count = yield* requireOnlyCopies(target, copy, [key])
     yield logKeys(target.shard, 'copied', keys)
     // The rows that a trigger adds are not counted.
@@ -282,8 +282,8 @@ export async function synchronizeLargeKey(
   })
   await source.shard.write(statements(logKeys(source.shard, 'copied', keys)))
   const differing = await copyLargeKey(copy, key)
-  for (const side of copy.referenced.length > 0 ? [source, target] : [])
-    await write(side, () => requireReferencedValues(side.shard, copy.referenced, referencedSums))
+  for (const side of copy.reach !== 'none' ? [source, target] : [])
+    await write(side, () => requireBroadcastMark(side.shard, copy.reach, broadcastMark))
   const count = countOf(await read(target, countRows(target, copy, [key])), key)
   const summed = (await target.shard.read(readTotals(target.shard, [key]))).get(key)
   const totals = new Map([[key, summed?.count === count ? summed : { count }]])
