@@ -78,8 +78,15 @@ export async function installGuardIn(
   }
   try {
     // Shards of earlier releases lack the row log.
-    if (map.owners.includes(shard.name) && !(await shard.read(findRowLog(shard), signal)))
+    const lacksLog = async () => (await shard.read(findRowLog(shard), signal)) === undefined
+    if (map.owners.includes(shard.name) && (await lacksLog())) {
       await ensureShardTables(set.node, shard)
+      if (set.broadcast.length > 0 && (await lacksLog())) {
+        const remedy =
+          'run "npx holdfast migrate", and grant SELECT, INSERT and DELETE on that table'
+        warn('broadcasts copy whole tables without holdfast_shard_row', remedy)
+      }
+    }
     const plan = await shard.read(readPlan(await isGuardFull(set, map, shard)), signal)
     if (plan.length === 0) return
     if (shard.database.migrate === false)
