@@ -11,7 +11,7 @@ import type { ShardView } from '../../map/router.ts'
 import { canonicalKey, keySeparator } from '../../map/shard-key.ts'
 import type { SqlRequest } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { Edit, Write } from '../../sql/syntax/tree.ts'
+import type { Edit, Select, UpdateOrDelete, Write } from '../../sql/syntax/tree.ts'
 import { joinedItems } from '../../sql/syntax/walk.ts'
 import { hasVolatile } from '../../sql/volatile.ts'
 import {
@@ -27,7 +27,15 @@ import { columnsSql, insertAt, type Naming, namesOf, tableEdits, wholeSpan } fro
 import { followsKey, type Plan, type TableUse } from '../plan.ts'
 import { amongSql } from '../schema.ts'
 import { distinctKeys, type Keys, keysMax, shardKeysOf } from '../values.ts'
-import type { Filtered, FindKeysRoute } from './routes.ts'
+
+export type Filtered = Select | UpdateOrDelete
+
+/** The statement names no keys, so all databases are asked for those of its rows. */
+export interface FindKeysRoute {
+  readonly kind: 'find keys'
+  readonly tree: Filtered
+  readonly leader: TableUse
+}
 
 export const targetOf = ({ sharded, targets }: Plan, write: Write): TableUse =>
   sharded.find(({ source }) => source === targets.get(write)) as TableUse

@@ -6,9 +6,8 @@ import type { Insert, Select, UpdateOrDelete } from '../../sql/syntax/tree.ts'
 import type { Naming } from '../physical.ts'
 import type { TableUse } from '../plan.ts'
 import type { Keys } from '../values.ts'
+import type { Filtered, FindKeysRoute } from './find-keys.ts'
 import type { NewRows } from './new-rows.ts'
-
-export type Filtered = Select | UpdateOrDelete
 
 /** Reads before a write, for what no single database can check. */
 export type Check =
@@ -66,13 +65,6 @@ export interface SplitLockRoute extends Keyed {
   readonly leader: TableUse
   /** 1 or -1 if the keys must be locked in order, and otherwise 0. */
   readonly direction: number
-}
-
-/** The statement names no keys, so all databases are asked for those of its rows. */
-export interface FindKeysRoute {
-  readonly kind: 'find keys'
-  readonly tree: Filtered
-  readonly leader: TableUse
 }
 
 /** A database must first compute the keys of the new rows, or select the rows themselves. */
