@@ -114,6 +114,19 @@ export function verifyCases(fixture: Fixture): void {
     ])
   })
 
+  it.runIf(engine === 'sqlite')('reports a copy that stays behind its source', async () => {
+    const { a, shop } = await open([visits, plans], {
+      tables: { visits: 'org' },
+      broadcast: ['plans'],
+    })
+    // As after a crash between the commits of a broadcast.
+    await a.ask("INSERT INTO plans VALUES (1, 'basic', 0)")
+    await a.ask("UPDATE holdfast_shard SET version = version + 1 WHERE scope LIKE '% broadcast'")
+    expect(await shop.verify()).toMatchObject([
+      { kind: 'unequal-copies', count: 1, problem: expect.stringMatching(/"b" lacks broadcasts/) },
+    ])
+  })
+
   /** Runs the work once, before the first statement of `b` that matches. */
   function interrupting(definition, pattern: RegExp, work: () => Promise<unknown>) {
     const { b } = definition.databases
