@@ -114,7 +114,7 @@ export function checkCases(fixture: Fixture): void {
     const routines = isMysql(engine)
       ? [
           'CREATE FUNCTION inner_one() RETURNS INT READS SQL DATA RETURN (SELECT count(*) FROM log)',
-          "CREATE PROCEDURE outer_one() BEGIN SET @a = 'it''s'; SET @b = inner_one(); SET @c = 'it''s'; END",
+          "CREATE PROCEDURE outer_one() BEGIN SET @a = 'x'' '; SET @b = inner_one(); SET @c = ' '' '; END",
         ]
       : [
           'CREATE FUNCTION inner_one() RETURNS bigint BEGIN ATOMIC SELECT count(*) FROM log; END',

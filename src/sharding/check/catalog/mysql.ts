@@ -37,12 +37,16 @@ function selects(names: string): string[] {
   ]
 }
 
-/** The information_schema of MySQL drops the escapes of string literals. Then a literal touches a word, or has no end. */
+/**
+ * The information_schema of MySQL drops the escapes of string literals. Then a literal has a backslash, takes in the end of a
+ * statement, is followed by a word or another literal, or has no end.
+ */
 function hasLostEscapes(body: string): boolean {
   const padded = `${body} `
   return sqlTokens(padded, 'mysql').some(({ kind, text, start }) => {
-    const next = padded[start + text.length] ?? 'end'
-    return kind === 'string' && (text.includes('\\') || /[\w\x80-\uffff]/.test(next))
+    if (kind !== 'string') return false
+    const rest = padded.slice(start + text.length)
+    return /[\\;]/.test(text) || /^(?:[\w\x80-\uffff]|\s*['"]|$)/.test(rest)
   })
 }
 
