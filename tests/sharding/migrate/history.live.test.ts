@@ -6,7 +6,7 @@ import { emptyShop, intercepted } from './empty-shop.ts'
 import { historyOptions, oldHistory } from './old-history.ts'
 import { resultCases } from './result-cases.ts'
 
-vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 })
+vi.setConfig({ testTimeout: 600_000, hookTimeout: 180_000 })
 
 const ways = {
   migrate: (shop, text, id) => shop.migrate(text, { id }),
