@@ -126,6 +126,26 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
     ])
   })
 
+  it('checks values that an INSERT takes from queries', async () => {
+    const { play } = await createTable(
+      fixture,
+      'email varchar(9), n int DEFAULT 1, UNIQUE (email, n)',
+    )
+    const select = 'INSERT INTO @t (id, org, email) SELECT'
+    const read =
+      "(SELECT * FROM (SELECT concat(email, '!') FROM @t WHERE org = :b AND id = ?) AS old)"
+    const absent = `${isPostgres ? '' : 'FROM DUAL'} WHERE NOT EXISTS (SELECT 1 FROM @t WHERE org = :b AND id = ?)`
+    await play([
+      ['ok', `${insert} (1, :a, 'ann!'), (2, :b, 'ann'), (3, :b, 'bob')`],
+      ['duplicate', `${select} id + 10, org, concat(email, '!') FROM @t WHERE org = :b`],
+      ['duplicate', `${insert} (4, :b, ${read})`, [2]],
+      ['ok', `${insert} (4, :b, ${read})`, [3]],
+      ['duplicate', `${select} ?, :b, ? ${absent}`, [5, 'ann!', 5]],
+      ['ok', `${select} ?, :b, ? ${absent}`, [4, 'ann!', 4]],
+      ['ok', "INSERT INTO @t SELECT 7, :b, 'ann!', 7"],
+    ])
+  })
+
   it.runIf(isPostgres)('checks a partial index, also for a row that only enters it', async () => {
     const { play, pool, fill } = await createTable(fixture, 'email text, deleted_at date, n int', [
       'CREATE UNIQUE INDEX @t_email ON @t (email) WHERE deleted_at IS NULL',

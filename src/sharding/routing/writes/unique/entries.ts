@@ -5,6 +5,8 @@
 import type { ShardView } from '../../../map/router.ts'
 import type { CanonicalKey } from '../../../map/shard-key.ts'
 import type { IndexInput, UniqueIndex } from '../../../query/unique-indexes.ts'
+import type { SqlRequest } from '../../../sql/pool/types.ts'
+import { unsupportedSql } from '../../../sql/refusal.ts'
 import { render } from '../../../sql/syntax/render.ts'
 import {
   type Parts,
@@ -58,6 +60,24 @@ export async function queryNewest(
   return textRows(access, await queryPrimaries(access, scope, requestFor, access.readUnique))
 }
 
+/** The process holds the indexed columns of so many rows of one write. */
+const changedRowsMax = 1_000_000
+export const rowsMaxSql: string = `${changedRowsMax + 1}`
+
+/** Runs a query for the rows that a write will store. Its LIMIT is `rowsMaxSql`, or that of the write. */
+export async function readChangedRows(
+  { access }: RoutedCall,
+  scope: Keys | 'all',
+  requestFor: (view: ShardView) => SqlRequest,
+): Promise<TextRow[]> {
+  const rows = textRows(access, await queryPrimaries(access, scope, requestFor, access.readUnique))
+  if (rows.length <= changedRowsMax) return rows
+  throw unsupportedSql(
+    `The statement sets unique values in more than ${changedRowsMax} rows, which other shards must be asked for`,
+    'Write them in batches',
+  )
+}
+
 /**
  * A query that gives these rows.
  * @param columns the name of each column, and an expression over the table whose collation it gets.
@@ -106,13 +126,7 @@ function evaluationSql(schema: Schema, index: UniqueIndex, rows: readonly Placed
   let source = inputsSql(schema, index, rows)
   for (const { column, sql } of generated) {
     const output = [...storedSql(schema, column, [sql]), ` AS ${schema.quote(column.name)}`]
-    source = [
-      'SELECT holdfast_row.*, ',
-      ...output,
-      ' FROM (',
-      ...source,
-      `) AS holdfast_row LIMIT ${rows.length}`,
-    ]
+    source = ['SELECT holdfast_row.*, ', ...output, ' FROM (', ...source, ') AS holdfast_row']
   }
   const condition = index.condition?.sql ?? 'true'
   // Postgres may compute an output before the condition, and an expression may fail for a row that is not in the index.

@@ -14,6 +14,7 @@ import { arbitersOf, conflictRefusal, proposedEntries } from './conflicts.ts'
 import { type Change, duplicateError, findDuplicate, labelOf } from './duplicates.ts'
 import { batchesOf, queryNewest } from './entries.ts'
 import { indexesToCheck } from './indexes.ts'
+import { insertedValues } from './queried-values.ts'
 import { type Assigned, assignmentsTo, changeOutputs, toChange } from './update.ts'
 import { assignedItems, isPredictable, proposedValues, readsAssigned } from './values.ts'
 
@@ -191,11 +192,9 @@ export async function requireUniqueInsert(
   const assigned = await assignedItems(plan, insert.conflict?.assignments ?? [])
   const upsert = { call, insert, rows, assigned }
   for (const index of indexes) {
-    const changesOf = (own: readonly NewRow[]): Change[] =>
-      arbiters.includes(index)
-        ? []
-        : own.map((place) => ({ place, values: proposedValues(call, insert, place, index.inputs) }))
-    let clash = await findDuplicate(call, insert, index, changesOf(rows))
+    const changesOf = async (own: readonly NewRow[]): Promise<Change[]> =>
+      arbiters.includes(index) ? [] : insertedValues(call, insert, own, index.inputs)
+    let clash = await findDuplicate(call, insert, index, await changesOf(rows))
     if (insert.conflict && (clash || setsOwnValues(upsert, index))) {
       const { inserted, updated, isComplete } = await predictUpsert(upsert, index)
       if (clash && !isComplete)
@@ -204,7 +203,7 @@ export async function requireUniqueInsert(
           insert,
           `has the same ${labelOf(index)} as a row of another key`,
         )
-      clash = await findDuplicate(call, insert, index, [...changesOf(inserted), ...updated])
+      clash = await findDuplicate(call, insert, index, [...(await changesOf(inserted)), ...updated])
     }
     if (clash) throw duplicateError(plan, insert, index, clash)
   }

@@ -5,30 +5,19 @@ import type { ShardView } from '../../../map/router.ts'
 import { canonicalKey, keySeparator } from '../../../map/shard-key.ts'
 import { tableIndex } from '../../../map/table-shards.ts'
 import type { IndexInput } from '../../../query/unique-indexes.ts'
-import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Item, UpdateOrDelete } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
 import { hasVolatile } from '../../../sql/volatile.ts'
-import {
-  compose,
-  type Parts,
-  queryPrimaries,
-  type RoutedCall,
-  type TextRow,
-  textRows,
-} from '../../call.ts'
+import { compose, type Parts, type RoutedCall, type TextRow } from '../../call.ts'
 import { columnsSql, type Naming, tableEdits } from '../../physical.ts'
 import type { TableUse } from '../../plan.ts'
 import type { Schema } from '../../schema.ts'
 import { rowsOf, targetOf } from '../find-keys.ts'
 import { isDefault } from '../new-rows.ts'
 import { type Change, duplicateError, findDuplicate } from './duplicates.ts'
-import type { Place } from './entries.ts'
+import { type Place, readChangedRows, rowsMaxSql } from './entries.ts'
 import { indexesToCheck } from './indexes.ts'
 import { assignedItems, isPredictable, printedValue, printSql, readsAssigned } from './values.ts'
-
-/** The process holds the indexed columns of these rows. */
-const changedRowsMax = 1_000_000
 
 /** A column of an index, with what the write assigns to it, if anything. */
 export interface Assigned {
@@ -80,7 +69,7 @@ async function selectChanges(
   naming: Naming,
   columns: readonly Assigned[],
 ): Promise<Change[]> {
-  const { access, plan } = call
+  const { plan } = call
   const { schema } = plan
   const use = targetOf(plan, tree)
   const probe: Naming = { ...naming, probe: 'plain' }
@@ -107,17 +96,11 @@ async function selectChanges(
         ...rowsOf(tree),
         ...order,
         ' LIMIT ',
-        tree.limit ?? `${changedRowsMax + 1}`,
+        tree.limit ?? rowsMaxSql,
       ],
       tableEdits(plan, { ...probe, view }),
     )
-  const found = await queryPrimaries(access, naming.keys ?? 'all', select, access.readUnique)
-  const rows = textRows(access, found)
-  if (rows.length > changedRowsMax)
-    throw unsupportedSql(
-      `The UPDATE sets unique values in more than ${changedRowsMax} rows, which other shards must be asked for`,
-      'Update them in batches',
-    )
+  const rows = await readChangedRows(call, naming.keys ?? 'all', select)
   return rows.flatMap(([place, ...texts]) =>
     toChange(schema, columns, placeOf(schema, use, place ?? ''), texts),
   )
