@@ -84,7 +84,7 @@ export const node: Section = {
   shardUniquenessLimited: warn('{name}: {problem}'),
   reshardingInterrupted: warn('{name}: an attempt to move buckets failed[: {error}]'),
   reshardingStalled: warn(
-    '{name}: the resharding "{id}" has made no progress for {stalledMs} ms: {reason}',
+    '{name}: the resharding "{id}" has made no progress for {stalledMs}: {reason}',
   ),
   reshardingRowsUnlogged: warn(
     '{name}: each pause of the resharding compares all rows of the keys that were written in "{database}", because {reason}',

@@ -11,6 +11,7 @@ import { readSchemaCatalog, type SchemaCatalog } from './catalog/catalog.ts'
 import { schemaGraph } from './code/walk.ts'
 import { codeFindings, foreignKeyFindings } from './code-findings.ts'
 import { findingId, fold, type PlacedTable, type SchemaFinding } from './finding.ts'
+import { guardFindings } from './guard-findings.ts'
 import { counterFindings, sequencePrivilegeFindings, uniqueCounters } from './sequence-findings.ts'
 import { type CheckedDefinition, generatedIdFindings, uniqueFindings } from './unique-findings.ts'
 
@@ -87,7 +88,8 @@ async function readAsMover(set: ShardSet, mover: Shard, signal?: AbortSignal) {
 
 export async function checkSchema(set: ShardSet, signal?: AbortSignal): Promise<SchemaFinding[]> {
   const shards = [...set.shards.values()].map((shard) => set.moverShards?.get(shard.name) ?? shard)
-  return schemaFindings(set, await Promise.all(shards.map((one) => readAsMover(set, one, signal))))
+  const catalogs = await Promise.all(shards.map((one) => readAsMover(set, one, signal)))
+  return [...schemaFindings(set, catalogs), ...(await guardFindings(set, shards, signal))]
 }
 
 /** One event for each error, and one for the warnings of each kind. */

@@ -23,6 +23,7 @@ export interface SchemaFinding {
     | 'generated-id'
     | 'sequence'
     | 'sequence-privilege'
+    | 'missing-guard'
   /** An error refuses a resharding. A warning is right only if your application keeps a rule that the schema does not state. */
   readonly severity: 'error' | 'warning'
   /** The table that has the object, as your queries name it. */

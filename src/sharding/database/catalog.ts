@@ -71,7 +71,7 @@ export function* readCatalog(shard: Shard, tables: Tables): Steps<Catalog> {
       : yield* findColumns(shard, table)
     if (columns.length === 0) {
       throw new ConfigurationError(
-        `shard "${shard.name}" has no table ${table}; create it in every database first`,
+        `shard "${shard.name}" has no table ${table}; create it in every database first. If others have it, use migrate() with CREATE TABLE IF NOT EXISTS, or each()`,
       )
     }
     catalog.set(table, columns)

@@ -358,6 +358,8 @@ export function localIndexes(definition: Definition, all: readonly Uniqueness[])
     const missing = [...keys].filter((key) => !columns.includes(key))
     const name = logicalName(definition, table)
     const [id, subject] = [`${name}.${columns}`, `${name} (${columns})`]
-    return missing.length > 0 ? { ...index, id, subject, missing } : []
+    const ids = definition.generatedIds.get(name) ?? []
+    const hasGeneratedId = ids.some((column) => columns.includes(column))
+    return missing.length > 0 && !hasGeneratedId ? { ...index, id, subject, missing } : []
   })
 }

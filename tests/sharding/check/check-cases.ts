@@ -93,6 +93,33 @@ export function checkCases(fixture: Fixture): void {
     ])
   })
 
+  it.runIf(engine !== 'sqlite')('OR-4: warns if started shards lack the guard', async () => {
+    const databases = await fixture.databases(['a'], orders)
+    const open = (guard: boolean) => fixture.open({ databases, placement, tables, guard })
+    const unguarded = open(false)
+    await unguarded.node.start()
+    expect(await listed(unguarded)).toEqual([])
+    await unguarded.node.stop()
+    const guarded = open(true)
+    expect(await listed(guarded)).toEqual(['warning missing-guard'])
+    await guarded.node.start()
+    expect(await listed(guarded)).toEqual([])
+  })
+
+  it('OR-6: a start does not warn of the unique index of a generated id', async () => {
+    const databases = await fixture.databases(
+      ['a', 'b'],
+      'CREATE TABLE orders (id VARCHAR(40) UNIQUE, user_id INT, code VARCHAR(40) UNIQUE)',
+    )
+    const { node } = fixture.open({ databases, placement, tables, generatedIds: ['orders.id'] })
+    const event = vi.spyOn(node.observer, 'event')
+    await node.start()
+    const logged = event.mock.calls.filter(([type]) => type === 'shardUniquenessLimited')
+    expect(logged.map(([, fields]) => fields?.problem)).toEqual([
+      expect.stringContaining('orders (code)'),
+    ])
+  })
+
   it('OR-6: a text primary key is an error unless its rows look generated', async () => {
     const databases = await fixture.databases(
       ['a', 'b'],
