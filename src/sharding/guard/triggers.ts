@@ -94,11 +94,15 @@ function* planOnPostgres(shard: Shard, context: RuleContext): Steps<Plan> {
       const attached =
         yield* query(`SELECT 1 FROM pg_trigger WHERE tgrelid = ${textLiteral(dialect, relation)}::regclass
         AND tgname = '${trigger}' AND tgfoid = ${textLiteral(dialect, routine)}::regprocedure`)
-      if (attached.length > 0) return
-      yield* query(
-        create('', `AFTER ${events.join(' OR ')}`, 'ROW') +
-          create('_truncate', 'BEFORE TRUNCATE', 'STATEMENT'),
-      )
+      if (attached.length === 0) {
+        yield* query(
+          create('', `AFTER ${events.join(' OR ')}`, 'ROW') +
+            create('_truncate', 'BEFORE TRUNCATE', 'STATEMENT'),
+        )
+      }
+      // Release 0.5 expects this trigger to count rows, unless it is enabled in this way. It would refuse every cascading deletion.
+      if (!context.set.tables.has(table))
+        yield* query(`ALTER TABLE ${relation} ENABLE ALWAYS TRIGGER "${trigger}"`)
     }
     plan.set(table, install())
   }
