@@ -80,7 +80,7 @@ function addEventLimit(copy) {
   writeFileSync(path, source.replace(check, `globalThis.isOverEventLimit?.() || ${check}`))
 }
 
-export async function instrumentSample(copy, seed, size) {
+export async function instrumentSample(copy, folders, seed, size) {
   rmSync(copy, { recursive: true, force: true })
   mkdirSync(copy, { recursive: true })
   const commit = run(root, 'git', 'rev-parse', 'HEAD')
@@ -91,7 +91,7 @@ export async function instrumentSample(copy, seed, size) {
   run(copy, process.execPath, 'scripts/build/build.mjs', '--if-stale')
 
   const instrument = await installStryker(join(copy, '../stryker'))
-  const sources = run(copy, 'git', 'ls-files', 'src/jobs/*.ts')
+  const sources = run(copy, 'git', 'ls-files', ...folders.map((folder) => `${folder}/*.ts`))
     .split('\n')
     .map((name) => ({ name, content: readFileSync(join(copy, name), 'utf8'), mutate: true }))
   const population = (await instrument(sources)).mutants

@@ -1,6 +1,6 @@
 /**
- * `node scripts/long-tests/mutation-sample/main.mjs --seed N [--size 300] [TEST_FILE…]` scores CI's tests on a random sample of mutants of
- * `src/jobs`. The same command resumes. `tests/mutants/README.md` has the method.
+ * `node scripts/long-tests/mutation-sample/main.mjs [--area jobs|pool] --seed N [--size N] [TEST_FILE…]` scores CI's tests on a random
+ * sample of mutants. The same command resumes. `tests/mutants/README.md` has the method.
  */
 import { cpSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,26 +8,29 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { root } from '../../sources.mjs'
+import { areas } from './areas.mjs'
+import { createElimination } from './eliminate.mjs'
 import { instrumentSample } from './instrument.mjs'
 import { startRunner } from './runner.mjs'
 
-/** CI's tests of jobs, by Vitest project, cheapest first. The largest simulations are left out, because they take most of the time. */
-const testsOfJobs = {
-  unit: /^tests\/(jobs\/(?!disturbances)|console\/work\/(health|jobs|runs|schedules)\/)|job-metrics/,
-  simulations: /^tests\/jobs\/(?!.*(large-runs|edits|\/workflow\.sim))|check-replay|nestjs\/jobs/,
-  live: /^tests\/(jobs\/(guarantees\/|workflow\/(?!kills)|schedules\/|job\/(jobs|threads))|orms\/jobs)/,
-}
-
 const { values, positionals: namedFiles } = parseArgs({
-  options: { seed: { type: 'string', default: '1' }, size: { type: 'string', default: '300' } },
+  options: {
+    area: { type: 'string', default: 'jobs' },
+    seed: { type: 'string', default: '1' },
+    size: { type: 'string' },
+  },
   allowPositionals: true,
 })
-const folder = join(tmpdir(), `holdfast-mutants-${values.seed}-${values.size}`)
+const area = areas[values.area]
+if (area === undefined)
+  throw new Error(`--area is "${values.area}"; expected ${Object.keys(areas).join(' or ')}`)
+const size = Number(values.size ?? area.size)
+const folder = join(tmpdir(), `holdfast-mutants-${values.area}-${values.seed}-${size}`)
 const copy = join(folder, 'copy')
 const statePath = join(folder, 'state.json')
 const state = existsSync(statePath)
   ? JSON.parse(readFileSync(statePath, 'utf8'))
-  : { ...(await instrumentSample(copy, values.seed, Number(values.size))), searched: [] }
+  : { ...(await instrumentSample(copy, area.sources, values.seed, size)), searched: [] }
 
 function save() {
   writeFileSync(`${statePath}.new`, JSON.stringify(state))
@@ -103,14 +106,35 @@ async function once(key, work) {
   console.log(`${key}: ${surviving(state.mutants).length} left`)
 }
 
-async function score() {
+async function scoreJobs() {
+  for (const file of namedFiles) if (!file.includes('.live.')) await screen({ file })
+  for (const file of namedFiles) await search({ file }, surviving(state.mutants))
+  if (namedFiles.length > 0) return
   const filesOf = (project) =>
-    runner.filesOf(project).filter((file) => testsOfJobs[project].test(file))
+    runner.filesOf(project).filter((file) => area.tests[project].test(file))
   for (const file of [...filesOf('unit').reverse(), ...filesOf('simulations')])
     await once(`screen ${file}`, () => screen({ file }))
   for (const file of ['unit', 'simulations', 'live'].flatMap(filesOf)) {
     await once(file, () => search({ file }, surviving(state.mutants)))
   }
+}
+
+async function scorePool() {
+  const eliminate = createElimination(runner, {
+    survivors: () => surviving(state.mutants),
+    markCaught,
+    unmark(mutant) {
+      mutant.caughtBy = undefined
+      save()
+    },
+  })
+  await runner.shareServers()
+  for (const file of namedFiles) await eliminate(file)
+  if (namedFiles.length > 0) return
+  const all = ['unit', 'simulations', 'live'].flatMap(runner.filesOf)
+  for (const pattern of area.tests)
+    for (const file of all.filter((one) => pattern.test(one)))
+      await once(file, () => eliminate(file))
 }
 
 save()
@@ -119,11 +143,9 @@ for (const file of namedFiles) {
   const path = join(file, '..')
   cpSync(join(root, path), join(copy, path), { recursive: true })
 }
-const runner = await startRunner(copy)
+const runner = await startRunner(copy, area.engines)
 try {
-  if (namedFiles.length === 0) await score()
-  for (const file of namedFiles) if (!file.includes('.live.')) await screen({ file })
-  for (const file of namedFiles) await search({ file }, surviving(state.mutants))
+  await (area === areas.jobs ? scoreJobs() : scorePool())
 } finally {
   await runner.close()
 }

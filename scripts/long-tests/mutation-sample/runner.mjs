@@ -5,6 +5,7 @@
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import process from 'node:process'
+import { pathToFileURL } from 'node:url'
 import { createVitest } from 'vitest/node'
 
 const config = `import config from './vitest.config.ts'
@@ -15,11 +16,20 @@ for (const { test } of config.test.projects) {
 export default config`
 
 function readLog(path) {
-  const log = { reached: [], caught: [], started: [], active: [], hasHung: false }
+  const log = {
+    reached: [],
+    reachedBy: new Map(),
+    caught: [],
+    started: [],
+    active: [],
+    hasHung: false,
+  }
   for (const line of readFileSync(path, 'utf8').split('\n')) {
     const [kind, id, ...words] = line.split(' ')
     if (kind === 'hang') log.hasHung = true
     if (kind === 'mutant') log.reached.push(id)
+    if (kind === 'mutant') log.reachedBy.get(log.started.at(-1))?.push(id)
+    if (kind === 'test') log.reachedBy.set(id, [])
     if (kind === 'active') log.active = id.split(',').filter(Boolean)
     if (kind === 'caught')
       log.caught.push({ id, testId: log.started.at(-1), error: words.join(' ') })
@@ -38,12 +48,12 @@ function failureOf({ testModules, unhandledErrors }, tests, log) {
   return error && { error: error.message }
 }
 
-export async function startRunner(copy) {
+export async function startRunner(copy, engines) {
   const logPath = join(copy, 'mutants.log')
   writeFileSync(join(copy, 'mutant.config.mjs'), config)
   copyFileSync(new URL('test-setup.mjs', import.meta.url), join(copy, 'mutant-setup.mjs'))
   process.chdir(copy)
-  process.env.HOLDFAST_TEST_ENGINES ??= 'redis,postgres'
+  process.env.HOLDFAST_TEST_ENGINES ??= engines
   const vitest = await createVitest('test', {
     config: 'mutant.config.mjs',
     project: ['unit', 'simulations', 'live'],
@@ -55,11 +65,29 @@ export async function startRunner(copy) {
   const specifications = await vitest.globTestSpecifications()
   const projects = new Map(specifications.map((one) => [relative(copy, one.moduleId), one.project]))
 
+  const servers = []
+  const serverUrls = {}
+
+  /** Spares each run of the pool's tests the start of a server. Other suites would be skipped on a server that they cannot kill. */
+  async function shareServers() {
+    const built = await import(pathToFileURL(join(copy, 'dist/testing/engines/index.js')))
+    for (const engine of engines.split(',')) {
+      servers.push(await built[`${engine}Server`]())
+      serverUrls[`HOLDFAST_TEST_${engine.toUpperCase()}`] = servers.at(-1).url
+    }
+  }
+
+  async function close() {
+    await vitest.close()
+    for (const server of servers) await server.stop()
+  }
+
   /** Runs tests of one file until the first failure; without `testIds`, all of them. */
   async function run({ file, testIds }, { active = [], candidates = [], singly = false }) {
     writeFileSync(logPath, '')
     const project = projects.get(file)
     project.config.env = {
+      ...(file.startsWith('tests/sharding/pool/') && serverUrls),
       HOLDFAST_MUTANTS: active.map(({ id }) => id).join(','),
       HOLDFAST_MUTANT_CANDIDATES: candidates.map(({ id }) => id).join(','),
       HOLDFAST_MUTANT_SINGLY: singly ? '1' : '',
@@ -85,5 +113,5 @@ export async function startRunner(copy) {
 
   const filesOf = (name) =>
     [...projects.keys()].filter((file) => projects.get(file).name === name).sort()
-  return { run, filesOf, close: () => vitest.close() }
+  return { run, filesOf, shareServers, close }
 }

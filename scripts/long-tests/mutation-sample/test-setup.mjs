@@ -78,6 +78,7 @@ beforeEach(({ task }) => {
   watchdog.postMessage(40_000)
   globalThis.reachedMutants?.clear()
   log(`test ${task.id}`)
+  if (env.HOLDFAST_MUTANT_CANDIDATES === '') return
   const body = getFn(task)
   setFn(task, () => screen(body))
 })

@@ -1,0 +1,30 @@
+/**
+ * What a sample can be drawn from. `tests` selects CI's tests of the area, cheapest first.
+ */
+export const areas = {
+  jobs: {
+    sources: ['src/jobs'],
+    size: 300,
+    engines: 'redis,postgres',
+    /** By Vitest project. The largest simulations are left out, because they take most of the time. */
+    tests: {
+      unit: /^tests\/(jobs\/(?!disturbances)|console\/work\/(health|jobs|runs|schedules)\/)|job-metrics/,
+      simulations:
+        /^tests\/jobs\/(?!.*(large-runs|edits|\/workflow\.sim))|check-replay|nestjs\/jobs/,
+      live: /^tests\/(jobs\/(guarantees\/|workflow\/(?!kills)|schedules\/|job\/(jobs|threads))|orms\/jobs)/,
+    },
+  },
+  pool: {
+    sources: ['src/sharding/routing', 'src/sharding/merge', 'src/sharding/pool'],
+    size: 60,
+    engines: 'postgres,mysql',
+    /** The tests of ORMs, migrations and reshardings also use the pool, but are left out for their cost. */
+    tests: [
+      /^tests\/sharding\/(plans|pool)\/(?!.*\.live\.)/,
+      /^tests\/sharding\/pool\/faults\/postgres/,
+      /^tests\/sharding\/pool\/faults\/mysql/,
+      /^tests\/sharding\/(plans\/|pool\/(?!mysql\.|mariadb\.))/,
+      /^tests\/sharding\/pool\/mysql\./,
+    ],
+  },
+}
