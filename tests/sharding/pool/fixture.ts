@@ -6,6 +6,7 @@ import {
   mysqlServer,
   postgresServer,
 } from '../../../src/testing/engines/index.ts'
+import { serverSettings } from './server-settings.mjs'
 import { type Engine, openShop, type Shop, type ShopOptions } from './shop.ts'
 
 export { range, rowsOf } from './shop.ts'
@@ -23,9 +24,8 @@ export type PoolFixture = ReturnType<typeof withComparisons> & {
 export async function startServer(engine: Engine) {
   const url = process.env[`HOLDFAST_TEST_${engine.toUpperCase()}`]
   if (url) return { url, stop() {} }
-  if (engine === 'postgres')
-    return postgresServer({ settings: { max_prepared_transactions: '50' } })
-  return engine === 'mysql' ? mysqlServer() : mariadbServer()
+  const start = { postgres: postgresServer, mysql: mysqlServer, mariadb: mariadbServer }[engine]
+  return start({ settings: serverSettings[engine] })
 }
 
 function withComparisons(shop: Shop) {

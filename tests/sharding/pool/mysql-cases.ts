@@ -32,19 +32,24 @@ export function mysqlCases(fixture: PoolFixture): void {
     expect(await fixture.same(text)).toHaveProperty('rows')
   })
 
-  it.each([
-    'SELECT',
-    'SELECT /*+ QB_NAME(items) */',
-    'SELECT /*+ SEMIJOIN() */',
-    '/* items */ SELECT',
-    'WITH one AS (SELECT 1) -- items\n SELECT',
-  ])('repeats no rows for the subquery %j inside an outer join', async (select) => {
+  it('repeats no rows for a subquery inside an outer join', async () => {
     const { same } = await fixture.open(layouts['tables by user'])
-    const hasItems = `${select} o2.id FROM order_items i2 JOIN orders o2 ON i2.order_id = o2.id`
-    for (const condition of [`o.id IN (${hasItems})`, `EXISTS (${hasItems} WHERE o2.id = o.id)`]) {
-      const answer = await same(`SELECT i.id FROM orders o
-        LEFT JOIN order_items i ON o.id = i.order_id AND ${condition} WHERE o.cents > 1 ORDER BY 1`)
-      expect(answer.count).toBe(42)
+    for (const select of [
+      'SELECT',
+      'SELECT /*+ QB_NAME(items) */',
+      'SELECT /*+ SEMIJOIN() */',
+      '/* items */ SELECT',
+      'WITH one AS (SELECT 1) -- items\n SELECT',
+    ]) {
+      const hasItems = `${select} o2.id FROM order_items i2 JOIN orders o2 ON i2.order_id = o2.id`
+      for (const condition of [
+        `o.id IN (${hasItems})`,
+        `EXISTS (${hasItems} WHERE o2.id = o.id)`,
+      ]) {
+        const answer = await same(`SELECT i.id FROM orders o
+          LEFT JOIN order_items i ON o.id = i.order_id AND ${condition} WHERE o.cents > 1 ORDER BY 1`)
+        expect(answer.count, select).toBe(42)
+      }
     }
   })
 
