@@ -128,8 +128,10 @@ async function scorePool() {
       save()
     },
   })
-  await runner.shareServers()
-  for (const file of namedFiles) await eliminate(file)
+  for (const file of namedFiles) {
+    state.searched = state.searched.filter((other) => other !== file)
+    await once(file, () => eliminate(file))
+  }
   if (namedFiles.length > 0) return
   const all = ['unit', 'simulations', 'live'].flatMap(runner.filesOf)
   for (const pattern of area.tests)

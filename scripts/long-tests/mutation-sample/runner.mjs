@@ -70,7 +70,7 @@ export async function startRunner(copy, engines) {
   const serverUrls = {}
 
   /** Spares each run of the pool's tests the start of a server. Other suites would be skipped on a server that they cannot kill. */
-  async function shareServers() {
+  async function startServers() {
     const built = await import(pathToFileURL(join(copy, 'dist/testing/engines/index.js')))
     for (const engine of engines.split(',')) {
       servers.push(await built[`${engine}Server`]({ settings: serverSettings[engine] }))
@@ -85,10 +85,12 @@ export async function startRunner(copy, engines) {
 
   /** Runs tests of one file until the first failure; without `testIds`, all of them. */
   async function run({ file, testIds }, { active = [], candidates = [], singly = false }) {
+    const sharesServers = /^tests\/sharding\/pool\/.*\.live\./.test(file)
+    if (sharesServers && servers.length === 0) await startServers()
     writeFileSync(logPath, '')
     const project = projects.get(file)
     project.config.env = {
-      ...(file.startsWith('tests/sharding/pool/') && serverUrls),
+      ...(sharesServers && serverUrls),
       HOLDFAST_MUTANTS: active.map(({ id }) => id).join(','),
       HOLDFAST_MUTANT_CANDIDATES: candidates.map(({ id }) => id).join(','),
       HOLDFAST_MUTANT_SINGLY: singly ? '1' : '',
@@ -114,5 +116,5 @@ export async function startRunner(copy, engines) {
 
   const filesOf = (name) =>
     [...projects.keys()].filter((file) => projects.get(file).name === name).sort()
-  return { run, filesOf, shareServers, close }
+  return { run, filesOf, close }
 }

@@ -1,5 +1,5 @@
 /** How the rows of several databases are combined, and what each must send for that. */
-import { methodOf, otherShards, planTable, type Row, sqlOf } from './table.ts'
+import { methodOf, otherShards, planTable, type Row, sqlOf, tables } from './table.ts'
 
 const spanning = /window or DISTINCT ON that spans shards/
 
@@ -307,3 +307,24 @@ planTable('types that a merge on MySQL would change', methodOf, [
     "DELETE FROM orders WHERE MATCH (status) AGAINST ('x') LIMIT 1": /scores of MATCH/,
   }).map(([sql, mysql]): Row => [sql, { mysql }]),
 ])
+
+planTable(
+  'a foreign key to a unique column',
+  methodOf,
+  [
+    ['SELECT 1 FROM users u JOIN aliases a ON a.email = u.email', 'concatenate'],
+    ['SELECT 1 FROM users u JOIN aliases a ON a.email = u.email WHERE u.id = 7', ''],
+    ['SELECT 1 FROM users u JOIN aliases a ON a.email = u.name', otherShards],
+    ['SELECT DISTINCT email FROM users', 'concatenate'],
+  ],
+  {
+    tables: {
+      users: tables.users,
+      aliases: {
+        columns: 'id int, user_id int, email text',
+        key: 'user_id',
+        references: { email: 'users.email' },
+      },
+    },
+  },
+)

@@ -287,3 +287,15 @@ planTable(
   ],
   { moving: ['b'] },
 )
+
+/** MySQL would otherwise merge the derived table into its query, and give `min` and `max` a wider type. */
+planTable(
+  'extremes of a table in a move',
+  (plan) => String(sqlOf(plan).includes('HAVING true')),
+  [
+    ['SELECT max(cents) FROM orders', { postgres: 'false', mysql: 'true' }],
+    ['SELECT min(o.CENTS + 1) FROM orders o', { mysql: 'true' }],
+    ['SELECT max(status), sum(cents) FROM orders', { mysql: 'false' }],
+  ],
+  { moving: ['a'] },
+)

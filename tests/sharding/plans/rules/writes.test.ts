@@ -395,3 +395,93 @@ planTable(
   {},
   {},
 )
+
+const typed = (type: string, kind: string) => ({
+  tables: { posts: { columns: `id int, owner ${type}`, key: 'owner' } },
+  kinds: [kind],
+})
+
+for (const [type, kind, fitting, others] of [
+  ['tinyint', 'integer', ['127', '-128'], ['128', '-129']],
+  ['smallint', 'integer', ['32767'], ['32768']],
+  ['mediumint', 'integer', ['8388607'], ['8388608']],
+  ['bigint', 'integer', ['9223372036854775807'], []],
+  ['varchar(2)', 'text', ['上海', '😀😀'], ['abc']],
+  ['date', 'date', ['2024-02-29'], ['2023-02-29']],
+] as const) {
+  const row = (value: string, mysql): Row => [
+    `INSERT IGNORE INTO posts VALUES (1, '${value}')`,
+    { mysql },
+  ]
+  planTable(
+    `keys that a ${type} would cut`,
+    keysOf,
+    [
+      ...fitting.map((value) => row(value, value)),
+      ...others.map((value) => row(value, /key column posts.owner would not store/)),
+    ],
+    typed(type, kind),
+  )
+}
+
+planTable(
+  'keys that no database can compute beforehand',
+  withoutChecks,
+  [
+    ['INSERT INTO orders DEFAULT VALUES', { postgres: /no value for orders.user_id/ }],
+    [
+      'INSERT INTO orders (id) VALUES (1)',
+      { postgres: 'unknown, compute-keys', mysql: /no value for orders.user_id/ },
+    ],
+    ['INSERT INTO orders VALUES (1, DEFAULT)', /no value for orders.user_id/],
+    [
+      'INSERT INTO orders VALUES (7, id)',
+      { mysql: /takes the key orders.user_id from another column/ },
+    ],
+    [
+      'INSERT INTO orders VALUES (1, (SELECT 7 FROM products))',
+      { postgres: 'unknown, compute-keys', mysql: /from another column/ },
+    ],
+    [
+      'INSERT INTO orders VALUES (1, abs(unnest(ARRAY[7, 8])))',
+      { postgres: /function that returns a set/ },
+    ],
+    ['INSERT INTO orders VALUES (1, 7), (2, 8) LIMIT 1', { postgres: 'unknown, select-rows' }],
+    [
+      `${removal} INSERT INTO orders VALUES (1, 3 + 4)`,
+      { postgres: /no value for orders.user_id/ },
+    ],
+    [
+      'WITH o AS (INSERT INTO orders VALUES (1, 3 + 4)) SELECT 1',
+      { postgres: /no value for orders.user_id/ },
+    ],
+    [
+      `${removal} INSERT INTO orders VALUES (1, 7) RETURNING (SELECT name FROM users WHERE id = user_id)`,
+      { postgres: '7' },
+    ],
+  ],
+  { facts: [['set', 'unnest']] },
+)
+
+planTable('the reason of a plan', ({ reason }) => reason, [
+  [
+    'SELECT 1 FROM users u JOIN orders o ON o.user_id = u.id WHERE u.id = 7',
+    'It confines users, orders to one shard key.',
+  ],
+  ['DELETE FROM orders WHERE user_id IN (7, 8)', 'It confines orders to 2 shard keys.'],
+  [
+    'SELECT 1 FROM orders WHERE user_id = NULL',
+    'No shard key can meet its conditions, so any database can answer.',
+  ],
+  ['DELETE FROM orders', 'No condition gives the values of orders.user_id.'],
+  ['SELECT 1 FROM products', 'It reads only broadcast tables, so any database can answer.'],
+  ['DELETE FROM products', 'Every database has a copy of a broadcast table.'],
+  ['SELECT 1 FROM notes', 'notes is not sharded, so it is in the default database.'],
+  ['SELECT 1', 'It uses no table of yours, so any database can answer.'],
+  ["SELECT nextval('s')", { postgres: 'Sequences are in the default database.' }],
+  ['INSERT INTO orders VALUES (1, 3 + 4)', 'A key of a new row is not a plain value.'],
+  [
+    'INSERT INTO orders SELECT id, id FROM products',
+    { postgres: 'The query does not fix the keys of the new rows.' },
+  ],
+])

@@ -26,6 +26,7 @@ export const databaseNames = ['a', 'b', 'c']
 const schema = [
   'CREATE TABLE rates (id int PRIMARY KEY, note varchar(40))',
   'CREATE TABLE accounts (id int PRIMARY KEY, note varchar(40))',
+  'CREATE TABLE codes (account_id int PRIMARY KEY, code int UNIQUE)',
   'CREATE TABLE entries (account_id int, id int, note varchar(40), PRIMARY KEY (account_id, id))',
 ]
 
@@ -120,7 +121,7 @@ export async function openBank(engine: Engine, serverUrl: string) {
       databases: Object.fromEntries(names.map((at) => [at, driver(wires.pools[at])])),
       placement: byHash({ buckets: 6 }),
       defaultDatabase: 'a',
-      tables: { accounts: 'id', entries: 'account_id' },
+      tables: { accounts: 'id', entries: 'account_id', codes: 'account_id' },
       broadcast: ['rates'],
     })
     const atomic = bank.pool({ acrossShards: 'atomic' })

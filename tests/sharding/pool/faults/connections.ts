@@ -117,6 +117,28 @@ export function connections(bank: Bank): void {
     await bank.expectClean(bank.first)
   })
 
+  it.runIf(!isPostgres)('counts the named locks that a session really holds', async () => {
+    const { wires, pool } = bank.first
+    const holds = async () => (await wires.flaws()).length > 0
+    const select = (...calls) => `SELECT ${calls.map((call) => call.replace('?', 'DATABASE()'))}`
+    const held = (answers) => answers.filter((answer) => typeof answer === 'boolean')
+    const [take, all] = ['GET_LOCK(?, 0)', 'RELEASE_ALL_LOCKS()']
+    const steps = [
+      select('IS_FREE_LOCK(?)'),
+      select(take, take),
+      unlock,
+      select(all),
+      select(`1 - ${take}`),
+      select("RELEASE_LOCK('other')"),
+      unlock,
+    ]
+    const answers = await bank.run(
+      pool,
+      steps.flatMap((step) => [step, holds]),
+    )
+    expect(held(answers)).toEqual([false, true, true, false, true, true, false])
+  })
+
   it.runIf(isPostgres)(
     'does not commit after it has lost the advisory lock of its transaction',
     async () => {

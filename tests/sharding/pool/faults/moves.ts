@@ -50,6 +50,8 @@ export function moves(shared: Bank): void {
       return insert(id)
     }
     const total = 'SELECT count(*) AS n FROM entries'
+    let lastCode = 1
+    await first.atomic.query(`INSERT INTO codes VALUES (${moving[0]}, 1), (${staying[0]}, 0)`)
 
     async function use({ atomic, advance }): Promise<void> {
       advance(leaseMs)
@@ -63,6 +65,18 @@ export function moves(shared: Bank): void {
         ['BEGIN', add(staying[0]), add(moving.at(-1)), 'COMMIT'],
       )
       expect(failures(answers)).toEqual([])
+      // A copy of the moving row may still have its old code.
+      const setCode = (id, code) => `UPDATE codes SET code = ${code} WHERE account_id = ${id}`
+      const changes = [
+        setCode(moving[0], ++lastCode),
+        setCode(staying[0], lastCode - 1),
+        setCode(staying[0], lastCode),
+      ]
+      expect((await bank.run(atomic, changes)).map(endOf)).toEqual([
+        'ok',
+        'ok',
+        isPostgres ? '23505' : 'ER_DUP_ENTRY',
+      ])
     }
 
     // Each of these processes first learns of the move by its statements.
@@ -105,35 +119,41 @@ export function moves(shared: Bank): void {
       bank.other.advance(leaseMs)
     }
 
-    // Two transactions that have read the old database stay open during the move.
+    // These transactions stay open during the move. Each runs inside the one before it.
     const accounts = 'SELECT count(*) AS n FROM accounts'
-    const beginSnapshot = isPostgres
-      ? beginAt(bank, 'REPEATABLE READ')
-      : 'START TRANSACTION READ ONLY'
-    let inner: unknown[]
-    const outer = await bank.run(
-      bank.other.atomic,
-      beginAt(bank, 'READ COMMITTED'),
-      bank.read('c'),
-      async () => {
-        inner = await bank.run(
-          bank.other.atomic,
-          beginSnapshot,
-          bank.read('c'),
-          reshard,
-          bank.read('c'),
-          accounts,
-        )
-      },
-      accounts,
-      (connection) => connection.query(add(moving[0])),
-      'COMMIT',
-    )
-    expect(failures([...outer, ...inner.slice(0, -1)])).toEqual([])
-    expect(Number(outer.at(-3)[0].n)).toBe(24)
-    expect(inner.at(-2)).toEqual([{ note: '' }])
-    // Its old snapshot of c and a new one of a would both have the rows.
-    expect(endOf(inner.at(-1))).toBe(isPostgres ? '40001' : 'ER_LOCK_DEADLOCK')
+    const snapshot = beginAt(bank, 'REPEATABLE READ')
+    const retry = isPostgres ? '40001' : 'ER_LOCK_DEADLOCK'
+    const addLate = (connection) => connection.query(add(moving[0]))
+    const open = [
+      [
+        [...beginAt(bank, 'READ COMMITTED'), bank.read('c')],
+        [accounts, addLate, 'COMMIT'],
+      ],
+      // An old snapshot of c and a new one of another database would both have the rows.
+      [
+        [...snapshot, bank.read('c')],
+        [bank.read('c'), accounts],
+      ],
+      [[...snapshot, bank.read('c')], [bank.write('c', 'late')]],
+      // No snapshot would have them.
+      [[...snapshot, bank.read('a'), bank.read('b')], [bank.read('c')]],
+    ]
+    const answers = []
+    async function around(at: number): Promise<void> {
+      if (at === open.length) return reshard()
+      const [before, after] = open[at]
+      const all = await bank.run(bank.other.atomic, before, () => around(at + 1), after)
+      expect(failures(all.slice(0, before.length + 1))).toEqual([])
+      answers[at] = all.slice(before.length + 1)
+    }
+    await around(0)
+    expect(answers.map((own) => own.map(endOf))).toEqual([
+      ['ok', 'ok', 'ok'],
+      ['ok', retry],
+      [retry],
+      [retry],
+    ])
+    expect([Number(answers[0][0][0].n), answers[1][0]]).toEqual([24, [{ note: '' }]])
     expect([...stages].join()).toMatch(/leaving.*frozen/)
 
     for (const [at, steps] of late.entries())
