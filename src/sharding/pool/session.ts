@@ -129,7 +129,7 @@ async function executeSeveral(
   try {
     for (const statement of statements) {
       const { tree, text, parameters } = statement
-      if (tree.kind === 'transaction') isImplicit &&= tree.action === 'set'
+      if (tree.kind === 'transaction' && tree.action !== 'set') isImplicit = false
       else if (isPostgres && !session.transaction) {
         session.transaction = new PoolTransaction(session)
         isImplicit = true
