@@ -3,6 +3,7 @@
 import { backups } from './backups.mjs'
 import { blindDrivers } from './blind-drivers.mjs'
 import { onReplicas } from './replicas.mjs'
+import { poolCommits } from './shards.mjs'
 
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
@@ -228,4 +229,11 @@ const postgres = [
   ),
 ]
 
-export const live = [...redis, ...postgres, ...onReplicas, ...backups, ...blindDrivers]
+export const live = [
+  ...redis,
+  ...postgres,
+  ...onReplicas,
+  ...backups,
+  ...blindDrivers,
+  ...poolCommits,
+]

@@ -64,6 +64,7 @@ export const scenarios = {
   commit: scenario('tests/transactions/coordinator/commit.sim.test.ts', 'money is conserved'),
   commitMatrix: test('tests/transactions/coordinator/crash-matrix.sim.test.ts', 'TC-2'),
   resharding: scenario('tests/sharding/resharding/resharding.sim.test.ts', 'no row is lost'),
+  poolPlans: test('tests/sharding/plans', ''),
   logCollection: scenario(
     'tests/log-collector/log-collection.sim.test.ts',
     'each line is stored once',
@@ -131,6 +132,7 @@ export const scenarios = {
   postgresQueueFaults: test('tests/drivers/shared/queue-faults.live.test.ts', 'queues in postgres'),
   postgresLogs: test('tests/drivers/postgres/logs/logs.live.test.ts', 'over pg'),
   splitBrain: test('tests/data/replication/split-brain.long.test.ts', ''),
+  poolFaults: test('tests/sharding/pool/faults/postgres.live.test.ts', ''),
   splitting: test('tests/sharding/read-write-split/split.live.test.ts', 'RW-2'),
   postgresRates: test('tests/drivers/postgres/rates/rates.live.test.ts', 'over pg'),
   postgresBusyPool: test(

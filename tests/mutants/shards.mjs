@@ -8,6 +8,55 @@ const mutant = (id, file, from, to, breaks) => ({
   breaks,
 })
 
+const onPlans = (...fields) => ({ ...mutant(...fields), scenario: 'poolPlans' })
+const onFaults = (...fields) => ({ ...mutant(...fields), scenario: 'poolFaults' })
+
+/** These need Postgres: see `live.mjs`. */
+export const poolCommits = [
+  onFaults(
+    'pool-commits-before-all-are-prepared',
+    'pool/commit/commit.ts',
+    'settleAll(branches.map(prepare))',
+    'Promise.any(branches.map(prepare))',
+    'one database commits although another could not prepare',
+  ),
+  onFaults(
+    'pool-stores-no-decision',
+    'pool/commit/commit.ts',
+    'else await decider.asOwner(write).catch(rollBack)',
+    '',
+    'a recovery rolls back the rest of a committed transaction',
+  ),
+  onFaults(
+    'pool-commits-its-job-early',
+    'pool/commit/commit.ts',
+    "finishAll(others, 'committed'),",
+    "finishAll(others, 'committed'), last?.use(() => last.branch.finish('committed')),",
+    'a job is visible before the rows of its transaction',
+  ),
+  onFaults(
+    'pool-recovery-presumes-commit',
+    'pool/commit/branches.ts',
+    "record = 'rolled-back'",
+    "record = 'committed'",
+    'a branch without a decision commits',
+  ),
+  onFaults(
+    'pool-lost-commit-not-applied',
+    'pool/commit/commit.ts',
+    'throw unknownCommitError(decider.shard.name, error.cause ?? error)',
+    'throw error',
+    'a caller repeats a transaction that has committed',
+  ),
+  onFaults(
+    'pool-late-database-lacks-savepoints',
+    'pool/transaction.ts',
+    'else await local.defer(`SAVEPOINT',
+    'else if (at < 2) await local.defer(`SAVEPOINT',
+    'a database that joins under two savepoints has only one',
+  ),
+]
+
 export const shards = [
   mutant(
     'shard-takes-old-map',
@@ -50,5 +99,33 @@ export const shards = [
     'changed !== buckets.length',
     'false',
     'a bucket whose pause a writer has ended gets two owners',
+  ),
+  onPlans(
+    'route-trusts-outer-join',
+    'routing/analysis/analyze.ts',
+    "join.type === 'inner' ? region : regionIn(region)",
+    'region',
+    'the ON of a left join hides unmatched rows of other keys',
+  ),
+  onPlans(
+    'route-filters-below-limit',
+    'routing/analysis/shape.ts',
+    '!!(select.limit ?? select.offset) ||',
+    '',
+    'a key outside a subquery changes which rows its LIMIT keeps',
+  ),
+  onPlans(
+    'route-drops-unknown-branch',
+    'routing/values.ts',
+    'known.length < each.length',
+    'known.length === 0',
+    'an OR loses the rows of a value that the database converts',
+  ),
+  onPlans(
+    'merge-splits-group-of-nulls',
+    'merge/partitions.ts',
+    '(isKey || !origin.isNullable)',
+    'true',
+    'each database returns its own group of nulls',
   ),
 ]
