@@ -208,9 +208,9 @@ export async function openBank(engine: Engine, serverUrl: string) {
     write: (name: string, note: string) =>
       `UPDATE accounts SET note = '${note}' WHERE id = ${accountsIn[name][0]}`,
     read: (name: string) => `SELECT note FROM accounts WHERE id = ${accountsIn[name][0]}`,
-    /** The databases in which an account has this note. With `isFinal`, it fails if a transaction still locks one. */
-    async showing(note: string, isFinal = false): Promise<string> {
-      const text = `SELECT note FROM accounts${isFinal ? ' FOR UPDATE NOWAIT' : ''}`
+    /** The databases in which a row has this note. With `isFinal`, it fails if a transaction still locks one. */
+    async showing(note: string, isFinal = false, table = 'accounts'): Promise<string> {
+      const text = `SELECT note FROM ${table}${isFinal ? ' FOR UPDATE NOWAIT' : ''}`
       const found = await Promise.all(databaseNames.map((name) => rowsOf(real[name], text)))
       return databaseNames.filter((_, at) => found[at].some((row) => row.note === note)).join('')
     },

@@ -30,8 +30,13 @@ const faults = {
   'a crash after': after(crash),
 } satisfies Record<string, Fault>
 
-/** A letter writes an account in that database, `(b)` only reads one, and `job` writes one of Holdfast's tables, in `a`. */
-const transactions = ['a b c', '(b) c a', 'job b c', 'b job c', 'b', '(a) b']
+/**
+ * A letter writes an account in that database, and `(b)` only reads one. `job` writes one of Holdfast's tables, in `a`, and `rate`
+ * a broadcast table.
+ */
+const transactions = ['a b c', '(b) c a', 'job b c', 'b job c', 'b rate', 'b', '(a) b']
+/** A commit of MySQL has three times as many statements, so CI tries only those that use XA in different ways. */
+const transactionsOnMysql = ['a b c', 'job b c', 'b', '(a) b']
 
 /** The other statements only label connections, and restore their settings. */
 const isDecisive = (text: string) => /PREPARE|COMMIT|holdfast_branch \(.*\([?$]/.test(text)
@@ -43,19 +48,22 @@ export function transactionOf(bank: Bank, shape: string) {
   const parts = shape.split(' ')
   const stepOf = (part: string) => {
     if (part === 'job') return `INSERT INTO holdfast_branch VALUES ('${note}', '', ${Date.now()})`
+    if (part === 'rate') return `UPDATE rates SET note = '${note}'`
     return part.startsWith('(') ? bank.read(part[1]) : bank.write(part, note)
   }
   const written = parts.filter((part) => part.length === 1).sort()
+  const hasRate = parts.includes('rate')
   const hasJob = parts.includes('job')
   return {
     steps: ['BEGIN', ...parts.map(stepOf)],
-    whole: `${written.join('')}${hasJob ? ' job' : ''}`,
-    hasTwoPhases: written.length > 1,
+    whole: `${written.join('')}${hasRate ? 'abc' : ''}${hasJob ? ' job' : ''}`,
+    hasTwoPhases: written.length > 1 || hasRate,
     /** It looks for the job first, so a job without its rows cannot be an artefact of two reads. */
     async shown(isFinal = false): Promise<string> {
       const text = `SELECT id FROM holdfast_branch WHERE id = '${note}'`
       const jobs = hasJob ? await rowsOf(bank.real.a, text) : []
-      return `${await bank.showing(note, isFinal)}${jobs.length > 0 ? ' job' : ''}`
+      const rates = hasRate ? await bank.showing(note, isFinal, 'rates') : ''
+      return `${await bank.showing(note, isFinal)}${rates}${jobs.length > 0 ? ' job' : ''}`
     },
   }
 }
@@ -131,7 +139,8 @@ async function tryFault(bank: Bank, shape: string, fault: string, at: Point) {
 /** @param isThorough whether every fault meets every statement. Otherwise only errors meet those that decide nothing. */
 export function commitSweep(bank: Bank, isThorough = false): void {
   const kinds = Object.keys(faults).filter((fault) => isThorough || fault !== 'a crash before')
-  describe.each(transactions)('the commit of %s', (shape) => {
+  const isShort = !isThorough && bank.engine !== 'postgres'
+  describe.each(isShort ? transactionsOnMysql : transactions)('the commit of %s', (shape) => {
     it.each(kinds)('is atomic with %s any statement', async (fault) => {
       const { steps, whole, shown } = transactionOf(bank, shape)
       const { sent, answer } = await commitWith(bank, steps, (statement) => statement.send())

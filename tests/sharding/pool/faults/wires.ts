@@ -38,7 +38,7 @@ const cleanliness = {
 /** SERVER_STATUS_IN_TRANS of the protocol. */
 const inTransaction = 1
 
-export const plainPool = (engine: Engine, url: string, max = 4) =>
+export const plainPool = (engine: Engine, url: string, max = 6) =>
   engine === 'postgres'
     ? new pg.Pool({ connectionString: url, max, idleTimeoutMillis: 0 }).on('error', () => {})
     : createPool({ uri: url, connectionLimit: max })
