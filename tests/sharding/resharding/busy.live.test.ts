@@ -60,6 +60,38 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'postgres', () => {
     expect(small.statements).toBeGreaterThan(0)
     expect(await measurePause(servers, 25_000)).toEqual(small)
   }, 240_000)
+
+  it('OR-5: writes fewer rows at a time to a database that times out', async () => {
+    const { a, b, start } = await moving(
+      servers,
+      { events: 'tenant' },
+      ['CREATE TABLE events (tenant INT, id INT, PRIMARY KEY (tenant, id))'],
+      [`INSERT INTO events SELECT 1, n FROM ${numbers(6_000)}`],
+    )
+    const timedOut = new Set<string>()
+    const slow = (database: Connected): Connected => ({
+      ...database,
+      async session() {
+        const session = await database.session()
+        async function query(text: string, values: unknown) {
+          const result = await session.tx.query(text, values)
+          if (!/^(INSERT|DELETE)/.test(text) || result.rowCount < 2_500) return result
+          timedOut.add(result.command)
+          return session.tx
+            .query('SET LOCAL statement_timeout = 1')
+            .then(() => session.tx.query('SELECT pg_sleep(60)'))
+        }
+        return { ...session, tx: { query } }
+      },
+    })
+    const opened = await start({
+      placement: byHash({ buckets: 1 }),
+      moverDatabases: { a: slow(a), b: slow(b) },
+    })
+    expect(await opened.run(15_000)).toEqual(committed)
+    expect([await countIn(a, 'events'), await countIn(b, 'events')]).toEqual([0, 6_000])
+    expect([...timedOut].sort()).toEqual(['DELETE', 'INSERT'])
+  }, 240_000)
 })
 
 engineSuiteWith(describe, { controlled: true })('mysql', 'mysql', () =>

@@ -1,13 +1,14 @@
 /**
  * One copy between two databases, and the transactions that it runs in them.
  */
-import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
+import { CorruptDataError, isHoldfastError, outcomeOf } from '../../../errors.ts'
 import type { BroadcastReach } from '../../broadcast/moving.ts'
 import type { QueryResult, Statement } from '../../database/dialects.ts'
 import { isContention, type Shard, type Steps } from '../../database/shard.ts'
 import type { IdColumns } from '../../row-log/row-ids.ts'
 import { engines, type Side } from '../schema/schema.ts'
 import { keyColumns, keysCondition, type Layout, type Selection } from './row-sql.ts'
+import { growWrites, shrinkWrites } from './write-size.ts'
 
 export interface CopyContext extends Layout {
   readonly source: Side
@@ -57,11 +58,18 @@ export async function write<Result>(
 ): Promise<Result> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await shard.write(engines[shard.dialect.name].writing(shard, schema, work, updated))
+      const steps = engines[shard.dialect.name].writing(shard, schema, work, updated)
+      const result = await shard.write(steps)
+      growWrites(shard)
+      return result
     } catch (error) {
       const cause = isHoldfastError(error) ? error.cause : undefined
-      const isLockTimeout = (cause as { code?: string } | undefined)?.code === '55P03'
-      const mayRepeat = shard.dialect.name !== 'sqlite' && (isLockTimeout || isContention(cause))
+      const { code, errno } = (cause ?? {}) as { code?: string; errno?: number }
+      // The same rows would time out again.
+      const isTimeout = code === '57014' || errno === 1969 || errno === 3024
+      const isConflict = code === '55P03' || (isContention(cause) && !isTimeout)
+      const mayRepeat = shard.dialect.name !== 'sqlite' && isConflict
+      if (!mayRepeat && outcomeOf(error) !== 'invalid') shrinkWrites(shard)
       if (!mayRepeat || attempt === attemptsMax) throw error
     }
   }

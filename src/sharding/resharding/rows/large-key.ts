@@ -42,6 +42,7 @@ import {
   startWalk,
 } from './row-steps.ts'
 import { countRows, forgetTotals, saveTotals } from './row-totals.ts'
+import { writeSizeOf } from './write-size.ts'
 
 /** `drop` only deletes the rows that the source does not have. */
 type Mode = 'drop' | 'copy'
@@ -85,7 +86,8 @@ async function deleteAtTarget({ copy, table, key }: Pass, selection: Selection):
       throw new TooManyRowsError(`rows of ${table} cannot be replaced`)
     yield forgetTotals(target.shard, [key])
     const id = yield* readRowIdColumns(target, table)
-    return (yield* deletePage(target.shard.dialect, selection, id)) < chunkRowsMax
+    const size = writeSizeOf(target.shard)
+    return (yield* deletePage(target.shard.dialect, selection, id, size)) < size
   }
   while (!(await write(target, page))) await copy.throttle(true)
 }
@@ -167,6 +169,7 @@ async function passByCursor(pass: Pass, cursor: readonly Field[]): Promise<boole
     return { selection, fingerprint: yield* fingerprint(source, selection, cursor) }
   }
   function* readNext(): Steps<Chunk> {
+    walk.rows = Math.min(walk.rows, writeSizeOf(target.shard))
     return yield* readChunk(yield* nextChunk(source.shard.dialect, walk))
   }
   /** @returns `false` if the target has got newer rows, which a chunk that was read ahead could overwrite. */

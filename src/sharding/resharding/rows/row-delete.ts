@@ -12,7 +12,7 @@ import { chooseCursor, walkChunks } from './chunks.ts'
 import { type CopyContext, pageKeysMax, read, selectKeys, write } from './copy.ts'
 import { findLooseKeys, requireSameKey } from './references.ts'
 import type { Field, Layout, Selection } from './row-sql.ts'
-import { type Checksum, chunkRowsMax, deletePage, measure, noRows, rowid } from './row-steps.ts'
+import { type Checksum, deletePage, measure, noRows, rowid } from './row-steps.ts'
 import {
   addRows,
   countRows,
@@ -24,6 +24,7 @@ import {
   type Tally,
   tally,
 } from './row-totals.ts'
+import { writeSizeOf } from './write-size.ts'
 
 type Throttle = CopyContext['throttle']
 
@@ -57,7 +58,7 @@ export function* requireNoCascade(
   yield* requireSameKey(side, layout, findLooseKeys(side, layout), 'referred', keys)
 }
 
-/** Deletes up to a page of rows from each table. @returns whether none is left. */
+/** Deletes as many rows as one transaction may write. @returns whether none is left. */
 export function* deleteKeys(
   side: Side,
   layout: Layout,
@@ -76,6 +77,7 @@ export function* deleteKeys(
     ({ table, where }, at) =>
       `SELECT ${at} AS at FROM (SELECT 1 AS one FROM ${table} WHERE ${where} LIMIT 1) AS found`,
   )
+  let budget = writeSizeOf(shard)
   // A trigger that cannot be skipped may write to a table that was emptied before.
   for (let round = 0; ; round++) {
     const filled = (yield* query(exists.join(' UNION ALL ')))
@@ -89,12 +91,13 @@ export function* deleteKeys(
     }
     for (const at of filled.filter((one) => one >= atOnce)) {
       const id = yield* readRowIdColumns(side, schema.order[at] ?? '')
-      const deleted = yield* deletePage(shard.dialect, all[at] as Selection, id)
+      const deleted = yield* deletePage(shard.dialect, all[at] as Selection, id, budget)
       left -= deleted
+      budget -= deleted
       // This rolls back. The count of the next attempt names the key.
       if (left < 0)
         throw new StoreBusyError(`"${shard.name}" got new rows of keys that were being deleted`)
-      if (deleted >= chunkRowsMax) return false
+      if (budget <= 0) return false
     }
     yield* runTogether(shard, all.slice(0, atOnce).reverse().map(deleteSql))
   }

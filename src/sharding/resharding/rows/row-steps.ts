@@ -202,13 +202,14 @@ export function* insertTuples(
   }
 }
 
-/** Deletes about `chunkRowsMax` rows. @param id identifies a row on SQLite. @returns how many. */
+/** Deletes about `rowsMax` rows. @param id identifies a row on SQLite. @returns how many. */
 export function* deletePage(
   dialect: Dialect,
   { table, where }: Selection,
   id: readonly Field[],
+  rowsMax: number,
 ): Steps<number> {
-  const some = `FROM ${table} WHERE ${where} LIMIT ${chunkRowsMax}`
+  const some = `FROM ${table} WHERE ${where} LIMIT ${rowsMax}`
   const columns = id.map(({ name }) => dialect.quote(name))
   const text = {
     // Partitions repeat a ctid, so the condition is repeated too.
