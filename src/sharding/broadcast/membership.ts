@@ -189,6 +189,41 @@ export async function adoptBroadcast(set: ShardSet): Promise<StoredMap> {
   throw unstableSourceError(set)
 }
 
+/** Leaves a gap for the ids that broadcasts draw until the handover. @returns a function that advances the sequences again. */
+async function prepareSuccessor(
+  set: ShardSet,
+  source: Shard,
+  name: string,
+): Promise<() => Promise<void>> {
+  await prepareSource(await readSuccessor(set, name))
+  const from = await openMoverShard(set, source.name)
+  const syncSequences = await followSequences(set, from, await openMoverShard(set, name))
+  await syncSequences()
+  return syncSequences
+}
+
+/**
+ * Waits for the lock like a broadcast. Those that have committed meanwhile do not stop it, or steady writes would do so for ever.
+ * Their copies hold the lock of each member until they commit, except on SQLite.
+ * @returns `false` if anything else has changed since the state was read.
+ */
+function* changeMembers(
+  { shard, state }: Holder,
+  members: readonly string[],
+  source: string,
+): Steps<boolean> {
+  const current = yield* readState(shard, true)
+  const layoutOf = (one: BroadcastState): string =>
+    JSON.stringify([one.source, one.members, one.tables, one.membersAt])
+  if (current === undefined || layoutOf(current) !== layoutOf(state)) return false
+  if (shard.dialect.name === 'sqlite' && current.version !== state.version) return false
+  const version = current.version + 1
+  // A resharding has completed all migrations, and a new member may have no journal.
+  const change = { members, source, version, membersAt: version, migration: undefined }
+  yield writeState(shard, { ...current, ...change })
+  return true
+}
+
 /**
  * Makes these databases the holders of the copies. A source that is not among them hands its role to the first.
  * @param proveOwnership fails unless the caller is still the mover, which is after the state was read.
@@ -207,15 +242,12 @@ export async function setMembers(
     const source = members.includes(shard.name) ? shard.name : (members[0] ?? '')
     // A copy that skips a version would miss its events.
     await replicate(set, shard, undefined, members)
-    if (source !== shard.name && attempt === 0) {
-      const [from, to] = [await openMoverShard(set, shard.name), await openMoverShard(set, source)]
-      const syncSequences = await followSequences(set, from, to)
-      await syncSequences()
-      await prepareSource(await readSuccessor(set, source))
-    }
+    const syncSequences =
+      source === shard.name ? undefined : await prepareSuccessor(set, shard, source)
     await proveOwnership()
-    // A resharding has completed all migrations, and a new member may have no journal.
-    if (await changeState(holder, { members, source, migration: undefined })) return shard
+    if (!(await shard.write(changeMembers(holder, members, source)))) continue
+    await syncSequences?.()
+    return shard
   }
   throw unstableSourceError(set)
 }

@@ -13,6 +13,8 @@ export interface BroadcastState {
   /** The databases that hold copies, with the source. */
   readonly members: readonly string[]
   readonly tables: readonly string[]
+  /** The version at which a mover last set the members. It fences an earlier mover. */
+  readonly membersAt?: number | undefined
   /** The position in the journal of the last migration that wrote the tables. Every member took part in it. */
   readonly migration?: number | undefined
   /** For the mover: the `last` version that has cascaded. It holds only while `knownAt` is the version. */
@@ -31,9 +33,9 @@ export type StoredState = BroadcastState & Changes
 
 const scopeOf = ({ scope }: Shard): string => `${scope} broadcast`
 const encodeLists = (
-  { members, tables, migration, cascades }: BroadcastState,
+  { members, tables, membersAt, migration, cascades }: BroadcastState,
   changes?: Changes,
-): string => JSON.stringify({ members, tables, migration, cascades, ...changes })
+): string => JSON.stringify({ members, tables, membersAt, migration, cascades, ...changes })
 
 function* selectState(
   shard: Shard,
@@ -44,9 +46,9 @@ function* selectState(
   const text = `SELECT ${['version', 'name', 'scanned', ...columns]} ${from.text}${shard.dialect.name === 'sqlite' ? '' : lock}`
   const [row] = (yield { text, values: from.values, readsLatest: lock !== '' }).rows
   if (row === undefined) return undefined
-  const { members, tables, migration, cascades, log, written } = JSON.parse(String(row.scanned))
+  const lists: Omit<StoredState, 'version' | 'source'> = JSON.parse(String(row.scanned))
   const head = { version: Number(row.version), source: String(row.name) }
-  return { row, state: { ...head, members, tables, migration, cascades, log, written } }
+  return { row, state: { ...lists, ...head } }
 }
 
 export function* readState(shard: Shard, isLocking = false): Steps<StoredState | undefined> {
