@@ -7,7 +7,7 @@ import { judgeLocality, type LocalityContext, locality } from './code/locality.t
 import type { Reach, SchemaGraph, TableUse, Target } from './code/walk.ts'
 import { findingId, logicalObjectName, type PlacedTable, type SchemaFinding } from './finding.ts'
 
-type Report = (
+type Flag = (
   kind: SchemaFinding['kind'],
   target: string,
   effect: string,
@@ -23,7 +23,7 @@ const nameOf = ({ placed, label }: Target): string => placed?.logical ?? label
 const ifReviewed = 'or list this finding in accept if it'
 const skipForMover = 'put its body inside IF @holdfast_resharding IS NULL THEN … END IF'
 
-function reporter(findings: SchemaFinding[], code: Code, owner: Target): Report {
+function reporter(findings: SchemaFinding[], code: Code, owner: Target): Flag {
   const table = nameOf(owner)
   const name = owner.placed ? logicalObjectName(owner.placed, code.name) : code.name
   const subjects: Partial<Record<Code['kind'], string>> = {
@@ -38,10 +38,10 @@ function reporter(findings: SchemaFinding[], code: Code, owner: Target): Report 
   }
 }
 
-function reportOpaqueCode(report: Report, start: Code, { bodies, unknown }: Reach): void {
+function reportOpaqueCode(flag: Flag, start: Code, { bodies, unknown }: Reach): void {
   const reviewed = `${ifReviewed} uses only rows of its own key`
   const grant = (name: string, privilege: string): void =>
-    report(
+    flag(
       'unreadable-code',
       name,
       `runs ${name}, which this account cannot read`,
@@ -56,24 +56,24 @@ function reportOpaqueCode(report: Report, start: Code, { bodies, unknown }: Reac
       grant(name, kind === 'function' ? forRoutines : kind === 'view' ? 'SHOW VIEW' : 'TRIGGER')
     if (language) {
       const effect = `runs ${name}, whose language ${language} cannot be checked`
-      report('unreadable-code', name, effect, `write it in SQL or PL/pgSQL, ${reviewed}`)
+      flag('unreadable-code', name, effect, `write it in SQL or PL/pgSQL, ${reviewed}`)
     }
     if (isDynamic) {
       const effect = `runs dynamic SQL or DDL${where}, which can use any table`
-      report('dynamic-sql', target, effect, `write its statements out, ${reviewed}`)
+      flag('dynamic-sql', target, effect, `write its statements out, ${reviewed}`)
     }
     if (words.has('pg_notify') || words.has('notify')) {
       const effect = `sends a notification${where}, which reaches only listeners of the row's database`
-      report('notification', target, effect, 'listen in every database', 'warning')
+      flag('notification', target, effect, 'listen in every database', 'warning')
     }
   }
 }
 
-function reportUnshardedTables(report: Report, { tables }: Reach): void {
+function reportUnshardedTables(flag: Flag, { tables }: Reach): void {
   for (const use of tables) {
     // The triggers of a full-text index run for moved rows, so it follows them.
     if (use.placed || use.relation?.kind === 'virtual table') continue
-    report(
+    flag(
       'unsharded-table',
       use.label,
       `${isWrite(use) ? 'writes' : 'reads'} ${use.label}, which is neither sharded nor broadcast, so each database would use its own`,
@@ -84,7 +84,7 @@ function reportUnshardedTables(report: Report, { tables }: Reach): void {
   }
 }
 
-function reportOtherKeys(report: Report, context: LocalityContext, { tables }: Reach): void {
+function reportOtherKeys(flag: Flag, context: LocalityContext, { tables }: Reach): void {
   for (const statement of new Set(tables.map((use) => use.statement))) {
     const uses = tables.filter((use) => use.statement === statement)
     const levels = judgeLocality(context, uses)
@@ -92,11 +92,11 @@ function reportOtherKeys(report: Report, context: LocalityContext, { tables }: R
       const name = nameOf(use)
       if (isBroadcast(use) && isWrite(use)) {
         const effect = `writes the broadcast table ${name}, and would change only one of its copies`
-        report('broadcast-write', name, effect, `write ${name} from the application, or shard it`)
+        flag('broadcast-write', name, effect, `write ${name} from the application, or shard it`)
       }
       if (!isSharded(use) || levels[at] === locality.proven) continue
       const isLikely = levels[at] === locality.likely
-      report(
+      flag(
         'cross-key',
         name,
         `${isLikely ? 'may use' : 'uses'} rows of ${name} with another shard key, which can be in another database`,
@@ -108,11 +108,11 @@ function reportOtherKeys(report: Report, context: LocalityContext, { tables }: R
 }
 
 /** The code of a broadcast table runs in every database, where it may write the sharded rows of that database. */
-function reportPartialReads(report: Report, { tables }: Reach): void {
+function reportPartialReads(flag: Flag, { tables }: Reach): void {
   for (const use of tables.filter(isSharded)) {
     const written = tables.filter((one) => one.statement === use.statement && isWrite(one))
     if (written.some(isSharded)) continue
-    report(
+    flag(
       'cross-key',
       nameOf(use),
       `reads ${nameOf(use)}, and would see only the rows of one database`,
@@ -123,12 +123,12 @@ function reportPartialReads(report: Report, { tables }: Reach): void {
 }
 
 /** A session of MySQL cannot skip triggers. The mover repairs what they do to sharded tables, and nothing else. */
-function reportEffectsOnMove(report: Report, code: Code, { bodies, tables }: Reach): void {
+function reportEffectsOnMove(flag: Flag, code: Code, { bodies, tables }: Reach): void {
   const all = [...bodies.values()]
   if (code.event === undefined || code.event === 'UPDATE') return
   if (bodies.get(code)?.words.has('@holdfast_resharding')) return
   const refuse = (effect: string, remedy = skipForMover): void =>
-    report('trigger-on-move', '', effect, remedy)
+    flag('trigger-on-move', '', effect, remedy)
   const changed = tables.find((use) => !isSharded(use) && use.source.action === 'change')
   if (code.body === null) refuse('cannot be read without the privilege TRIGGER', 'grant it')
   else if (code.event === 'DELETE' && all.some(({ words }) => words.has('signal')))
@@ -148,23 +148,23 @@ export function codeFindings(
 ): SchemaFinding[] {
   const findings: SchemaFinding[] = []
   for (const [code, owner] of graph.attached) {
-    const report = reporter(findings, code, owner)
+    const flag = reporter(findings, code, owner)
     const reach = graph.reach(code)
     if (owner.placed === undefined) {
       for (const name of spreadTablesOf(reach)) {
         const effect = `uses ${name}, and would run in only one database`
         const remedy = `run its statements from the application, or shard ${owner.label} by the same key`
-        report('unsharded-code', name, effect, remedy, code.kind === 'view' ? 'warning' : 'error')
+        flag('unsharded-code', name, effect, remedy, code.kind === 'view' ? 'warning' : 'error')
       }
       continue
     }
-    reportOpaqueCode(report, code, reach)
-    reportUnshardedTables(report, reach)
+    reportOpaqueCode(flag, code, reach)
+    reportUnshardedTables(flag, reach)
     if (isSharded(owner)) {
       const isExpression = code.kind === 'policy'
-      reportOtherKeys(report, { graph, owner: owner.placed, isExpression, primaryKeyOf }, reach)
-      reportEffectsOnMove(report, code, reach)
-    } else reportPartialReads(report, reach)
+      reportOtherKeys(flag, { graph, owner: owner.placed, isExpression, primaryKeyOf }, reach)
+      reportEffectsOnMove(flag, code, reach)
+    } else reportPartialReads(flag, reach)
   }
   return findings
 }
