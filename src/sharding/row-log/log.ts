@@ -67,6 +67,19 @@ export function appendEventSql(log: string, event: EventSql): string {
     SELECT ${scope}, ${shardKey}, ${event.table}, ${verb}, ${oldRow}, ${newRow}, ${version}`
 }
 
+/**
+ * The same as a PL/pgSQL block. The event's id would become the session's `lastval()`, which is the value of the sequence that it
+ * drew from last. So the block ends by drawing from a spare sequence, and setting that to the earlier value.
+ */
+export function appendEventOnPostgres(log: string, event: EventSql): string {
+  const spare = `'${log.replaceAll("'", "''")}_lastval'`
+  return `DECLARE last_drawn bigint; BEGIN
+    BEGIN last_drawn := lastval(); EXCEPTION WHEN object_not_in_prerequisite_state OR insufficient_privilege THEN NULL; END;
+    ${appendEventSql(log, event)};
+    PERFORM nextval(${spare}), setval(${spare}, last_drawn) WHERE last_drawn IS NOT NULL;
+  END`
+}
+
 export interface EventFilter {
   /** A further condition on the log's columns, without placeholders. */
   readonly where?: string | undefined

@@ -20,7 +20,7 @@ import {
 import type { ShardSet } from '../map/shard-map.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../resharding/schema/engine.ts'
-import { appendEventSql, findRowLog } from './log.ts'
+import { appendEventOnPostgres, appendEventSql, findRowLog } from './log.ts'
 import { type IdColumns, idSql, readIdColumns } from './row-ids.ts'
 
 /** Ends the id of a move whose mover reads the row log. */
@@ -45,7 +45,8 @@ export function* readRowLogging(shard: Shard, { set, map }: RuleContext): Steps<
     const fields = ids.get(table)
     if (fields === undefined) return ''
     const row = event === 'DELETE' ? 'OLD' : 'NEW'
-    const append = appendEventSql(log, {
+    const appendSql = dialect.name === 'postgres' ? appendEventOnPostgres : appendEventSql
+    const append = appendSql(log, {
       scope: textLiteral(dialect, shard.scope),
       shardKey: keySql(dialect, row, set.tables.get(table) ?? [], map.kinds),
       table: `'${table}'`,

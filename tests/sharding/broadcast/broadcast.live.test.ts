@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest'
 import { onEachEngine } from '../fixture.ts'
 import { expectSameBroadcasts } from './differential.ts'
 import { eventCases } from './event-cases.ts'
+import { growthCases } from './growth-cases.ts'
 import { recoveryCases } from './recovery-cases.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
@@ -13,4 +14,5 @@ onEachEngine((fixture) => {
   })
   eventCases(fixture)
   recoveryCases(fixture)
+  growthCases(fixture)
 })

@@ -9,7 +9,7 @@ import { guardTag, isLogMode, readVariable } from '../../guard/settings.ts'
 import type { ShardSet } from '../../map/shard-map.ts'
 import { textLiteral } from '../../resharding/rows/row-sql.ts'
 import { query, quoteNames } from '../../resharding/schema/engine.ts'
-import { appendEventSql, findRowLog } from '../../row-log/log.ts'
+import { appendEventOnPostgres, findRowLog } from '../../row-log/log.ts'
 import { markers } from './events.ts'
 
 interface Trigger {
@@ -68,11 +68,11 @@ function loggingBody({ dialect }: Shard, log: string): string {
     table: 'TG_ARGV[1]',
     version: `${readVariable(dialect, 'version')}::int`,
   }
-  const marker = appendEventSql(log, {
+  const marker = appendEventOnPostgres(log, {
     ...event,
     verb: `CASE WHEN TG_OP = 'TRUNCATE' THEN '' ELSE '${markers.before}' END || TG_OP`,
   })
-  const row = appendEventSql(log, {
+  const row = appendEventOnPostgres(log, {
     ...event,
     verb: `CASE WHEN TG_ARGV[0] = 'nested' THEN '${markers.nested}' ELSE '' END || TG_OP`,
     oldRow: 'before',
