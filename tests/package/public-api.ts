@@ -320,6 +320,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
       'isHoldfastError',
       'isRefusal',
       'quiesce',
+      'closePoolsAtStop',
       'outcomeOf',
       'NodeRefusedError',
       'WorkerHost',

@@ -37,6 +37,8 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         placement: only(placement),
         tables: only(tables),
         broadcast: { good: ['kinds'], legal: ['undefined', 'a list'] },
+        generatedIds: { good: ['orders.user_id'], legal: ['undefined', 'a list'] },
+        accept: { good: ['missing-guard'], legal: ['undefined', 'a list'] },
         defaultDatabase: optional(only('a')),
         rowsMax: limit,
         timeoutMs: limit,
@@ -61,6 +63,17 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     'shards().pool': row(orders.pool, () => [
       notYet(options({ acrossShards: notYet(optional(only('refuse'))), max: notYet(limit) })),
     ]),
+    'shards().explain': row(orders.explain, () => [
+      {
+        good: 'SELECT 1',
+        legal: [],
+        either: ['empty text', '"__proto__"', '10 MB of text', 'a lone surrogate'],
+      },
+      notYet({ good: [], legal: ['undefined', 'a list'] }),
+      notYet(options({ signal: notYet(signal) })),
+    ]),
+    'shards().check': row(orders.check, () => [waiting]),
+    'shards().verify': row(orders.verify, () => [waiting]),
     'shards().each': row(orders.each, () => [only(() => {}), waiting]),
     'shards().broadcast': row(orders.broadcast, () => [only(() => {}), waiting]),
     'shards().query': row(orders.query, () => [
