@@ -134,7 +134,7 @@ export function transactionCases(fixture: PoolFixture): void {
     const [one, other] = fixture.usersIn.a
     for (const second of [rename(other, 'x'), "INSERT INTO notes VALUES (2, 'b')"])
       expect(await last('BEGIN', rename(one, 'x'), second)).toMatch(/^invalid.*acrossShards/)
-    expect(await last('BEGIN', rename(one, 'x'), price)).toMatch(/^invalid.*of their own/)
+    expect(await last('BEGIN', rename(one, 'x'), price)).toMatch(/^invalid.*and broadcast tables/)
     for (const second of [nameOf(other), names])
       expect(await last(beginAt(fixture, 'SERIALIZABLE'), nameOf(one), second)).toMatch(
         /^invalid.*SERIALIZABLE/,
