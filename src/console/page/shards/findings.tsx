@@ -2,7 +2,7 @@
  * What `check()` finds in the schema of some shards, and what `verify()` finds in their data.
  */
 import type { ComponentChildren, JSX } from 'preact'
-import type { SchemaFinding } from '../../../sharding/check/finding.ts'
+import type { SchemaFinding } from '../../../sharding/check/types.ts'
 import type { DataFinding, Verification } from '../../../sharding/verify/finding.ts'
 import { findOffers, useCommand } from '../data/commands.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
