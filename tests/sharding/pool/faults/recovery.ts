@@ -118,7 +118,7 @@ export function recovery(bank: Bank): void {
     expect(await commit(steps)).toBe('ok')
   })
 
-  it('does not report success if somebody has rolled a branch back by hand', async () => {
+  it('does not report success if an operator has rolled a branch back', async () => {
     bank.first.wires.once('b', preparedCommit, async (statement) => {
       const lost = await statement.cut().catch((error) => error)
       const [{ rollback }] = await bank.prepared()
