@@ -40,9 +40,9 @@ export const blind = [
   mutant(
     'undo-leaves-no-tombstone',
     'saga',
-    'src/transactions/participant/participant.ts',
-    "statements: [marker.insert('undone', null)]",
-    "statements: [{ sql: 'SELECT 1' }]",
+    'src/transactions/participant/batch-transition.ts',
+    "const work = transition.action === 'work' ? statements : []",
+    "if (transition.action !== 'work') return { kind: 'changed', before }\nconst work = statements",
     'what was undone before it came is applied when it comes late',
   ),
   mutant(

@@ -5,9 +5,10 @@ import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
-import { effectMarker, effectOnceTables } from '../idempotency/idempotent-effect.ts'
+import { effectOnceTables } from '../idempotency/idempotent-effect.ts'
+import { runBatchTransition } from './batch-transition.ts'
 import { heldMs, type Retention } from './marker-table.ts'
-import { type Applied as BatchResult, outOfOrderError, participant } from './participant.ts'
+import { type Applied as BatchResult, participant } from './participant.ts'
 
 export type Applied = 'applied' | 'refused' | 'undone'
 
@@ -33,6 +34,8 @@ const oldest = `(scope, id) IN (SELECT scope, id FROM holdfast_effects
 const purge = `DELETE FROM holdfast_effects WHERE ${oldest}`
 const hold = `UPDATE holdfast_effects SET at_ms = at_ms + ${heldMs} WHERE state = 'applied' AND`
 
+const unmetWords = { confirm: ['confirming', 'changed'], undo: ['undoing', 'undone'] } as const
+
 export function databaseParticipant(
   scope: string,
   { retainMs, appliedRetainMs, wallMs }: Retention & { wallMs(): number },
@@ -56,32 +59,30 @@ export function databaseParticipant(
     if (applied.status === 'applied' && !applied.first) onRepeat?.(id)
     return applied
   }
+  async function finish(
+    operation: keyof typeof unmetWords,
+    ...[database, id, statements]: Parameters<DatabaseParticipant['undo']>
+  ): Promise<void> {
+    const request = {
+      operation,
+      statements: operation === 'undo' ? withPurge(statements) : statements,
+    }
+    const done = await withTable(database, () =>
+      runBatchTransition(database, { scope, id, atMs: nowMs() }, request),
+    )
+    if (done.kind !== 'unmet') return
+    const { refusedAt } = done
+    const [doing, effect] = unmetWords[operation]
+    throw new InvalidArgumentError(
+      `${doing} "${id}": statement ${refusedAt} did not affect the expected number of rows; nothing was ${effect}`,
+      { details: { id, refusedAt } },
+    )
+  }
   return {
     applyBatch,
     apply: async (...call) => (await applyBatch(...call)).status,
-    async confirm(database, id, statements) {
-      const marker = effectMarker(database, { scope, id, atMs: nowMs() })
-      const batch = { statements: [marker.change('applied', 'confirmed'), ...statements] }
-      const { refusedAt } = await withTable(database, () => database.run(batch))
-      if (refusedAt === undefined) return
-      if (refusedAt > 0) {
-        throw new InvalidArgumentError(
-          `confirming "${id}": statement ${refusedAt - 1} did not affect the expected number of rows; nothing was changed`,
-        )
-      }
-      const state = (await marker.read())?.state ?? 'new'
-      if (state !== 'confirmed') throw outOfOrderError(id, 'confirmed', state)
-    },
-    async undo(database, id, statements) {
-      const inner = participant(database, { scope, nowMs })
-      const undone = await withTable(database, () => inner.undo(id, withPurge(statements)))
-      if (undone.status === 'undone') return
-      const { refusedAt } = undone
-      throw new InvalidArgumentError(
-        `undoing "${id}": statement ${refusedAt} did not affect the expected number of rows; nothing was undone`,
-        { details: { id, refusedAt } },
-      )
-    },
+    confirm: (database, id, statements) => finish('confirm', database, id, statements),
+    undo: (database, id, statements) => finish('undo', database, id, statements),
   }
 }
 

@@ -6,14 +6,13 @@
 import type { PartTables, SqlDialect, TransactionPart } from '../../ports/transaction.ts'
 import { textOf } from '../../primitives/join/runner.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
-import type { EffectState } from '../idempotency/idempotent-effect.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
+import type { MarkerState } from './transitions.ts'
 
 export interface Marker {
-  /** `new`: nothing has happened under this id. */
-  readonly state: EffectState | 'new'
+  readonly state: MarkerState
   /** JSON. */
   readonly result: string
 }

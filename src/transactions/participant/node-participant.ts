@@ -37,6 +37,7 @@ import { trackRefusalMarker } from '../../runtime/lifecycle/refusal-markers.ts'
 import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
+import { type MarkerOps, runLockedTransition, type Work } from './locked-transition.ts'
 import {
   isRefusedIn,
   lockMarker,
@@ -54,7 +55,7 @@ import {
   type Steps,
   withNestedCalls,
 } from './savepoints.ts'
-import { type MarkerOps, type Operation, transitions, type Work } from './transitions.ts'
+import type { Operation } from './transitions.ts'
 
 /** better-sqlite3 and node:sqlite, inside a transaction that the caller began. */
 export interface SyncTransaction {
@@ -306,13 +307,14 @@ export function createParticipant(
     })
     if (first.sync) {
       const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
-      return runSync(transitions[operation](id, before, work, markerOps(first)))
+      return runSync(runLockedTransition(operation, id, before, work, markerOps(first)))
     }
     return running.run(() =>
       runSerially(handle, async () => {
         // The transaction may have ended while this call waited.
         const runner = statementRunner(tx)
-        return runAsync(transitions[operation](id, await lockWith(runner), work, markerOps(runner)))
+        const before = (await lockWith(runner)) as Marker
+        return runAsync(runLockedTransition(operation, id, before, work, markerOps(runner)))
       }),
     )
   }

@@ -3,10 +3,10 @@
  * although requests arrive late, twice or out of order. An undo that arrives first leaves a tombstone, which rejects the late
  * apply.
  */
-import { InvalidArgumentError, OutcomeUnknownError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
-import { type EffectKey, effectMarker, effectOnce } from '../idempotency/idempotent-effect.ts'
+import type { EffectKey } from '../idempotency/idempotent-effect.ts'
+import { runBatchTransition } from './batch-transition.ts'
 
 export interface Participant {
   /**
@@ -33,9 +33,6 @@ export type Undone =
   /** The undoing statements did not meet their `expect`: nothing was changed. */
   | { readonly status: 'refused'; readonly refusedAt: number; readonly outcome: SqlOutcome }
 
-/** How often an undo retries when the apply arrives between its two batches. Once is normally enough. */
-const conflictsMax = 5
-
 /** `scope` separates participants that share a table. `nowMs` timestamps the markers. */
 export function participant(
   db: SqlDatabase,
@@ -46,46 +43,20 @@ export function participant(
 
   return {
     async apply(id, statements, result = null) {
-      const effectOptions = { ...key(id), result, onRefused: { result: null } }
-      const effect = await effectOnce(db, effectOptions, statements)
-      if (effect.applied) return { status: 'applied', first: true, result: effect.result }
-      if (effect.reason === 'duplicate') {
-        return { status: 'applied', first: false, result: effect.result }
-      }
-      if (effect.reason === 'undone') return { status: 'undone' }
-      const { refusedAt } = effect
-      return { status: 'refused', ...(refusedAt === undefined ? {} : { refusedAt }) }
+      const done = await runBatchTransition(db, key(id), { operation: 'apply', statements, result })
+      if (done.kind === 'changed') return { status: 'applied', first: true, result }
+      if (done.kind === 'unmet') return { status: 'refused', refusedAt: done.refusedAt }
+      if (done.before === 'refused' || done.before === 'undone') return { status: done.before }
+      return { status: 'applied', first: false, result: done.result }
     },
 
     async undo(id, statements) {
-      const marker = effectMarker(db, key(id))
-      for (let conflict = 0; conflict < conflictsMax; conflict += 1) {
-        const outcome = await db.run({
-          statements: [marker.change('applied', 'undone'), ...statements],
-        })
-        const { refusedAt } = outcome
-        if (refusedAt === undefined) return { status: 'undone', was: 'applied' }
-        if (refusedAt > 0) return { status: 'refused', refusedAt: refusedAt - 1, outcome }
-        const tombstone = await db.run({ statements: [marker.insert('undone', null)] })
-        if (tombstone.refusedAt === undefined) return { status: 'undone', was: 'nothing' }
-        const current = await marker.read()
-        if (current?.state === 'confirmed') throw outOfOrderError(id, 'undone', 'confirmed')
-        if (current?.state === 'undone') return { status: 'undone', was: 'undone' }
-        if (current?.state === 'refused') return { status: 'undone', was: 'nothing' }
-      }
-      throw new OutcomeUnknownError(`"${id}" changed ${conflictsMax} times while it was undone`)
+      const done = await runBatchTransition(db, key(id), { operation: 'undo', statements })
+      if (done.kind === 'unmet')
+        return { status: 'refused', refusedAt: done.refusedAt, outcome: done.outcome }
+      const { before } = done
+      const was = before === 'applied' || before === 'undone' ? before : 'nothing'
+      return { status: 'undone', was }
     },
   }
-}
-
-/** No coordinator asks for both a confirm and a cancel, nor for a confirm without its try. */
-export function outOfOrderError(
-  id: string,
-  requested: string,
-  state: string,
-): InvalidArgumentError {
-  const actual = state === 'new' ? 'was never applied' : `is ${state}`
-  return new InvalidArgumentError(`"${id}" ${actual}, so it cannot be ${requested}`, {
-    details: { id, state },
-  })
 }

@@ -1,64 +1,83 @@
 /**
- * What each operation of a participant does in each state of its marker.
+ * What each operation of a participant does in each state of its marker. `locked-transition.ts` follows this table in the
+ * user's transaction, and `batch-transition.ts` on a database that only runs batches.
  */
-import { checkResponse } from '../../errors/http-response.ts'
-import { throwIfRefusal } from '../../errors/inner-outcome.ts'
-import { isRefusal, type Refusal, refuse } from '../../errors.ts'
-import type { Marker } from './marker-table.ts'
-import { outOfOrderError } from './participant.ts'
-import type { Steps } from './savepoints.ts'
+import { InvalidArgumentError } from '../../errors.ts'
+import type { EffectState } from '../idempotency/idempotent-effect.ts'
 
 export type Operation = 'apply' | 'confirm' | 'undo'
-export type Work = (result?: unknown) => unknown
 
-export interface MarkerOps {
-  readonly onRepeat: ((id: string) => void) | undefined
-  readonly ifNotApplied: (() => unknown) | undefined
-  /** Runs the call in a savepoint. */
-  guarded(call: () => unknown): unknown
-  change(marker: Marker): unknown
-  textOf(result: unknown): string
-  refused(refusal: Refusal): void
+/** `new`: nothing has happened under this id. */
+export type MarkerState = EffectState | 'new'
+
+export type Transition =
+  /** Runs the work and changes the marker. If the work refuses, the marker becomes `ifRefused`, or else the operation fails. */
+  | { readonly action: 'work'; readonly to: EffectState; readonly ifRefused?: EffectState }
+  /** An empty rollback: it runs `ifNotApplied` in place of the work, and leaves a tombstone that refuses a late `apply`. */
+  | { readonly action: 'tombstone'; readonly to: EffectState }
+  /** Changes nothing, and reports what the marker has recorded. */
+  | { readonly action: 'replay' }
+  /** No coordinator asks for both a confirm and a cancel, nor for a confirm without its try. */
+  | { readonly action: 'reject' }
+
+/** What the caller knows besides the marker. */
+export interface Circumstances {
+  /** An undo has an `ifNotApplied`, which must also run after a refusal. */
+  readonly releases?: boolean
 }
 
-type Transition = (id: string, before: Marker, work: Work, markers: MarkerOps) => Steps
+const replay: Transition = { action: 'replay' }
+const reject: Transition = { action: 'reject' }
+const tombstone: Transition = { action: 'tombstone', to: 'undone' }
 
-/** Programs of 0.4 and earlier may pass a function whose parameter has a default, which must still apply. */
-const withResult = (work: Work, result: string) => () =>
-  work.length === 0 ? work() : work(JSON.parse(result))
+type Cell = Transition | ((known: Circumstances) => Transition)
 
-/** A confirm or undo that refuses has failed, so the refusal is thrown and not recorded. */
-export const transitions: Readonly<Record<Operation, Transition>> = {
-  *apply(id, before, work, { guarded, change, textOf, refused, onRepeat }) {
-    if (before.state === 'applied' || before.state === 'confirmed') onRepeat?.(id)
-    if (before.state !== 'new') return replayResult(id, before)
-    const result = checkResponse(yield guarded(work))
-    const state = isRefusal(result) ? 'refused' : 'applied'
-    const value = isRefusal(result) ? result.message : result
-    const text = textOf(value)
-    yield change({ state, result: text })
-    if (isRefusal(result)) refused(result)
-    return state === 'refused' || result === undefined ? result : JSON.parse(text)
+const table: Readonly<Record<Operation, Readonly<Record<MarkerState, Cell>>>> = {
+  apply: {
+    new: { action: 'work', to: 'applied', ifRefused: 'refused' },
+    applied: replay,
+    confirmed: replay,
+    refused: replay,
+    undone: replay,
   },
-  *confirm(id, { state, result }, work, { guarded, change }) {
-    if (state === 'confirmed') return
-    if (state !== 'applied') throw outOfOrderError(id, 'confirmed', state)
-    throwIfRefusal(checkResponse(yield guarded(withResult(work, result))))
-    yield change({ state: 'confirmed', result })
+  confirm: {
+    new: reject,
+    applied: { action: 'work', to: 'confirmed' },
+    confirmed: replay,
+    refused: reject,
+    undone: reject,
   },
-  *undo(id, { state, result }, work, { guarded, change, ifNotApplied }) {
-    if (state === 'confirmed') throw outOfOrderError(id, 'undone', state)
-    if (state === 'undone' || (state === 'refused' && !ifNotApplied)) return
-    const call = state === 'applied' ? withResult(work, result) : ifNotApplied
-    if (call) throwIfRefusal(checkResponse(yield guarded(call)))
-    yield change({ state: 'undone', result: 'null' })
+  undo: {
+    new: tombstone,
+    applied: { action: 'work', to: 'undone' },
+    confirmed: reject,
+    refused: ({ releases }) => (releases ? tombstone : replay),
+    undone: replay,
   },
 }
 
-function replayResult<Result>(id: string, { state, result }: Marker): Result {
-  if (state === 'undone') throw refuse(`"${id}" was undone before it came`)
-  const value: unknown = JSON.parse(String(result))
-  return (
-    state === 'refused' ? (refuse(String(value ?? `"${id}" was refused`)) satisfies Refusal) : value
-  ) as Result
+export function transitionOf(
+  operation: Operation,
+  state: MarkerState,
+  known: Circumstances = {},
+): Transition {
+  const cell = table[operation][state]
+  return typeof cell === 'function' ? cell(known) : cell
+}
+
+export const participles: Readonly<Record<Operation, string>> = {
+  apply: 'applied',
+  confirm: 'confirmed',
+  undo: 'undone',
+}
+
+/** The error of a `reject`. */
+export function outOfOrderError(
+  id: string,
+  operation: Operation,
+  state: MarkerState,
+): InvalidArgumentError {
+  const actual = state === 'new' ? 'was never applied' : `is ${state}`
+  const message = `"${id}" ${actual}, so it cannot be ${participles[operation]}`
+  return new InvalidArgumentError(message, { details: { id, state } })
 }
