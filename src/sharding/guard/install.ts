@@ -7,7 +7,7 @@ import { isHoldfastError, outcomeOf, StoreBusyError } from '../../errors.ts'
 import { planRecording } from '../broadcast/recording/recorder.ts'
 import { ensureShardTables } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
-import { openMap, type ShardMap, type ShardSet } from '../map/shard-map.ts'
+import type { ShardMap, ShardSet } from '../map/shard-map.ts'
 import { findLooseKeys } from '../resharding/rows/references.ts'
 import { engines } from '../resharding/schema/schema.ts'
 import { findRowLog } from '../row-log/log.ts'
@@ -24,17 +24,22 @@ const remedies = {
   sqlite: 'create them as ordinary tables',
 }
 
-/** Brings the triggers of all databases up to date with their tables, or warns. It only reads if they are. */
-export async function installGuard(set: ShardSet): Promise<void> {
-  if (set.guard === false) return
-  const { map } = await openMap(set)
-  await Promise.all(
-    [...set.shards.values()].map((shard) =>
-      installGuardIn(set, map, shard).catch((error: unknown) =>
-        warnUnguarded(set, shard, errorMessage(error), 'the next start installs it'),
-      ),
-    ),
-  )
+/**
+ * No trigger can be installed during a resharding, and without them a large busy key may never fit into its pause. So a
+ * resharding waits for what another attempt can overcome, such as a lock on a table.
+ */
+export async function installGuardBeforeMove(
+  set: ShardSet,
+  map: ShardMap,
+  shards: readonly Shard[],
+): Promise<void> {
+  // One at a time: a transaction across shards would deadlock with two waiting installs.
+  for (const shard of shards) {
+    await installGuardIn(set, map, shard).catch((cause: unknown) => {
+      const subject = `the guard's triggers in "${shard.name}"`
+      throw new StoreBusyError(`cannot install ${subject} yet: ${errorMessage(cause)}`, { cause })
+    })
+  }
 }
 
 export function warnUnguarded(set: ShardSet, shard: Shard, reason: string, remedy: string): void {

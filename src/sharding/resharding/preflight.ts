@@ -14,7 +14,7 @@ import { requireSoundSchema } from '../check/check.ts'
 import { keysPerPage, readCatalog, readKeyKinds, readKeys } from '../database/catalog.ts'
 import { enrol, ensureShardTables, findHoldings, readHoldings } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
-import { installGuard } from '../guard/install.ts'
+import { installGuardBeforeMove } from '../guard/install.ts'
 import { type CanonicalKey, keyText } from '../map/shard-key.ts'
 import { getShard, misplacedError, type ShardMap, type ShardSet } from '../map/shard-map.ts'
 import { bucketFinder, isRetired, type SplitPlan } from '../map/split-ranges.ts'
@@ -69,6 +69,7 @@ export async function preflight(
     await readHoldings(shard)
   }
   for (const { name } of shards) await requireSameDatabase(set, name)
+  await installGuardBeforeMove(set, map, shards)
   const splits = split ?? map.splits
   const bucketOf = bucketFinder(set.placement, splits)
   const owners = [...map.owners, ...(split?.parents ?? []).map((parent) => map.owners[parent])]
@@ -83,7 +84,6 @@ export async function preflight(
   }
   for (const side of sides) await requireNoMisplacedRows(plan, withAllRowsVisible(side))
   await requireNoCollisions(plan, catalogs)
-  await installGuard(set)
 }
 
 async function requireNoMisplacedRows(plan: MovePlan, shard: Shard): Promise<void> {

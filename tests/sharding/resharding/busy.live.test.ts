@@ -61,6 +61,27 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'postgres', () => {
     expect(await measurePause(servers, 25_000)).toEqual(small)
   }, 240_000)
 
+  it('OR-2: waits until it can install the triggers that log rows', async () => {
+    const { a, start } = await moving(
+      servers,
+      { events: 'tenant' },
+      ['CREATE TABLE events (tenant INT, id INT, PRIMARY KEY (tenant, id))'],
+      ['INSERT INTO events VALUES (1, 1)'],
+    )
+    const { resharding } = await start({ placement: byHash({ buckets: 1 }) })
+    const logging = "pg_trigger WHERE tgrelid = 'events'::regclass AND tgname LIKE '%_rows'"
+    const [{ tgname }] = await a.ask(`SELECT tgname FROM ${logging}`)
+    await a.ask(`DROP TRIGGER "${tgname}" ON events`)
+    await a.transaction(async (tx) => {
+      await tx.query('LOCK events IN ROW EXCLUSIVE MODE')
+      await resharding.begin({ databases: ['b'] }, { id: 'move' })
+      const state = async () => JSON.stringify(await resharding.find('move'))
+      await expect.poll(state).toMatch(/the guard's triggers in \\"a\\".*lock timeout/)
+    })
+    expect(await resharding.wait('move')).toEqual(committed)
+    expect(await countIn(a, logging)).toBe(1)
+  }, 240_000)
+
   it('OR-5: writes fewer rows at a time to a database that times out', async () => {
     const { a, b, start } = await moving(
       servers,
