@@ -126,6 +126,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
     sharesDriver: ports.sharesDriver,
     engineOf: ports.engineOf,
     sharedPort: ports.sharedPort,
+    registryOf: ports.registryOf,
     nameClaims: ports.claims,
     databaseSchema: (options.database ?? options.otherwise ?? options.leases)?.schema,
     on: events.on,

@@ -11,6 +11,7 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../errors.ts'
+import { silentObserver } from '../observability/observer.ts'
 import { requireText } from '../ports/arguments.ts'
 import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/driver.ts'
 import { reportMisuse } from '../ports/options/misuse.ts'
@@ -27,6 +28,7 @@ export interface PortOpener {
   /** The name of the driver, if `hasEngine`. */
   engineOf(name: Port): string | undefined
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
+  registryOf(namespace: string): Promise<Stores['registry']>
   readonly claims: NameClaims
   /**
    * Closes every open driver, even if some fail.
@@ -49,6 +51,8 @@ interface OpenStores extends Partial<Stores> {
 
 export function createPortOpener(context: DriverContext, options: PortOpenerOptions): PortOpener {
   const opened = new Map<Driver<never>, Promise<OpenStores>>()
+  /** By namespace. Each opens only a registry. */
+  const foreign = new Map<string, PortOpener>()
   const getDefaultDriver = openOnce(() => createDefaultDriver(context))
   const claims = createNameClaims(context, { driverOf: configuredDriver, open })
   let closed = false
@@ -157,6 +161,15 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       const driver = configured ?? (await resolveDriver('registry'))
       return Object.hasOwn(driver.offers, name) ? openStore(name, driver) : undefined
     },
+    async registryOf(namespace) {
+      requireOpen('registry')
+      requireText('namespace', namespace, 100)
+      const registry = configuredDriver('registry')
+      if (registry === undefined) checkFallback(context, options, 'registry')
+      const other = foreign.get(namespace) ?? foreignOpener(context, namespace, registry)
+      foreign.set(namespace, other)
+      return other.port('registry')
+    },
     async close() {
       closed = true
       for (const dispose of disposers ?? []) dispose()
@@ -169,10 +182,29 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
           await stores?.close()
         }),
       )
-      return results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
+      const errors = results.flatMap((result) =>
+        result.status === 'rejected' ? [result.reason] : [],
+      )
+      for (const other of foreign.values()) errors.push(...(await other.close()))
+      return errors
     },
   }
   return opener
+}
+
+/** It publishes nothing, because its sections would replace those of the node's own drivers. */
+function foreignOpener(
+  context: DriverContext,
+  namespace: string,
+  registry: Driver<never> | undefined,
+): PortOpener {
+  const { snapshot, command } = silentObserver
+  const observer = { ...context.observer, snapshot, command }
+  const drivers = registry && { registry: registry as Driver<'registry'> }
+  return createPortOpener(
+    { ...context, namespace, observer },
+    { ...drivers, production: false, wrap: undefined },
+  )
 }
 
 /** The features that use each port, for error messages. */

@@ -111,6 +111,8 @@ export interface HoldfastNode extends Running {
    * server. Otherwise `undefined`, and nothing is opened or reported.
    */
   sharedPort?<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
+  /** The registry of another namespace, on the engine of the node's own. It is opened on first use. */
+  registryOf?(namespace: string): Promise<Stores['registry']>
   /** For Holdfast's own features, whose stored names can equal those of another namespace. The first to claim a name owns it. */
   readonly nameClaims?: {
     /**

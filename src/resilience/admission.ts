@@ -6,9 +6,10 @@ import { innerOutcomeOf } from '../errors/inner-outcome.ts'
 import { isHoldfastError } from '../errors.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor } from './executor.ts'
+import { type Verdict, verdictOf } from './responses.ts'
 
 /** `ignored`: it says nothing about the health of the other side. */
-export type CallOutcome = 'succeeded' | 'failed' | 'ignored'
+export type CallOutcome = Verdict | 'ignored'
 
 export interface Admission<Permit> {
   /**
@@ -123,7 +124,7 @@ function runAdmitted<Permit, Result>(
     return Promise.reject(error).catch(onError)
   }
   return result.then((value) => {
-    admission.release(permit, 'succeeded')
+    admission.release(permit, verdictOf(value))
     return value
   }, onError)
 }

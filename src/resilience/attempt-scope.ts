@@ -5,7 +5,7 @@
  * It is a class because a getter on a prototype costs nothing to create, unlike one on an object literal.
  */
 import { anySignal } from '../runtime/lifecycle/shared-signal.ts'
-import type { Attempt, ExecuteOptions } from './executor.ts'
+import type { Attempt, ExecuteOptions, Repeats } from './executor.ts'
 
 export class AttemptScope implements Attempt {
   readonly attempt: number
@@ -26,6 +26,10 @@ export class AttemptScope implements Attempt {
 
   get remainingMs(): () => number | undefined {
     return this.#caller.remainingMs ?? unlimited
+  }
+
+  get repeats(): Repeats {
+    return repeatsOf(this.#caller)
   }
 
   get signal(): AbortSignal {
@@ -115,6 +119,11 @@ export class PolicyCaller implements ExecuteOptions {
   get isAborted(): boolean {
     return this.callerSignal?.aborted === true || this.policy.isAborted
   }
+}
+
+/** What an upstream knows about its call. Without it, the options of each rule decide alone. */
+export function repeatsOf(caller: ExecuteOptions): Repeats {
+  return (caller as { readonly repeats?: Repeats }).repeats ?? 'concurrently'
 }
 
 /** Whether the caller has aborted. It creates no signal if the caller is another executor. */

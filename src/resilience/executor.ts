@@ -30,6 +30,12 @@ export interface Attempt {
 export type ExecuteOptions = Partial<Attempt>
 
 /**
+ * When a call that may have taken effect can be sent again: once the server has declined it, once the earlier attempt has ended in
+ * any way, or even while that one is running.
+ */
+export type Repeats = 'never' | 'if-declined' | 'in-turn' | 'concurrently'
+
+/**
  * A rule of a policy, such as `timeout({ timeoutMs: 2_000 })`. It is a plain value; each policy creates its own state
  * for it.
  */

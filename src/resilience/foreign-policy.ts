@@ -6,6 +6,7 @@ import { afterPossibleEffect } from '../errors/inner-outcome.ts'
 import { outcomeOf } from '../errors.ts'
 import { AttemptScope } from './attempt-scope.ts'
 import type { Executor } from './executor.ts'
+import { discard, isResponse } from './responses.ts'
 
 /**
  * A policy of another library, such as cockatiel. It uses its own clock, its retries ignore outcomes, and its errors
@@ -22,25 +23,41 @@ export function foreignExecutor(foreign: ForeignPolicy): Executor {
   return {
     async execute(work, caller = {}) {
       const outer = new AttemptScope(caller, caller.attempt ?? 1)
-      const { remainingMs } = outer
+      const { remainingMs, repeats } = outer
       let { attempt } = outer
       /** Attempts that run, have succeeded, or have failed with an unknown outcome. */
       let mayHaveApplied = 0
-      async function runAttempt({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
+      const results: Promise<unknown>[] = []
+      async function runAttempt(signal: AbortSignal): Promise<unknown> {
         mayHaveApplied += 1
+        const context = { signal, remainingMs, repeats, attempt: attempt++ }
         try {
-          return await work({ signal, remainingMs, attempt: attempt++ })
+          return await work(context)
         } catch (error) {
           if (outcomeOf(error) !== 'unknown') mayHaveApplied -= 1
           throw error
         }
       }
+      function nextResult({ signal }: { readonly signal: AbortSignal }): Promise<unknown> {
+        const last = results.at(-1)
+        if (last !== undefined && repeats === 'never' && mayHaveApplied > 0) return last
+        const result = runAttempt(signal)
+        results.push(result)
+        return result
+      }
+      let returned: unknown
       try {
-        return await (foreign.execute(runAttempt, outer.signal) as ReturnType<typeof work>)
+        returned = await foreign.execute(nextResult, outer.signal)
+        return returned as Awaited<ReturnType<typeof work>>
       } catch (error) {
         throw mayHaveApplied > 0 ? afterPossibleEffect(error) : error
       } finally {
         outer.finish()
+        // Any other result may contain a response.
+        if (returned === undefined || isResponse(returned)) {
+          const discardOther = (value: unknown): unknown => value === returned || discard(value)
+          for (const result of results) result.then(discardOther, () => {})
+        }
       }
     },
   }

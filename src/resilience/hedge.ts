@@ -8,8 +8,9 @@ import { requireInteger, requireNumber, requireObject } from '../ports/arguments
 import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Timer } from '../runtime/clock.ts'
-import { AttemptScope, isAborted } from './attempt-scope.ts'
+import { AttemptScope, isAborted, repeatsOf } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
+import { discard, isFailedResponse } from './responses.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
 
 const names = optionNames<HedgeOptions>({ delayMs: true, budgetShare: true })
@@ -26,7 +27,7 @@ export interface HedgeOptions {
 
 /**
  * A hedging rule for `policy`: it starts a second attempt if the first is slow, returns the first success, and aborts
- * the other. The work must be idempotent.
+ * the other. A failed response, such as 503, is returned only if the other attempt fails too. The work must be idempotent.
  */
 export function hedge(options: HedgeOptions): Rule {
   requireObject('options of hedge', options, ['delayMs'])
@@ -64,11 +65,19 @@ function race<Result>(
     const running = new Set<AttemptScope>()
     let timer: Timer | undefined
     let mayHaveApplied = false
+    /** The winner, or a failed response that waits for the other attempt. */
+    let kept: { readonly value: Result } | undefined
+    let isSettled = false
 
-    function onSuccess(scope: AttemptScope, value: Result): void {
-      timer?.cancel()
+    function onResult(scope: AttemptScope, value: Result): void {
       running.delete(scope)
       scope.finish()
+      if (kept !== undefined && kept.value !== value) discard(isSettled ? value : kept.value)
+      if (isSettled) return
+      kept = { value }
+      if (running.size > 0 && isFailedResponse(value)) return
+      isSettled = true
+      timer?.cancel()
       for (const other of running) other.abort(new CancelledError('another answer came first'))
       resolve(value)
     }
@@ -80,14 +89,15 @@ function race<Result>(
       mayHaveApplied ||= outcomeOf(error) === 'unknown'
       if (running.size > 0) return
       timer?.cancel()
-      reject(mayHaveApplied ? afterPossibleEffect(error) : error)
+      if (kept !== undefined) resolve(kept.value)
+      else reject(mayHaveApplied ? afterPossibleEffect(error) : error)
     }
 
     async function runAttempt(number: number): Promise<void> {
       const scope = new AttemptScope(caller, number)
       running.add(scope)
       try {
-        onSuccess(scope, await work(scope))
+        onResult(scope, await work(scope))
       } catch (error) {
         onFailure(scope, error)
       }
@@ -95,7 +105,7 @@ function race<Result>(
 
     const first = caller.attempt ?? 1
     timer = runtime.timers.schedule(delayMs, () => {
-      if (isAborted(caller) || !budget.tryTake()) return
+      if (isAborted(caller) || repeatsOf(caller) !== 'concurrently' || !budget.tryTake()) return
       observer.count('hedges')
       void runAttempt(first + 1)
     })

@@ -24,8 +24,9 @@ import { trackCalls } from '../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { mergeAdmissions } from './admission.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
-import { type Attempt, compose, type ExecuteOptions, type Rule } from './executor.ts'
+import { type Attempt, compose, type ExecuteOptions, type Repeats, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
+import { discard, isFailedResponse, responseError } from './responses.ts'
 
 const runNames = optionNames<RunOptions<unknown>>({
   signal: true,
@@ -40,6 +41,8 @@ export interface Policy {
    *
    * An error that escapes from a Holdfast call in `work` keeps its code and gets the outcome `unknown`, because `work` may
    * have done something before that call. A refusal, and an error that `work` constructs, keep their outcome.
+   *
+   * A returned `Response` with the status 421 or 5xx, except 501, is a failure for all rules. Without a `fallback` you still get it.
    */
   run<Result>(
     work: (attempt: Attempt) => Promise<Result>,
@@ -49,7 +52,7 @@ export interface Policy {
 
 export interface RunOptions<Result> extends Waiting {
   /**
-   * Supplies the result when the call fails. It is not used after a refusal, an `invalid` error or your own abort. The
+   * Supplies the result when the call fails, also with a response such as 503. It is not used after a refusal, an `invalid` error or your own abort. The
    * work may still have taken effect; check `outcomeOf(error)`.
    */
   readonly fallback?: (error: unknown) => Result | Promise<Result>
@@ -58,6 +61,13 @@ export interface RunOptions<Result> extends Waiting {
    * @defaultValue false
    */
   readonly singleCall?: boolean
+}
+
+export const callLimits: unique symbol = Symbol('callLimits')
+
+/** How an upstream tells the rules the deadline of a call, and whether it is safe to repeat. */
+export interface LimitedRunOptions<Result> extends RunOptions<Result> {
+  readonly [callLimits]?: { readonly repeats: Repeats; remainingMs(): number }
 }
 
 /**
@@ -146,9 +156,22 @@ function policyPart(
     }
   }
 
+  /** If the fallback fails, the caller gets the response. */
+  async function replaceFailedResponse<Result>(
+    value: Result,
+    fallback: (error: unknown) => Result | Promise<Result>,
+    caller: ExecuteOptions,
+  ): Promise<Result> {
+    if (!isFailedResponse(value)) return value
+    const error = responseError(value, runtime.clock.wallMs())
+    const result = await runFallback(error, fallback, caller).catch(() => value)
+    if (result !== value) discard(value)
+    return result
+  }
+
   function execute<Result>(
     work: (attempt: Attempt) => Promise<Result>,
-    options: RunOptions<Result>,
+    options: LimitedRunOptions<Result>,
   ): Promise<Result> {
     requireFunction(`work of the policy "${name}"`, work)
     requireOptions('options', options)
@@ -158,11 +181,18 @@ function policyPart(
     requireBoolean('singleCall', singleCall)
     if (lifecycle.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
     const wrapped = singleCall ? work : withEscapedErrors(work)
-    const caller = signal === undefined ? defaultCaller : new PolicyCaller(signal, policyScope)
+    const limits = options[callLimits]
+    const caller =
+      signal === undefined && limits === undefined
+        ? defaultCaller
+        : Object.assign(new PolicyCaller(signal, policyScope), limits)
     const result = observer.span(spanName, noOptions, () => executor.execute(wrapped, caller))
     return fallback === undefined
       ? result
-      : result.catch((error) => runFallback(error, fallback, caller))
+      : result.then(
+          (value) => replaceFailedResponse(value, fallback, caller),
+          (error) => runFallback(error, fallback, caller),
+        )
   }
 
   return {

@@ -24,9 +24,10 @@ import { deferUnknownOptions } from '../ports/options/deferred-warnings.ts'
 import { optionNames } from '../ports/options/option-names.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
-import { AttemptScope, isAborted } from './attempt-scope.ts'
+import { AttemptScope, isAborted, repeatsOf } from './attempt-scope.ts'
 import { type Backoff, checkJitter, nextPauseMs, requireBackoff } from './backoff.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
+import { discard, isFailedResponse, responseError } from './responses.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
 import { mayRetry, outcomeOfAttempts } from './retry-rule.ts'
 
@@ -63,7 +64,7 @@ export interface RetryOptions {
   readonly attemptsMax: number
   /**
    * Declares the whole function safe to repeat, so that it is also retried after an unknown outcome, such as a plain
-   * `Error`.
+   * `Error` or a response with the status 503.
    * @defaultValue false
    */
   readonly idempotent?: boolean
@@ -78,7 +79,8 @@ export interface RetryOptions {
  * A retry rule for `policy`, with exponential backoff (50 ms to 1 s) and full jitter.
  *
  * It retries `not-applied` errors, and unknown outcomes only if `idempotent` is set. It never retries a refusal or an
- * `invalid` error. A retry budget bounds the extra load.
+ * `invalid` error. A retry budget bounds the extra load. A failed response counts as an unknown outcome, and the last one is
+ * returned.
  */
 export function retry(options: RetryOptions): Rule {
   requireOptions('options of retry', options)
@@ -144,7 +146,7 @@ export function retryExecutor(
   ): number | RetryStop {
     const error = failures.at(-1)
     if (isAborted(caller)) return 'cancelled'
-    if (!isRetryable(error, options)) return 'not-retryable'
+    if (!isRetryable(error, options, caller)) return 'not-retryable'
     if (failures.length >= attemptsMax) return 'attempts'
     if ((caller.attempt ?? 1) > 1 && !retryRetries) return 'caller-retries'
     const retryAfterMs = retryAfterMsOf(error)
@@ -159,39 +161,23 @@ export function retryExecutor(
     return pauseMs
   }
 
-  /** Handles everything after the first failure, which keeps the path of a success short. */
-  async function retryLoop<T>(
-    work: (context: AttemptScope) => Promise<T>,
+  async function pause(
+    pauseMs: number,
+    failures: readonly unknown[],
     caller: ExecuteOptions,
-    failures: unknown[],
-  ): Promise<T> {
-    const firstAttempt = caller.attempt ?? 1
-    for (let pauseMs = 0; ; ) {
-      const next = decide(failures, pauseMs, caller)
-      if (typeof next === 'string') throw finalError(failures, next, observer)
-      pauseMs = next
-      observer.event('attemptFailed', {
-        attempt: firstAttempt + failures.length - 1,
-        attemptsMax,
-        retryMs: pauseMs,
-        ...errorFields(failures.at(-1)),
-      })
-      try {
-        await sleep(runtime.timers, pauseMs, { signal: caller.signal })
-      } catch {
-        throw finalError(failures, 'cancelled', observer)
-      }
-      observer.count('retries')
-      const scope = new AttemptScope(caller, firstAttempt + failures.length)
-      try {
-        const value = await work(scope)
-        scope.finish()
-        return value
-      } catch (error) {
-        scope.abort(error)
-        failures.push(error)
-      }
+  ): Promise<void> {
+    observer.event('attemptFailed', {
+      attempt: (caller.attempt ?? 1) + failures.length - 1,
+      attemptsMax,
+      retryMs: pauseMs,
+      ...errorFields(failures.at(-1)),
+    })
+    try {
+      await sleep(runtime.timers, pauseMs, { signal: caller.signal })
+    } catch {
+      throw finalError(failures, 'cancelled', observer)
     }
+    observer.count('retries')
   }
 
   return {
@@ -202,14 +188,33 @@ export function retryExecutor(
         })
       }
       budget?.requested()
-      const scope = new AttemptScope(caller, caller.attempt ?? 1)
-      try {
-        const value = await work(scope)
-        scope.finish()
-        return value
-      } catch (error) {
-        scope.abort(error)
-        return retryLoop(work, caller, [error])
+      const failures: unknown[] = []
+      for (let pauseMs = 0; ; ) {
+        const scope = new AttemptScope(caller, (caller.attempt ?? 1) + failures.length)
+        let response: Awaited<ReturnType<typeof work>> | undefined
+        try {
+          const value = await work(scope)
+          if (!isFailedResponse(value)) {
+            scope.finish()
+            return value
+          }
+          response = value
+          failures.push(responseError(value, runtime.clock.wallMs()))
+        } catch (error) {
+          scope.abort(error)
+          failures.push(error)
+        }
+        const next = decide(failures, pauseMs, caller)
+        if (typeof next === 'string') {
+          if (response === undefined) throw finalError(failures, next, observer)
+          reportStop(failures, next, observer)
+          scope.finish()
+          return response
+        }
+        discard(response)
+        scope.abort(failures.at(-1))
+        pauseMs = next
+        await pause(pauseMs, failures, caller)
       }
     },
   }
@@ -218,9 +223,15 @@ export function retryExecutor(
 function isRetryable(
   error: unknown,
   { retryOn, idempotent = false }: RetryExecutorOptions,
+  caller: ExecuteOptions,
 ): boolean {
   if (innerOutcomeOf(error) === 'invalid') return false
-  return retryOn?.(error) ?? mayRetry(error, idempotent)
+  return retryOn?.(error) ?? mayRetry(error, idempotent && repeatsOf(caller) !== 'never')
+}
+
+function reportStop(failures: readonly unknown[], stoppedBy: RetryStop, observer: Observer): void {
+  const fields = errorFields(failures.at(-1))
+  observer.event('retriesStopped', { stoppedBy, attempts: failures.length, ...fields })
 }
 
 function finalError(
@@ -229,7 +240,7 @@ function finalError(
   observer: Observer,
 ): unknown {
   const last = failures.at(-1)
-  observer.event('retriesStopped', { stoppedBy, attempts: failures.length, ...errorFields(last) })
+  reportStop(failures, stoppedBy, observer)
   if (failures.length === 1) return last
   const message = `gave up after ${failures.length} attempts (${stoppedBy}): ${errorMessage(last)}`
   const options = {

@@ -12,6 +12,7 @@ import { createDeadlines, type Deadline, type Deadlines } from '../runtime/lifec
 import type { Runtime } from '../runtime/runtime.ts'
 import { AttemptScope, isAborted } from './attempt-scope.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
+import { discard } from './responses.ts'
 
 const names = optionNames<TimeoutOptions>({ timeoutMs: true })
 
@@ -72,7 +73,8 @@ export function timeoutExecutor(
         startWork(work, scope).then(
           (value) => {
             onSettled()
-            resolve(value)
+            if (scope.hasTimedOut) discard(value)
+            else resolve(value)
           },
           (error: unknown) => {
             onSettled()
@@ -96,6 +98,7 @@ class TimedScope extends AttemptScope implements Deadline {
   atMs: number
   before: Deadline | undefined
   after: Deadline | undefined
+  hasTimedOut = false
   readonly #call: TimedCall
   readonly #startedMs: number
 
@@ -113,6 +116,7 @@ class TimedScope extends AttemptScope implements Deadline {
 
   reached(): void {
     this.#call.pending.remove(this)
+    this.hasTimedOut = true
     const timeoutMs = Math.round(this.atMs - this.#startedMs)
     const message = `no answer within ${timeoutMs} ms`
     const error = new DeadlineExceededError('unknown', message, { details: { timeoutMs } })

@@ -34,6 +34,14 @@ export interface EndpointSource {
   subscribe(changed: () => void): () => void
   /** Called when an endpoint was unreachable, so the list may be stale. Absent if the source detects changes by itself. */
   recheck?(): void
+  /** Where the list is looked up, for messages. */
+  readonly origin?: string | undefined
+  /** The namespace of the endpoints, if it is not the node's. The node cannot read its rollouts. */
+  readonly foreignNamespace?: string | undefined
+}
+
+export function noEndpoint(service: string, origin: string | undefined): string {
+  return `no endpoint of ${service} is available${origin === undefined ? '' : ` in ${origin}`}`
 }
 
 /** Creates an endpoint source whose list never changes. */

@@ -33,8 +33,8 @@ const names = optionNames<CircuitBreakerOptions>(
 
 export interface CircuitBreakerOptions {
   /**
-   * The circuit opens when a larger share of the calls in the window fails. Refusals, `invalid` errors and cancelled
-   * calls are not counted. 0 to 1.
+   * The circuit opens when a larger share of the calls in the window fails, by an error or by a response such as 503.
+   * Refusals, `invalid` errors and cancelled calls are not counted. 0 to 1.
    */
   readonly failureShareMax: number
   /**

@@ -36,7 +36,7 @@ export interface AdaptiveLimitOptions {
 
 /**
  * An adaptive concurrency limit for `policy`. The limit starts at 20, grows while latency stays low, and falls when
- * latency rises or most calls fail. Calls above it are rejected with `limit-exceeded`.
+ * latency rises or most calls fail or get 429. Calls above it are rejected with `limit-exceeded`.
  */
 export function adaptiveLimit(options: AdaptiveLimitOptions = {}): Rule {
   requireOptions('options of adaptiveLimit', options)
@@ -111,7 +111,7 @@ class AdaptiveLimit implements Admission<Permit> {
       this.#samples += 1
       this.#sumMs += nowMs - startedMs
       this.#takenMax = Math.max(this.#takenMax, taken)
-      if (outcome === 'failed') this.#failed += 1
+      if (outcome !== 'succeeded') this.#failed += 1
       if (this.#samples >= samplesMin) this.#endSampleWindow(nowMs)
     }
     this.#slots.release()

@@ -28,6 +28,8 @@ export interface OutgoingRequest {
   readonly method: string
   /** Path and query. */
   readonly target: string
+  /** The `Host` header. Default: the TLS server name, or else the address. */
+  readonly host: string | undefined
   /** Without `host`. They include the framing of the body. */
   readonly headers: HttpHeaders
   /** An iterable is not touched until the request is sent. */

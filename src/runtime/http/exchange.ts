@@ -68,13 +68,14 @@ export interface UpstreamOptions {
 /** Connections to endpoints that speak another protocol than plain HTTP/1.1. */
 export interface HttpUpstream {
   /** Sends a GET. @returns its status. */
-  probe(address: string, path: string, signal: AbortSignal): Promise<number>
+  probe(address: string, path: string, signal: AbortSignal, host?: string): Promise<number>
   /** Sends a gRPC request over HTTP/2. @returns the headers with the trailers, and the start of the body. */
   probeGrpc?(
     address: string,
     path: string,
     body: Uint8Array,
     signal: AbortSignal,
+    host?: string,
   ): Promise<{ readonly headers: ResponseHeaders; readonly body: Uint8Array }>
   /** Closes each connection when its requests have ended. */
   close(): void

@@ -2,7 +2,7 @@
  * Service discovery. While the registry is unavailable, the last known list of endpoints stays in use.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
 import { requireNode, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Observed, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -14,7 +14,7 @@ import type { FollowedEndpoints } from './followed-endpoints.ts'
 import { requireSegment } from './service-entry.ts'
 import { serviceView } from './service-view.ts'
 
-const names = optionNames<DiscoveryOptions>({ from: true, file: true })
+const names = optionNames<DiscoveryOptions>({ from: true, file: true, namespace: true })
 
 /** The last known endpoints of a service. The list can be stale, so a listed endpoint may have crashed. */
 export type Endpoints = Observed<readonly Endpoint[]>
@@ -38,7 +38,19 @@ export interface DiscoveryOptions {
    * @defaultValue no file
    */
   readonly file?: string
+  /**
+   * The namespace in which the service has registered, in the node's registry. 1 to 100 characters.
+   * @defaultValue the node's namespace
+   */
+  readonly namespace?: string
 }
+
+export type Discovery = Endpoints &
+  Part &
+  Pick<EndpointSource, 'recheck' | 'origin' | 'foreignNamespace'> & { readonly service: string }
+
+/** For each node and service, the names of the parts that follow it in other namespaces. */
+const foreignParts = new WeakMap<HoldfastNode, Map<string, Set<string>>>()
 
 /**
  * Service discovery: follows the endpoints of a service. While the registry is unavailable, the last known list stays in
@@ -58,7 +70,7 @@ export function discovery(
   requireNode(node)
   requireSegment('name of the service', name)
   requireOptions(`options of the discovery of "${name}"`, options)
-  const { from, file } = options
+  const { from, file, namespace = node.namespace } = options
   if (file !== undefined) requireText(`file of the discovery of "${name}"`, file, 4_096)
   if (from !== undefined && typeof from?.follow !== 'function') {
     const shown = shownValue(from)
@@ -66,15 +78,49 @@ export function discovery(
       `from of the discovery of "${name}" is ${shown}; expected dns(…)`,
     )
   }
+  requireText(`namespace of the discovery of "${name}"`, namespace, 100)
   checkOptionNames(node, `the discovery of "${name}"`, options, names)
-  return node.part('discovery', name, options, () => discoveryPart(node, name, options))
+  if (namespace === node.namespace)
+    return node.part('discovery', name, { from, file }, () => discoveryPart(node, name, options))
+  if (from !== undefined) {
+    throw new InvalidArgumentError(
+      `the discovery of "${name}" has from and namespace; expected one, because only the registry has namespaces`,
+    )
+  }
+  const partName = `${namespace}/${name}`
+  const byService = foreignParts.get(node) ?? new Map<string, Set<string>>()
+  foreignParts.set(node, byService.set(name, new Set(byService.get(name)).add(partName)))
+  return node.part('discovery', partName, options, () => discoveryPart(node, name, options))
+}
+
+/**
+ * The program's own discovery of a name, which may have a file, ask DNS or follow another namespace.
+ * @throws {InvalidArgumentError} the name is followed in several other namespaces, and not in the node's.
+ */
+export function findDiscovery(node: HoldfastNode, name: string): Discovery | undefined {
+  const own = node.findPart('discovery', name)
+  if (own !== undefined) return own as Discovery
+  const [first, second] = [...(foreignParts.get(node)?.get(name) ?? [])].filter((partName) =>
+    node.findPart('discovery', partName),
+  )
+  if (second === undefined)
+    return node.findPart('discovery', first ?? name) as Discovery | undefined
+  throw new InvalidArgumentError(
+    `"${name}" may mean the discovery of ${first} or of ${second}; pass one of them as endpoints`,
+  )
+}
+
+async function openRegistry(node: HoldfastNode, namespace: string): Promise<Registry> {
+  if (namespace === node.namespace) return node.port('registry')
+  if (node.registryOf !== undefined) return node.registryOf(namespace)
+  throw new CapabilityMissingError('this node cannot read the registry of another namespace')
 }
 
 /** A registry that cannot be opened fails the watch, which reports that and tries again. */
-function lazyRegistry(node: HoldfastNode): Pick<Registry, 'watch'> {
+function lazyRegistry(node: HoldfastNode, namespace: string): Pick<Registry, 'watch'> {
   return {
     async *watch(prefix, signal) {
-      const registry = await untilAborted(node.port('registry'), signal)
+      const registry = await untilAborted(openRegistry(node, namespace), signal)
       yield* registry.watch(prefix, signal)
     },
   }
@@ -83,8 +129,10 @@ function lazyRegistry(node: HoldfastNode): Pick<Registry, 'watch'> {
 function discoveryPart(
   node: HoldfastNode,
   name: string,
-  { from, file }: DiscoveryOptions,
-): Endpoints & Part & Pick<FollowedEndpoints, 'recheck'> & { readonly service: string } {
+  { from, file, namespace = node.namespace }: DiscoveryOptions,
+): Discovery {
+  const foreignNamespace = namespace === node.namespace ? undefined : namespace
+  const engine = node.engineOf?.('registry') ?? 'the default SQLite file'
   const part = observedPart<readonly Endpoint[], StateSource<readonly Endpoint[]> & EndpointSource>(
     node,
     {
@@ -94,15 +142,25 @@ function discoveryPart(
         const { runtime, observer } = node
         const view =
           from?.follow(node, name) ??
-          serviceView(runtime, file ? lazyRegistry(node) : await node.port('registry'), {
-            service: name,
-            namespace: node.namespace,
-            file,
-            observer,
-          })
+          serviceView(
+            runtime,
+            file ? lazyRegistry(node, namespace) : await openRegistry(node, namespace),
+            {
+              service: name,
+              namespace,
+              shownAs: foreignNamespace && `${namespace}/${name}`,
+              file,
+              observer,
+            },
+          )
         return { ...view, state: view.endpoints }
       },
     },
   )
-  return Object.assign(part, { service: name, recheck: () => part.source?.recheck?.() })
+  return Object.assign(part, {
+    service: name,
+    foreignNamespace,
+    origin: from?.from ?? `the namespace "${namespace}" of the registry (${engine})`,
+    recheck: () => part.source?.recheck?.(),
+  })
 }

@@ -23,6 +23,8 @@ export interface ServiceViewOptions {
   readonly file?: string | undefined
   /** A file that another namespace has written is not used. */
   readonly namespace?: string
+  /** Its name in snapshots. Default `service`. */
+  readonly shownAs?: string | undefined
   readonly emptyProtection?: EmptyProtection
   readonly observer?: Observer
 }
@@ -148,7 +150,7 @@ export function serviceView(
     return Math.max(0, clock.monotonicMs() - Math.max(watch.syncedAtMs(), savedAtMs))
   }
 
-  const withdraw = observer.snapshot(`discovery/${service}`, () => ({
+  const withdraw = observer.snapshot(`discovery/${options.shownAs ?? service}`, () => ({
     state: state(),
     ageMs: ageMs(),
     endpoints: list.endpoints().slice(0, 100),

@@ -3,11 +3,10 @@
  * the health checks and the count of requests in flight.
  */
 import { CapabilityMissingError } from '../../errors.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpUpstream } from '../../runtime/http/exchange.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
-import { discovery, type Endpoints } from '../discovery/discovery.ts'
-import type { EndpointSource } from '../endpoint.ts'
+import { type Discovery, discovery, findDiscovery } from '../discovery/discovery.ts'
 import type { GatewayOptions } from './gateway-options.ts'
 import { healthChecks } from './health-checks.ts'
 import { type Route, tlsOf } from './route-options.ts'
@@ -23,16 +22,16 @@ export function discoveredPools(
   node: HoldfastNode,
   { health, slowStartMs }: GatewayOptions,
 ): Backends {
-  const { runtime, observer, port } = node
+  const { runtime, observer } = node
   const opened = new Map<string, OpenBackend>()
 
   async function open(route: Route, signal: AbortSignal): Promise<Backend> {
     const { to: service, balancer = powerOfTwo() } = route
     const upstream = await openUpstream(node, route)
     signal.addEventListener('abort', () => upstream?.close())
-    // The program's own discovery of that name may have a file, or ask DNS.
-    const discovered = (node.findPart('discovery', service) ??
-      discovery(node, service)) as Endpoints & Part & Pick<EndpointSource, 'recheck'>
+    const discovered = findDiscovery(node, service) ?? (discovery(node, service) as Discovery)
+    const { origin, foreignNamespace } = discovered
+    const port = foreignNamespace === undefined ? node.port : undefined
     await discovered.start?.()
     signal.throwIfAborted()
     const checks = healthChecks(runtime, route, health, upstream)
@@ -50,7 +49,12 @@ export function discoveredPools(
       }
     })
     await pool.ready()
-    return { pool, upstream, namespace: encodeURIComponent(node.namespace) }
+    return {
+      pool,
+      upstream,
+      origin,
+      namespace: encodeURIComponent(foreignNamespace ?? node.namespace),
+    }
   }
 
   return {

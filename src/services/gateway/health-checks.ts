@@ -17,27 +17,27 @@ export function healthChecks(
 ): ActiveChecks | undefined {
   const health = route.health ?? inherited
   if (!health) return undefined
-  const { everyMs, path, grpc } = health
+  const { everyMs, path, grpc, host } = health
   const timeoutMs = Math.min(Math.max(everyMs, 1_000), 10_000)
 
   /** @returns why the endpoint is unhealthy. */
   async function check(address: string, signal: AbortSignal): Promise<string | undefined> {
-    if (path === undefined) return checkGrpc(upstream, address, grpc === true ? '' : grpc, signal)
-    const host = address.replace(/^\[|\]?:\d+$/g, '').toLowerCase()
+    const target = { address, host }
+    if (path === undefined) return checkGrpc(upstream, target, grpc === true ? '' : grpc, signal)
     const request = {
       url: `http://${address}${path}`,
-      address: host,
-      headers: {},
+      address: address.replace(/^\[|\]?:\d+$/g, '').toLowerCase(),
+      headers: host === undefined ? {} : { host },
       timeoutMs,
       signal,
     }
     const status =
-      (await upstream?.probe(address, path, signal)) ??
+      (await upstream?.probe(address, path, signal, host)) ??
       (await network.request({ method: 'GET', ...request })).status
     if (status >= 200 && status < 300) return undefined
     if (status !== 415 || route.protocol !== 'http/2' || route.health) return `HTTP ${status}`
     // gRPC servers answer 415 to everything but gRPC. The route has not promised a health service.
-    const failure = await checkGrpc(upstream, address, '', signal)
+    const failure = await checkGrpc(upstream, target, '', signal)
     return failure === 'UNIMPLEMENTED' ? undefined : failure
   }
 
@@ -53,7 +53,7 @@ export function healthChecks(
 
 async function checkGrpc(
   upstream: HttpUpstream | undefined,
-  address: string,
+  { address, host }: { readonly address: string; readonly host: string | undefined },
   service: string,
   signal: AbortSignal,
 ): Promise<string | undefined> {
@@ -67,6 +67,7 @@ async function checkGrpc(
     '/grpc.health.v1.Health/Check',
     request,
     signal,
+    host,
   )
   if (response === undefined) throw new CapabilityMissingError('this runtime cannot call gRPC')
   const { headers, body } = response

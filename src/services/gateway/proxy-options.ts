@@ -17,6 +17,8 @@ export interface ReverseProxyOptions {
   readonly preference?: Preference | undefined
   readonly upstream?: HttpUpstream | undefined
   readonly namespace?: string | undefined
+  /** What is reported if the pool is empty. */
+  readonly noEndpoint: string
   /** The time until the response begins. It is divided into equal slices: see `sliceCount`. */
   readonly timeoutMs: number
   /** How many endpoints may get one request. Connections that fail do not count. */

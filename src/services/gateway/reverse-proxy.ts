@@ -116,7 +116,7 @@ class ProxiedRequest implements Deadline {
       ? pool.stickyEndpoint(this.#exchange.header('cookie'), this.#origin.address)
       : undefined
     const choice = stickyEndpoint ?? this.#pick()
-    if (choice === undefined) this.#fail(unavailable, 'no endpoint is available')
+    if (choice === undefined) this.#fail(unavailable, this.#shared.noEndpoint)
     else this.#send(choice, nowMs, isSticky && stickyEndpoint === undefined)
   }
 

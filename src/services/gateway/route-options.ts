@@ -77,7 +77,7 @@ const serviceRouteNames = optionNames<ServiceRoute>(
 )
 
 export const healthNames: OptionNames = optionNames<HealthCheck>(
-  { path: true, grpc: true, everyMs: true },
+  { path: true, grpc: true, everyMs: true, host: true },
   { interval: 'everyMs', service: 'grpc' },
 )
 const retryNames = optionNames<NonNullable<Route['retry']>>({ statuses: true })
@@ -88,10 +88,20 @@ export const tlsNames: OptionNames = optionNames<UpstreamTls>({
   servername: true,
 })
 
-/** An active health check of each endpoint, every `everyMs` (10 to 3_600_000). */
+/** An active health check of each endpoint, every `everyMs` (10 to 3_600_000). `host` is its `Host` header. */
 export type HealthCheck =
-  | { readonly path: string; readonly grpc?: undefined; readonly everyMs: number }
-  | { readonly grpc: true | string; readonly path?: undefined; readonly everyMs: number }
+  | {
+      readonly path: string
+      readonly grpc?: undefined
+      readonly everyMs: number
+      readonly host?: string
+    }
+  | {
+      readonly grpc: true | string
+      readonly path?: undefined
+      readonly everyMs: number
+      readonly host?: string
+    }
 
 /** A gateway route that proxies HTTP and WebSocket requests. */
 export interface Route {
@@ -253,6 +263,16 @@ export function requireHealthCheck(subject: string, health: HealthCheck, isHttp2
     throw invalidValueError(`health.grpc ${subject}`, grpc, 'true, or the name of a service')
   }
   requireInteger(`health.everyMs ${subject}`, everyMs, 10, 3_600_000)
+  if (health.host !== undefined) requireHost(`health.host ${subject}`, health.host)
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireHost(subject: string, host: unknown): void {
+  const isPlain = typeof host === 'string' && /^[\w.:[\]-]{1,261}$/.test(host)
+  if (isPlain && URL.canParse(`http://${host}`)) return
+  // A URL may have credentials.
+  const shown = typeof host === 'string' && /[@?]/.test(host) ? 'a URL' : shownValue(host)
+  throw new InvalidArgumentError(`${subject} is ${shown}; expected a host name, or host:port`)
 }
 
 /** No message shows a value, because it may be a key. */

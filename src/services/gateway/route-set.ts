@@ -9,6 +9,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { forbiddenOrigin, isForged } from '../access/cross-site.ts'
 import type { EndpointHandler, EndpointOptions } from '../api-endpoints/service-endpoints.ts'
 import type { ServiceRoute } from '../api-endpoints/service-route.ts'
+import { noEndpoint } from '../endpoint.ts'
 import { preference } from '../health/preference.ts'
 import { type CorsOptions, type CorsPolicy, corsPolicy } from '../http/cors.ts'
 import type { Failures } from './failures.ts'
@@ -22,7 +23,9 @@ import type { StickyPool } from './sticky-pool.ts'
 export interface Backend {
   readonly pool: StickyPool
   readonly upstream?: HttpUpstream | undefined
-  /** The namespace of the gateway's node, encoded as a header value. */
+  /** Where the endpoints are looked up. */
+  readonly origin?: string | undefined
+  /** The namespace of the endpoints, encoded as a header value. */
   readonly namespace?: string
 }
 
@@ -91,7 +94,7 @@ export async function openRouteSet(
   async function openProxyRoute(route: Route): Promise<Handler> {
     const { path, to, limiter, origins, retry } = route
     const { timeoutMs = defaultTimeoutMs, attemptsMax = 3, idempotent = false } = route
-    const { pool, upstream, namespace } = await backends.open(route)
+    const { pool, upstream, origin, namespace } = await backends.open(route)
     const cors = policyOf(corsOf(route))
     const forward = reverseProxy({
       runtime,
@@ -101,6 +104,7 @@ export async function openRouteSet(
       preference: preference(observer, to, route.prefer),
       upstream,
       namespace,
+      noEndpoint: noEndpoint(`"${to}"`, origin),
       fail,
       markFailed,
       timeoutMs,

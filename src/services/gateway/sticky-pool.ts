@@ -19,7 +19,7 @@ import { cookieValue } from '../http/cookies.ts'
 export interface StickyPool extends Pick<EndpointPool, 'update' | 'pick' | 'states' | 'close'> {
   /** The endpoint that this `Cookie` header names, if it is listed, healthy and runs this user's release. */
   stickyEndpoint(cookies: string | undefined, user: string): Choice | undefined
-  /** Resolves when it is known which release gets which users. */
+  /** Resolves when it is known which release gets which users, and which endpoints are healthy. */
   ready(): Promise<void>
   /** The value of `Set-Cookie`. */
   cookieFor(endpoint: Endpoint, isSecure: boolean): string
@@ -47,7 +47,9 @@ export function stickyPool(
       picker.update(endpoints)
       byDigest = undefined
     },
-    ready: async () => picker.reading,
+    async ready() {
+      while (picker.reading !== undefined) await picker.reading
+    },
     stickyEndpoint(cookies, user) {
       byDigest ??= new Map(picker.listed().map((endpoint) => [digestOf(endpoint.id), endpoint]))
       const endpoint = byDigest.get(cookieValue(cookies, name) ?? '')

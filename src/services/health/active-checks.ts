@@ -23,15 +23,13 @@ const threshold = 2
 const startupPauseMs = 250
 
 /**
- * Checks until the signal aborts. Never rejects.
- * @param isNew it is checked at once, and single results count until it has passed. Any other counts as healthy at first.
+ * Checks at once, and then until the signal aborts. Single results count until one has passed. Never rejects.
  * @param onChange gets the last failure, or `undefined` when the endpoint has become healthy.
  */
 export async function checkEndpoint(
   runtime: Pick<Runtime, 'clock' | 'random' | 'timers'>,
   { probe, everyMs, timeoutMs = Math.max(everyMs, 1_000) }: ActiveChecks,
   endpoint: Endpoint,
-  isNew: boolean,
   signal: AbortSignal,
   onChange: (failure: string | undefined) => void,
 ): Promise<void> {
@@ -39,8 +37,8 @@ export async function checkEndpoint(
   const timed = timeoutExecutor(runtime, { timeoutMs })
   let isHealthy = true
   let streak = 0
-  let isStarting = isNew
-  let pauseMs = isNew ? 0 : everyMs * random.fraction('health-check')
+  let isStarting = true
+  let pauseMs = 0
   for (;;) {
     const failure = await sleep(timers, pauseMs, { signal, background: true })
       .then(() => timed.execute((attempt) => probe(endpoint, attempt.signal), { signal }))

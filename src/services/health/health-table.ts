@@ -6,6 +6,7 @@
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import type { CallResult } from '../balancing/picker.ts'
 import type { Endpoint } from '../endpoint.ts'
 import { type ActiveChecks, checkEndpoint } from './active-checks.ts'
@@ -26,7 +27,7 @@ export interface HealthTableOptions {
   readonly service: string
   /** Default: none, so only the results of calls count. */
   readonly checks?: ActiveChecks | undefined
-  /** Whether the endpoints of the first list are new too, and so wait for their first check. Default `false`. */
+  /** Whether the endpoints of the first list have just started too, and not only this process. Default `false`. */
   readonly isCanary?: boolean | undefined
   /** Default 0: a new endpoint gets its whole share at once. */
   readonly slowStartMs?: number | undefined
@@ -46,6 +47,8 @@ export interface HealthTable {
   tracked(): ReadonlyMap<string, Readonly<EndpointHealth>>
   usableWeight(): number
   isPanicking(): boolean
+  /** Set while the first list is being checked, for at most half a second. */
+  checking(): Promise<void> | undefined
   /** Whether an endpoint is past its startup, even if it has failed since. */
   hasStarted(): boolean
   update(endpoints: readonly Endpoint[]): void
@@ -76,6 +79,7 @@ interface EndpointHealth extends Ejection, Latency {
 const ejectedShareMax = 0.5
 /** How many other endpoints the latency of a call is compared with. */
 const peersMax = 8
+const firstChecksMs = 500
 
 export function healthTable(options: HealthTableOptions): HealthTable {
   const { runtime, observer, service, checks, slowStartMs = 0, panicShare = 0.3 } = options
@@ -86,6 +90,10 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   const excluded = new Set<string>()
   /** New endpoints that have not passed a check yet. They count neither towards panic nor towards the limit of ejections. */
   const starting = new Set<string>()
+  /** Those of the first list, until their first result. They are new only to this process, so any result ends their start. */
+  const unchecked = new Set<string>()
+  let checking: Promise<void> | undefined
+  let onAllChecked = (): void => {}
   let usableWeight = 0
   let nextReturnMs = Number.POSITIVE_INFINITY
   let isPanicking = false
@@ -95,7 +103,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   function checkPanic(): void {
     const usable = tracked.size - excluded.size
     const listed = tracked.size - starting.size
-    if (isPanicking === usable < listed * panicShare) return
+    if (unchecked.size > 0 || isPanicking === usable < listed * panicShare) return
     isPanicking = !isPanicking
     const fields = { service, usable, listed }
     if (isPanicking) observer.event('panicBegan', fields)
@@ -191,12 +199,26 @@ export function healthTable(options: HealthTableOptions): HealthTable {
   function onChecked(health: EndpointHealth, error: string | undefined): void {
     const { id, instance } = health.endpoint
     const wasUnhealthy = health.isUnhealthy
-    if (error === undefined) starting.delete(id)
+    const isFirst = unchecked.delete(id)
+    if (error === undefined || isFirst) starting.delete(id)
     else if (!excluded.has(id)) makeRoom()
     health.isUnhealthy = error !== undefined
     health.checkFailure = error
     if (health.isUnhealthy) observer.event('healthCheckFailed', { service, instance, error })
     onHealthChange(health, !wasUnhealthy)
+    if (!isFirst) return
+    ramp.end(id)
+    checkPanic()
+    if (unchecked.size === 0) onAllChecked()
+  }
+
+  function awaitFirstChecks(): void {
+    const checked = new Promise<void>((resolve) => {
+      onAllChecked = resolve
+    })
+    checking = settledWithin(runtime.timers, firstChecksMs, checked).then(() => {
+      checking = undefined
+    })
   }
 
   function track(endpoint: Endpoint): EndpointHealth {
@@ -211,14 +233,12 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     if (checks === undefined || isClosed) return health
     health.checking = new AbortController()
     const { signal } = health.checking
-    const isNew = hasHadEndpoints || options.isCanary === true
-    if (isNew) {
-      starting.add(endpoint.id)
-      excluded.add(endpoint.id)
-      ramp.end(endpoint.id)
-    }
+    if (!hasHadEndpoints && !options.isCanary) unchecked.add(endpoint.id)
+    starting.add(endpoint.id)
+    excluded.add(endpoint.id)
+    ramp.end(endpoint.id)
     runtime.tasks.spawn(`health checks of ${endpoint.instance}`, () =>
-      checkEndpoint(runtime, checks, endpoint, isNew, signal, (error) => onChecked(health, error)),
+      checkEndpoint(runtime, checks, endpoint, signal, (error) => onChecked(health, error)),
     )
     return health
   }
@@ -239,9 +259,12 @@ export function healthTable(options: HealthTableOptions): HealthTable {
       ejected.delete(health)
       excluded.delete(id)
       starting.delete(id)
+      unchecked.delete(id)
       ramp.end(id)
     }
     tracked = next
+    if (unchecked.size === 0) onAllChecked()
+    else if (!hasHadEndpoints) awaitFirstChecks()
     hasHadEndpoints ||= next.size > 0
     checkPanic()
   }
@@ -252,6 +275,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     tracked: () => tracked,
     usableWeight: () => usableWeight,
     isPanicking: () => isPanicking,
+    checking: () => checking,
     hasStarted: () => tracked.size > starting.size,
     update,
     readmit,
@@ -274,6 +298,7 @@ export function healthTable(options: HealthTableOptions): HealthTable {
     },
     close() {
       isClosed = true
+      onAllChecked()
       for (const health of tracked.values()) health.checking?.abort()
     },
   }

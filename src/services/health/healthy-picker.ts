@@ -14,7 +14,7 @@ export interface HealthyPickerOptions extends HealthTableOptions {
 
 /** It picks an endpoint even if none is usable. A caller that prefers to fail fast can check `stateOf`. */
 export type HealthyPicker = Picker &
-  Pick<HealthTable, 'stateOf' | 'reasonOf' | 'hasStarted' | 'report' | 'close'>
+  Pick<HealthTable, 'stateOf' | 'reasonOf' | 'checking' | 'hasStarted' | 'report' | 'close'>
 
 export function healthyPicker(picker: Picker, options: HealthyPickerOptions): HealthyPicker {
   const { runtime, ejectSlow = false, trialMs = 0 } = options
@@ -86,6 +86,7 @@ export function healthyPicker(picker: Picker, options: HealthyPickerOptions): He
     name: picker.name,
     stateOf: table.stateOf,
     reasonOf: table.reasonOf,
+    checking: table.checking,
     hasStarted: table.hasStarted,
     report: table.report,
     close: table.close,

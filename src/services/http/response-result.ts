@@ -1,6 +1,12 @@
 /**
  * What the status of a response says about the endpoint that sent it, and about that endpoint's release.
  */
+import {
+  type AnyResponse,
+  grpcStatusOf,
+  verdictOfGrpcStatus,
+  verdictOfHttpStatus,
+} from '../../resilience/responses.ts'
 import { type CallResult, causes } from '../balancing/picker.ts'
 
 /** The arguments of `Choice.finish`. */
@@ -51,33 +57,25 @@ export function failedBy(cause: string): ResponseResult {
 export function resultOfHttpStatus(status: number): ResponseResult {
   if (status < 300) return answered
   if (status < 400) return refused
-  if (status === 429) return overloaded
-  if (status === 501) return unimplemented
-  if (status === 503) return { ...failedBy('HTTP 503'), isUnavailable: true }
-  // 421: the address now belongs to another service.
-  return status >= 500 || status === 421 ? failedBy(`HTTP ${status}`) : rejected
+  const verdict = verdictOfHttpStatus(status)
+  if (verdict === 'failed') return { ...failedBy(`HTTP ${status}`), isUnavailable: status === 503 }
+  if (verdict === 'overloaded') return overloaded
+  return status === 501 ? unimplemented : rejected
 }
 
-/** Connect's codes have the same numbers. A number that gRPC does not define means `UNKNOWN`. */
 export function resultOfGrpcStatus(status: number): ResponseResult {
+  if (status === 0) return answered
   const name = grpcStatusNames[status] ?? 'UNKNOWN'
-  switch (name) {
-    case 'UNKNOWN':
-    case 'DEADLINE_EXCEEDED':
-    case 'INTERNAL':
-    case 'DATA_LOSS':
-      return failedBy(`gRPC ${name}`)
-    case 'UNAVAILABLE':
-      return { ...failedBy(`gRPC ${name}`), isUnavailable: true }
-    case 'UNIMPLEMENTED':
-      return unimplemented
-    case 'OK':
-      return answered
-    case 'RESOURCE_EXHAUSTED':
-      return overloaded
-    default:
-      return rejected
-  }
+  const verdict = verdictOfGrpcStatus(status)
+  if (verdict === 'failed')
+    return { ...failedBy(`gRPC ${name}`), isUnavailable: name === 'UNAVAILABLE' }
+  if (verdict === 'overloaded') return overloaded
+  return name === 'UNIMPLEMENTED' ? unimplemented : rejected
+}
+
+export function resultOfResponse(response: AnyResponse): ResponseResult {
+  const code = grpcStatusOf(response)
+  return code === undefined ? resultOfHttpStatus(response.status) : resultOfGrpcStatus(code)
 }
 
 /** Whether a response may be endless, so that its caller ends it by leaving. */

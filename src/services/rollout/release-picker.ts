@@ -12,8 +12,8 @@ import { canaryStartup } from './canary-startup.ts'
 import { type CallerNode, followSplit } from './split-follower.ts'
 import type { Split } from './traffic-split.ts'
 
-export interface ReleasePicker extends Omit<HealthyPicker, 'hasStarted' | 'report'> {
-  /** Set during the first read of the split, for at most half a second. Meanwhile `pick` returns nothing. */
+export interface ReleasePicker extends Omit<HealthyPicker, 'checking' | 'hasStarted' | 'report'> {
+  /** Set during the first read of the split and the first health checks, each for at most half a second. Meanwhile `pick` returns nothing. */
   readonly reading: Promise<void> | undefined
   listed(): readonly Endpoint[]
   /** For sticky sessions: this very endpoint, if it is usable and runs the release of this user. */
@@ -115,14 +115,14 @@ export function releasePicker(
   return {
     name: sides.present.name,
     get reading() {
-      return reading
+      return reading ?? sides.present.checking()
     },
     update(endpoints) {
       listed = endpoints
       splitEndpoints()
     },
     pick(tried, key, lacking, prefers) {
-      if (reading !== undefined) return undefined
+      if (reading !== undefined || sides.present.checking() !== undefined) return undefined
       if (split.canary === undefined) return sides.present.pick(tried, key, undefined, prefers)
       // A call that the canary has failed is tried again by the present release.
       const isRescued = [...(tried ?? [])].some((id) => sides.next.stateOf(id) !== undefined)

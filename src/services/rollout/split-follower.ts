@@ -11,8 +11,9 @@ import { emptySamples, type Sample, type Samples, storeSamples } from './call-sa
 import { readSplit, type Split, splitSpace } from './traffic-split.ts'
 
 /** Without ports there is no split to follow. */
-export type CallerNode = Pick<HoldfastNode, 'runtime' | 'observer'> &
-  Partial<Pick<HoldfastNode, 'port'>>
+export type CallerNode = Pick<HoldfastNode, 'runtime' | 'observer'> & {
+  readonly port?: HoldfastNode['port'] | undefined
+}
 
 /** Change notifications can be lost, so the record is read at least so often. */
 const readMs = 1_000

@@ -130,6 +130,7 @@ export function lazyEndpoints(
   }
   const { runtime, observer } = node
   const endpoints = (configured as Endpoints | undefined) ?? discovery(node, name)
+  const { origin, foreignNamespace } = endpoints as Partial<EndpointSource>
   const changes = subscribers()
   let following = false
 
@@ -148,6 +149,8 @@ export function lazyEndpoints(
     // `current()` would start the watch, and a client that is only defined must open nothing.
     endpoints: () => (following ? endpoints.current() : []),
     subscribe: changes.add,
+    origin,
+    foreignNamespace,
     recheck: () => (endpoints as Partial<EndpointSource>).recheck?.(),
     isFollowed: () => following,
     async follow() {

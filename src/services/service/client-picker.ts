@@ -16,7 +16,8 @@ import type { PoolOptions } from './client-endpoints.ts'
 export interface HealthOptions extends PoolOptions {
   /**
    * Active health checks: calls `procedure` on every endpoint, without an input, every `everyMs` (10 to 3_600_000). An
-   * endpoint that throws, returns `false` or times out twice in a row gets no calls until it has passed twice.
+   * endpoint that throws, returns `false` or times out twice in a row gets no calls until it has passed twice, and a new one
+   * until it has passed once.
    * @defaultValue none
    */
   readonly health?: { readonly procedure: string; readonly everyMs: number }
@@ -51,7 +52,7 @@ export function clientPicker(
   const health = {
     runtime,
     observer,
-    port,
+    port: options.source.foreignNamespace === undefined ? port : undefined,
     service: registeredName(service),
     checks,
     subset: options.subset,

@@ -11,12 +11,14 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
 import { DeadlineExceededError, UnavailableError } from '../../errors.ts'
 import type { Observer, Span } from '../../observability/observer.ts'
+import type { Repeats } from '../../resilience/executor.ts'
 import type { RetryBudget } from '../../resilience/retry-budget.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { Sending } from '../../runtime/http/client.ts'
 import { isTimeout, onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { Choice, EndpointFilter } from '../balancing/picker.ts'
+import { noEndpoint } from '../endpoint.ts'
 import type { EndpointPool } from '../health/endpoint-pool.ts'
 import type { Preference } from '../health/preference.ts'
 import type { ResponseResult } from '../http/response-result.ts'
@@ -26,6 +28,8 @@ export interface CallContext {
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random' | 'network'>
   readonly observer: Observer
   readonly service: string
+  /** Where the endpoints are looked up. */
+  readonly origin: string | undefined
   readonly pool: EndpointPool
   readonly preference: Preference | undefined
   readonly budget: RetryBudget
@@ -46,7 +50,7 @@ export interface CallPlan<Result> {
   readonly prefers: EndpointFilter | undefined
   readonly signal: AbortSignal | undefined
   /** Whether it may be delivered again: once the earlier attempt has ended, or even while that one is running. */
-  readonly repeats: 'never' | 'in-turn' | 'concurrently'
+  readonly repeats: Repeats
   /** It must not throw, nor call `ended` before it has returned. */
   begin(choice: Choice, attempt: number, ended: (end: AttemptEnd<Result>) => void): Sending
   abortError(isSent: boolean): unknown
@@ -329,7 +333,7 @@ class BalancedCall<Result> {
   #settle(): void {
     const { service } = this.#context
     if (this.#last === undefined)
-      return void this.#fail(new UnavailableError(`no endpoint of "${service}" is available`))
+      return void this.#fail(new UnavailableError(noEndpoint(`"${service}"`, this.#context.origin)))
     const { attempt, end } = this.#last
     const { address } = attempt.choice.endpoint
     const hasOthers = this.#sentCount() > 1

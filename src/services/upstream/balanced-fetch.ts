@@ -5,6 +5,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import type { Repeats } from '../../resilience/executor.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import type { BodyListener, HttpClient } from '../../runtime/http/client.ts'
 import type { Choice } from '../balancing/picker.ts'
@@ -13,16 +14,21 @@ import {
   isStreamType,
   type ResponseResult,
   resultOfAbandonedBody,
-  resultOfGrpcStatus,
-  resultOfHttpStatus,
+  resultOfResponse,
 } from '../http/response-result.ts'
 import { isRpc, RpcResponse } from '../http/rpc-response.ts'
 import { balancedCall, type CallContext, type CallPlan, type CallScope } from './balanced-call.ts'
 import { type FetchRequest, isStream } from './fetch-request.ts'
-import type { UpstreamCallOptions } from './upstream-options.ts'
 
 const redirectStatuses: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 const redirectsMax = 20
+
+interface FetchOptions {
+  readonly key: string | undefined
+  readonly idempotent: boolean | undefined
+  /** Ends the wait for the response. That of the request also ends the body. */
+  readonly signal: AbortSignal | undefined
+}
 
 type IsStalled = (silentMs: number, isTimeout: boolean) => boolean
 
@@ -31,7 +37,7 @@ export async function balancedFetch(
   scope: CallScope,
   http: HttpClient,
   first: FetchRequest,
-  options: UpstreamCallOptions,
+  options: FetchOptions,
 ): Promise<Response> {
   const trace = traceHeaders(scope.span)
   let request = trace === undefined ? first : { ...first, headers: { ...first.headers, ...trace } }
@@ -87,10 +93,10 @@ function redirected(
   return { ...next, method: 'GET', body: undefined, headers: Object.fromEntries(kept) }
 }
 
-function repeatsOf(
+export function repeatsOf(
   { method, body }: FetchRequest,
   idempotent: boolean | undefined,
-): CallPlan<Response>['repeats'] {
+): Repeats {
   if (isStream(body) || idempotent === false) return 'never'
   if (idempotent || method === 'GET' || method === 'HEAD' || method === 'OPTIONS')
     return 'concurrently'
@@ -104,10 +110,10 @@ function planOf(
   { deadlineMs }: CallScope,
   http: HttpClient,
   request: FetchRequest,
-  { key, idempotent }: UpstreamCallOptions,
+  { key, idempotent, signal }: FetchOptions,
   answered: Choice[],
 ): CallPlan<Response> {
-  const { method, target: path, headers, signal, namedAddress } = request
+  const { method, target: path, headers, namedAddress } = request
   return {
     key,
     signal,
@@ -122,7 +128,7 @@ function planOf(
       const isStalled = stallRule(clock, beganMs, (deadlineMs - beganMs) / attemptsMax)
       const sending = http.send(address, request, {
         responded(value) {
-          const meaning = resultOfHead(value)
+          const meaning = resultOfResponse(value)
           if (meaning.result === 'failed') {
             return void ended({ ...meaning, kind: 'answered', value })
           }
@@ -163,12 +169,6 @@ function stallRule(clock: Clock, beganMs: number, shareMs: number): IsStalled {
   // The caller's own timeout may be shorter than the share of an attempt.
   return (silentMs, isTimeout) =>
     silentMs >= shareMs || (isTimeout && silentMs >= (clock.monotonicMs() - beganMs) / 2)
-}
-
-/** A gRPC-Web response without a message may have its status in the headers. */
-function resultOfHead({ status, headers }: Response): ResponseResult {
-  const code = status === 200 ? headers.get('grpc-status') : null
-  return code === null ? resultOfHttpStatus(status) : resultOfGrpcStatus(Number(code))
 }
 
 /**

@@ -7,11 +7,13 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { escapedError, innerOutcomeOf, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, isRefusal } from '../../errors.ts'
 import { traceHeaders } from '../../observability/tracing/propagation.ts'
+import { isResponse } from '../../resilience/responses.ts'
 import { headerReader } from '../health/preference.ts'
 import {
   type ResponseResult,
   resultOfGrpcStatus,
   resultOfHttpStatus,
+  resultOfResponse,
 } from '../http/response-result.ts'
 import { aborted } from '../rpc/client/channel.ts'
 import { carryDeadline } from '../rpc/signal-deadline.ts'
@@ -52,8 +54,9 @@ export function balancedRun<Result>(
   scope: CallScope,
   work: (attempt: UpstreamAttempt) => Result | PromiseLike<Result>,
   options: UpstreamRunOptions,
+  signal: AbortSignal | undefined,
 ): Promise<Result> {
-  const { key, signal, idempotent } = options
+  const { key, idempotent } = options
   const headers = { ...options.headers, ...traceHeaders(scope.span) }
   const remainingMs = (): number =>
     Math.max(0, Math.ceil(scope.deadlineMs - context.runtime.clock.monotonicMs()))
@@ -106,12 +109,13 @@ export function balancedRun<Result>(
   })
 }
 
-/** A response of `fetch` or axios is judged by its status. Unlike data with such fields, its headers have methods. */
 function endOfValue<Result>(value: Result): AttemptEnd<Result> {
-  const { status, headers } = (value ?? {}) as Partial<Response>
-  if (typeof status !== 'number' || typeof headers?.get !== 'function')
-    return { ...answered, value }
-  return { ...answered, ...resultOfHttpStatus(status), value }
+  return { ...answered, ...(isResponse(value) && resultOfResponse(value)), value }
+}
+
+/** Whether the error is an answer of the application, such as 404. */
+export function isAnswer(error: unknown): boolean {
+  return meaningOf(error, '').result === 'succeeded'
 }
 
 /**

@@ -1,11 +1,12 @@
 /**
- * Reads the arguments of `fetch`. Of a URL only the path and the query are used, so no input can name the host.
+ * Reads the arguments of `fetch`. Of a URL only the path and the query are used, so no input can choose the server.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownValue } from '../../ports/arguments.ts'
 import type { OutgoingRequest } from '../../runtime/http/client.ts'
 import type { RandomSource } from '../../runtime/random.ts'
+import { requireHost } from '../gateway/route-options.ts'
 
 export interface FetchRequest extends OutgoingRequest {
   /** The host in the caller's URL. It only identifies redirects that stay in the service. */
@@ -20,8 +21,7 @@ export interface FetchRequest extends OutgoingRequest {
 type Body = OutgoingRequest['body']
 
 const placeholder = 'http://upstream.invalid'
-const connectionHeaders =
-  /^(?:host|connection|keep-alive|transfer-encoding|upgrade|expect|trailer)$/
+const connectionHeaders = /^(?:connection|keep-alive|transfer-encoding|upgrade|expect|trailer)$/
 const defaultHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' }
 const readAheadBytesMax = 8 * 2 ** 20
 const encoder = new TextEncoder()
@@ -34,7 +34,12 @@ export const isStream = (body: unknown): body is AsyncIterable<Uint8Array | stri
 
 /** @throws {InvalidArgumentError} */
 export function fetchRequest(
-  context: { readonly service: string; readonly isSecure: boolean; readonly random: RandomSource },
+  context: {
+    readonly service: string
+    readonly isSecure: boolean
+    readonly host: string | undefined
+    readonly random: RandomSource
+  },
   input: unknown,
   init: RequestInit,
 ): FetchRequest {
@@ -49,7 +54,10 @@ export function fetchRequest(
     requireOneOf('redirect', redirect, ['follow', 'manual', 'error'])
     if (init.integrity || request?.integrity)
       throw new TypeError('integrity is not checked; hash the body instead')
-    const headers = headersOf(init.headers ?? request?.headers)
+    const { host: given, ...headers } = headersOf(init.headers ?? request?.headers)
+    // A `Request` that a server has received names that server.
+    const host = init.headers === undefined ? undefined : given
+    if (host !== undefined) requireHost('the header "host"', host)
     const inherited = (init.body ?? null) === null && request?.body ? request : undefined
     if (inherited?.bodyUsed) throw new TypeError('the body has already been read')
     const finite = inherited && finiteBodyOf(inherited)
@@ -60,6 +68,7 @@ export function fetchRequest(
     return {
       method,
       target: url.pathname + url.search,
+      host: host ?? context.host,
       headers: withFraming(headers, method, body),
       body,
       signal: (init.signal === undefined ? request?.signal : init.signal) ?? undefined,

@@ -6,12 +6,11 @@ import { retryBudget } from '../../resilience/retry-budget.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
 import type { Subset } from '../discovery/subset.ts'
 import { healthChecks } from '../gateway/health-checks.ts'
-import { tlsOf } from '../gateway/route-options.ts'
 import { endpointPool } from '../health/endpoint-pool.ts'
 import { preference } from '../health/preference.ts'
 import { isKeyed } from '../service/client-endpoints.ts'
 import type { CallContext } from './balanced-call.ts'
-import type { UpstreamOptions } from './upstream-options.ts'
+import { type UpstreamOptions, upstreamTls } from './upstream-options.ts'
 
 export async function openContext(
   { runtime, observer, port }: HoldfastNode,
@@ -20,24 +19,31 @@ export async function openContext(
   source: Subset,
   stopped: AbortSignal,
 ): Promise<CallContext> {
-  const { balancer = powerOfTwo(), attemptsMax = 3, health, slowStartMs, panicShare } = options
+  const {
+    balancer = powerOfTwo(),
+    attemptsMax = 3,
+    health,
+    host,
+    slowStartMs,
+    panicShare,
+  } = options
   const probes =
     health &&
     (await runtime.network.httpUpstream?.({
       isHttp2: health.grpc !== undefined,
-      tls: tlsOf(options),
+      tls: upstreamTls(options),
     }))
   stopped.throwIfAborted()
   const pool = endpointPool(balancer, {
     runtime,
     observer,
-    port,
+    port: source.foreignNamespace === undefined ? port : undefined,
     service,
     registeredAs: (options.endpoints as { readonly service?: string } | undefined)?.service,
     subset: source,
     slowStartMs,
     panicShare,
-    checks: healthChecks(runtime, {}, health, probes),
+    checks: healthChecks(runtime, {}, health && { ...(host && { host }), ...health }, probes),
     ejectSlow: options.ejectSlow ?? !isKeyed(balancer),
     trialMs: options.timeoutMs,
   })
@@ -53,11 +59,13 @@ export async function openContext(
     pool.close()
     probes?.close()
   })
+  while (pool.reading !== undefined) await pool.reading
   return {
     runtime,
     observer,
     service,
     pool,
+    origin: source.origin,
     attemptsMax,
     stopped,
     preference: preference(observer, service, options.prefer),

@@ -4,6 +4,7 @@
 
 import {
   requireBoolean,
+  requireFunction,
   requireInteger,
   requireOptions,
   requireText,
@@ -17,6 +18,7 @@ import {
   type OptionNames,
   optionNames,
 } from '../../ports/options/option-names.ts'
+import type { Policy } from '../../resilience/policy.ts'
 import type { UpstreamTls } from '../../runtime/http/exchange.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import type { Endpoints } from '../discovery/discovery.ts'
@@ -25,6 +27,7 @@ import {
   type HealthCheck,
   healthNames,
   requireHealthCheck,
+  requireHost,
   requireUpstreamTls,
   tlsNames,
   tlsOf,
@@ -48,11 +51,19 @@ const names = optionNames<UpstreamOptions>(
     ejectSlow: true,
     slowStartMs: true,
     panicShare: true,
+    policy: true,
+    host: true,
     tls: true,
     idleMs: true,
     expectContinue: true,
   },
-  { retries: 'attemptsMax', address: 'endpoints', url: 'endpoints', https: 'tls' },
+  {
+    retries: 'attemptsMax',
+    address: 'endpoints',
+    url: 'endpoints',
+    https: 'tls',
+    circuitBreaker: 'policy',
+  },
 )
 
 export const runNames: OptionNames = optionNames<UpstreamRunOptions>(
@@ -88,7 +99,7 @@ export interface UpstreamOptions extends PoolOptions {
   readonly balancer?: Balancer
   /**
    * Active health checks: a GET of `path`, or gRPC's health service. An endpoint that fails two in a row gets no calls until
-   * it has passed two, and a new one until it has passed one.
+   * it has passed two, and a new one until it has passed one. At the start, all are new.
    * @defaultValue none
    */
   readonly health?: HealthCheck
@@ -97,6 +108,18 @@ export interface UpstreamOptions extends PoolOptions {
    * @defaultValue true, except with a hashing balancer, whose endpoints get different work
    */
   readonly ejectSlow?: boolean
+  /**
+   * A `policy(…)` around each call with all its attempts, such as a circuit breaker or a bulkhead. Its rules never repeat a call
+   * that is not idempotent.
+   * @defaultValue none
+   */
+  readonly policy?: Policy
+  /**
+   * The `Host` header of `fetch` and health checks, such as `users.internal`, and the default of `tls.servername`. A `host` in the
+   * `headers` of a call replaces the header.
+   * @defaultValue `tls.servername`, or else the endpoint's address
+   */
+  readonly host?: string
   /**
    * HTTPS for `fetch` and health checks. Certificates are always verified. `true` trusts the authorities that Node trusts.
    * @defaultValue false, unless the endpoints begin with `https://`
@@ -165,12 +188,20 @@ export function resolveUpstream(
   requireBoolean(`ejectSlow of ${subject}`, ejectSlow)
   requireBoolean(`expectContinue of ${subject}`, expectContinue)
   if (typeof tls !== 'boolean') requireUpstreamTls(subject, tls)
+  if (options.host !== undefined) requireHost(`host of ${subject}`, options.host)
+  if (options.policy !== undefined) requireFunction(`policy.run of ${subject}`, options.policy?.run)
   if (health !== undefined) requireHealthCheck(`of ${subject}`, health, true)
   checkOptionNames(node, subject, options, names)
   checkOptionNames(node, `health of ${subject}`, health, healthNames)
   checkOptionNames(node, `tls of ${subject}`, tlsOf(options), tlsNames)
   reportDeferredOptions(node, options.balancer)
   return options
+}
+
+export function upstreamTls(options: UpstreamOptions): UpstreamTls | undefined {
+  const tls = tlsOf(options)
+  if (tls === undefined || options.host === undefined) return tls
+  return { ...tls, servername: tls.servername ?? options.host.replace(/^\[|\]?(?::\d+)?$/g, '') }
 }
 
 /** @throws {InvalidArgumentError} */

@@ -13,17 +13,17 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import type { Endpoints } from '../discovery/discovery.ts'
+import { findDiscovery } from '../discovery/discovery.ts'
 import { openWithin } from '../discovery/opening-limit.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
-import { tlsOf } from '../gateway/route-options.ts'
 import { resultOfHttpStatus } from '../http/response-result.ts'
 import { requireHeaders } from '../rpc/request.ts'
 import { remainingMsOf } from '../rpc/signal-deadline.ts'
 import { lazyEndpoints, subsetSize, withSubset } from '../service/client-endpoints.ts'
 import type { CallContext, CallScope } from './balanced-call.ts'
-import { balancedFetch } from './balanced-fetch.ts'
-import { balancedRun } from './balanced-run.ts'
+import { balancedFetch, repeatsOf } from './balanced-fetch.ts'
+import { balancedRun, isAnswer } from './balanced-run.ts'
+import { withPolicy } from './call-policy.ts'
 import { fetchRequest, withBufferedBody } from './fetch-request.ts'
 import { openContext } from './upstream-context.ts'
 import {
@@ -34,6 +34,7 @@ import {
   type UpstreamCallOptions,
   type UpstreamOptions,
   type UpstreamRunOptions,
+  upstreamTls,
 } from './upstream-options.ts'
 
 export interface Upstream extends Running {
@@ -97,9 +98,9 @@ function upstreamPart(
 ): Upstream & Part {
   const { observer } = node
   const { clock, timers, network, random } = node.runtime
-  const { idleMs = 300_000, expectContinue = false, attemptsMax = 3 } = options
+  const { idleMs = 300_000, expectContinue = false, attemptsMax = 3, host, policy } = options
   const continueMs = Math.min(250, options.timeoutMs / attemptsMax / 2)
-  const tls = tlsOf(options)
+  const tls = upstreamTls(options)
   const subject = `the upstream "${service}"`
   const calls = trackCalls(node, subject)
   const lifecycle = createLifecycle(subject, {
@@ -109,8 +110,7 @@ function upstreamPart(
     },
     close: async (reason) => (await http.settled())?.close(reason),
   })
-  const endpoints =
-    options.endpoints ?? (node.findPart('discovery', service) as Endpoints | undefined)
+  const endpoints = options.endpoints ?? findDiscovery(node, service)
   const source = lazyEndpoints(node, service, endpoints, lifecycle.signal)
   const subset = withSubset(node, source, subsetSize(node, 'upstream', service, options))
   const shared = openOnce(() => openContext(node, service, options, subset, lifecycle.signal))
@@ -176,7 +176,11 @@ function upstreamPart(
         const init = given ?? {}
         requireOptions('options of fetch()', init.signal === null ? {} : init)
         requireCall(init)
-        const request = fetchRequest({ service, isSecure: tls !== undefined, random }, input, init)
+        const request = fetchRequest(
+          { service, isSecure: tls !== undefined, host, random },
+          input,
+          init,
+        )
         const { method, target, signal } = request
         return call({
           span: `${method} ${service}`,
@@ -189,13 +193,14 @@ function upstreamPart(
           signal,
           async send(context, scope) {
             const whole = request.hasFiniteStream ? await withBufferedBody(request) : request
-            const response = await balancedFetch(
-              context,
-              scope,
-              http.current ?? (await http()),
-              whole,
-              init,
-            )
+            const client = http.current ?? (await http())
+            const { key, idempotent } = init
+            const response = await withPolicy(policy, context, scope, {
+              signal,
+              repeats: repeatsOf(whole, idempotent),
+              send: (signal) =>
+                balancedFetch(context, scope, client, whole, { key, idempotent, signal }),
+            })
             scope.span.set('http.response.status_code', response.status)
             if (response.status >= 500) scope.span.set('error.type', String(response.status))
             return response
@@ -218,7 +223,13 @@ function upstreamPart(
           attributes: { 'peer.service': service },
           timeoutMs,
           signal,
-          send: (context, scope) => balancedRun(context, scope, work, runOptions),
+          send: (context, scope) =>
+            withPolicy(policy, context, scope, {
+              signal,
+              repeats: runOptions.idempotent ? 'concurrently' : 'never',
+              send: (signal) => balancedRun(context, scope, work, runOptions, signal),
+              isAnswer,
+            }),
         })
       }),
   }

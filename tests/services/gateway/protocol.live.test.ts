@@ -179,7 +179,7 @@ it('DS-2: each failure is one event with its route, endpoint and cause, and is c
     },
     { ...where, endpoint: address, next: 'the response was cut off' },
     { ...where, endpoint: dead, errorCode: 'ECONNREFUSED', next: 'the client got 503' },
-    { ...where, endpoint: undefined, error: 'no endpoint is available' },
+    { ...where, endpoint: undefined, error: 'no endpoint of "web" is available in a list' },
   ])
   await until(() => inFlight() === 0)
   expect(snapshot()).toMatchObject({

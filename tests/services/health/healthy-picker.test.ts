@@ -69,6 +69,7 @@ describe('endpoint health', () => {
       let ready = 'a'
       const checks = { probe: async ({ id }: Endpoint) => ready.includes(id), everyMs: 60_000 }
       const { picker, picks, pass, events } = fixture(runtime, 'a', { checks })
+      await pass(1)
       picker.update([...'abcde'].map(endpointAt))
       expect([picks(4), picker.stateOf('b')]).toEqual(['aaaa', 'warming'])
       await pass(1_000)
@@ -80,6 +81,28 @@ describe('endpoint health', () => {
       picker.update([endpointAt('z')])
       expect(picks(2)).toBe('zz')
       picker.close()
+    }))
+
+  it('HC-1: the first list is checked at once, and calls wait for that, but not for a check that hangs', () =>
+    inVirtualTime(async (_world, runtime) => {
+      const probe = ({ id }: Endpoint) =>
+        id === 'd' ? new Promise(() => {}) : sleep(runtime.timers, 50).then(() => id !== 'a')
+      const events: string[] = []
+      const observer = { event: (name: string) => void events.push(name), count() {} }
+      const checks = { probe, everyMs: 60_000 }
+      const pool = endpointPool(roundRobin(), {
+        runtime,
+        observer,
+        service: 's',
+        checks,
+        slowStartMs: 9_000,
+      })
+      pool.update([...'abcd'].map(endpointAt))
+      expect(pool.pick()).toBeUndefined()
+      await pool.reading
+      expect([1, 2, 3, 4].map(() => pool.pick()?.endpoint.id).sort()).toEqual([...'bbcc'])
+      expect([pool.stateOf('b'), events]).toEqual(['healthy', ['healthCheckFailed']])
+      pool.close()
     }))
 
   it('HC-1: an endpoint that registers after all others have left is new too', () =>
@@ -123,7 +146,7 @@ describe('endpoint health', () => {
   it('HC-1: single failures change nothing, pauses differ, and checks end with the listing', () =>
     inVirtualTime(async (_world, runtime) => {
       const times: number[] = []
-      const probe = async () => times.push(runtime.clock.monotonicMs()) % 2 === 0
+      const probe = async () => times.push(runtime.clock.monotonicMs()) % 2 === 1
       const { picker, pass, events } = fixture(runtime, 'a', { checks: { probe, everyMs: 1_000 } })
       await pass(30_000)
       const pauses = times.slice(1).map((ms, index) => ms - (times[index] ?? 0))
@@ -189,8 +212,6 @@ describe('endpoint health', () => {
       for (const server of servers) await server.start()
       const health = { procedure: 'ready', everyMs: 100 }
       const calls = client(node, stock, { timeoutMs: 1_000, balancer: roundRobin(), health })
-      await calls.name()
-      await sleep(node.runtime.timers, 1_000)
       expect([await calls.name(), await calls.name()]).toEqual(['well', 'well'])
       expect(() =>
         client(node, stock, { timeoutMs: 1, health: { ...health, procedure: 'redy' } }),

@@ -10,7 +10,8 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
 import { expect, it, onTestFinished } from 'vitest'
-import { client, procedure, service } from '../../../src/services/index.ts'
+import { circuitBreaker, policy, retry } from '../../../src/resilience/index.ts'
+import { client, procedure, service, upstream } from '../../../src/services/index.ts'
 import { certificateAuthority } from '../../../src/testing/engines/index.ts'
 import { remoteBranch } from '../../../src/transactions/index.ts'
 import { backend, echo, front, holding, until } from '../gateway/fixture.ts'
@@ -94,7 +95,7 @@ it('calls no other host, whatever the path, URL or redirect', async () => {
   })
   const { users } = upstreamTo([address])
   for (const start of ['//', '/\\', '\\\\', '@', 'http://', ' http:', '/.//', '/\t/']) {
-    const response = await users.fetch(`${start}${other}/x`, { headers: { host: other } })
+    const response = await users.fetch(`${start}${other}/x`)
     expect((await response.json()).headers.host).toBe(address)
   }
   const moved = (status: number, location: string, more = {}) =>
@@ -110,6 +111,68 @@ it('calls no other host, whatever the path, URL or redirect', async () => {
   await expect(moved(302, '/moved')).rejects.toMatchObject({ outcome: 'unknown' })
   await expect(users.fetch(`https://${other}/`)).rejects.toMatchObject({ outcome: 'invalid' })
   expect(strays).toBe(0)
+})
+
+it('names the host in requests, health checks and TLS, and still calls only its endpoints', async () => {
+  const issued = certificateAuthority().issue(['users.internal'])
+  const seen = new Set<string>()
+  const address = await backend(
+    createHttpsServer(issued, ({ socket, headers, url }, response) => {
+      seen.add(`${url} ${socket.servername} ${headers.host}`)
+      response.end()
+    }),
+  )
+  const health = { path: '/health', everyMs: 600_000 }
+  const { users } = upstreamTo([address], {
+    host: 'users.internal:8443',
+    tls: { ca: issued.ca },
+    health,
+  })
+  await users.fetch('/option')
+  await users.fetch('/header', { headers: { Host: 'tenant.internal' } })
+  await users.fetch(new Request('https://front/received', { headers: { host: 'front' } }))
+  await until(() => seen.size === 4)
+  expect([...seen].sort()).toEqual([
+    '/header users.internal tenant.internal',
+    '/health users.internal users.internal:8443',
+    '/option users.internal users.internal:8443',
+    '/received users.internal users.internal:8443',
+  ])
+  await expect(users.fetch('/', { headers: { host: 'a/b' } })).rejects.toThrow(
+    'expected a host name',
+  )
+  expect(() => upstreamTo([address], { host: 'http://users' })).toThrow('expected a host name')
+})
+
+it('the health checks of a gateway name their host', async () => {
+  const hosts: unknown[] = []
+  const address = await backend(({ headers }, response) =>
+    response.end(String(hosts.push(headers.host))),
+  )
+  await front([address], { health: { path: '/', everyMs: 600_000, host: 'web.internal' } })
+  await until(() => hosts.length > 0)
+  expect(hosts).toEqual(['web.internal'])
+})
+
+it('its policy opens for failed responses, and repeats no POST', async () => {
+  let arrived = 0
+  const address = await backend((_, response) => response.writeHead(503).end(String(++arrived)))
+  const { node } = upstreamTo([address])
+  const rules = [
+    retry({ attemptsMax: 2, idempotent: true }),
+    circuitBreaker({ failureShareMax: 0.5, openMs: 600_000, callsMin: 3 }),
+  ]
+  const stock = upstream(node, 'stock', {
+    endpoints: [address],
+    policy: policy(node, 'stock', rules),
+  })
+  expect(await (await stock.fetch('/', post)).text()).toBe('1')
+  expect(await (await stock.fetch('/')).text()).toBe('3')
+  await expect(stock.fetch('/', post)).rejects.toMatchObject({
+    code: 'circuit-open',
+    outcome: 'not-applied',
+  })
+  expect(arrived).toBe(3)
 })
 
 it('does not show an invalid header value', async () => {

@@ -1,5 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { UnavailableError } from '../../../src/errors.ts'
+import {
+  bulkhead,
+  circuitBreaker,
+  hedge,
+  policy,
+  retry,
+  timeout,
+} from '../../../src/resilience/index.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { endpointAt } from '../../../src/services/endpoint.ts'
 import { stickyPool } from '../../../src/services/gateway/sticky-pool.ts'
@@ -227,6 +235,86 @@ describe('upstream', () => {
           expect(await reports.run(({ address }) => address)).toBe('a:80')
         for (const host of hosts) await host.stop()
       })(),
+  )
+})
+
+describe('the policy of an upstream', () => {
+  it(
+    'counts failures of the service, and not its answers',
+    withNode(async ({ node }) => {
+      const breaker = circuitBreaker({ failureShareMax: 0.5, openMs: 60_000, count: 4 })
+      const { faults, answers, call } = fleet(node, 'ab', {
+        policy: policy(node, 'users', [breaker]),
+      })
+      faults.all = () => status(404)
+      await answers(10)
+      await expect(call()).rejects.toThrow('HTTP 404')
+      faults.all = () => status(500)
+      await answers(3)
+      await expect(call()).rejects.toMatchObject({ code: 'circuit-open', outcome: 'not-applied' })
+    }),
+  )
+
+  it.each([
+    [retry({ attemptsMax: 3, idempotent: true }), timeout({ timeoutMs: 50 })],
+    [hedge({ delayMs: 10 })],
+    [
+      { execute: (work, signal) => work({ signal }).catch(() => work({ signal })) },
+      timeout({ timeoutMs: 50 }),
+    ],
+  ])('repeats no call that is not idempotent (%#)', (...rules) =>
+    withNode(async ({ node }) => {
+      const { faults, seen, call } = fleet(node, 'ab', { policy: policy(node, 'users', rules) })
+      faults.all = frozen
+      await expect(call({ idempotent: false })).rejects.toMatchObject({ outcome: 'unknown' })
+      expect(seen).toHaveLength(1)
+    })(),
+  )
+
+  it(
+    'waits for a slot only until the deadline of the call',
+    withNode(async ({ node }) => {
+      const rules = [bulkhead({ concurrency: 1, waitMs: 60_000 })]
+      const { faults, call } = fleet(node, 'a', { policy: policy(node, 'users', rules) })
+      faults.all = frozen
+      const first = call().catch(() => 'ended')
+      const second = call({ timeoutMs: 100 }).catch((error) => error)
+      expect(await Promise.race([first, second])).toMatchObject({
+        code: 'deadline-exceeded',
+        outcome: 'not-applied',
+      })
+      await first
+    }),
+  )
+})
+
+describe('a service in another namespace', () => {
+  it(
+    'is found by a discovery with that namespace, and the error says where it was looked for',
+    withNode(async ({ node, another }) => {
+      const stock = service('stock', { procedures: { where: procedure() } })
+      const hosts = ['east', 'west'].map((namespace) => another({ namespace }))
+      for (const host of hosts) {
+        registration(host, 'users', { address: `${host.namespace}:80` })
+        serve(host, stock, { where: () => host.namespace })
+        await host.start()
+      }
+      const at = (name: string, namespace: string) => services.discovery(node, name, { namespace })
+      const addressOf = (name: string, options = {}) =>
+        upstream(node, name, options).run(({ address }) => address)
+      at('users', 'east')
+      expect(await addressOf('users')).toBe('east:80')
+      expect(await addressOf('west', { endpoints: at('users', 'west') })).toBe('west:80')
+      expect(await client(node, stock, { endpoints: at('stock', 'west') }).where()).toBe('west')
+      await expect(addressOf('stock-here')).rejects.toThrow(
+        `in the namespace "${node.namespace}" of the registry`,
+      )
+      const lost = client(node, service('lost', { procedures: { where: procedure() } }), {
+        endpoints: at('lost', 'east'),
+      })
+      await expect(lost.where()).rejects.toThrow('in the namespace "east" of the registry')
+      for (const host of hosts) await host.stop()
+    }),
   )
 })
 

@@ -38,8 +38,12 @@ export class NodeUpstream implements HttpUpstream {
       : new Http2Request(downstream, attempt, this.#sessions)
   }
 
-  async probe(address: string, path: string, signal: AbortSignal): Promise<number> {
-    const host = this.#servername ?? address
+  async probe(
+    address: string,
+    path: string,
+    signal: AbortSignal,
+    host: string = this.#servername ?? address,
+  ): Promise<number> {
     if (this.#sessions === undefined) {
       const options = { agent: this.#connections, host: address, path, headers: { host }, signal }
       // `once` reports an error before the response. A later one is of no interest.
@@ -70,6 +74,7 @@ export class NodeUpstream implements HttpUpstream {
     path: string,
     message: Uint8Array,
     signal: AbortSignal,
+    host: string = this.#servername ?? address,
   ): Promise<{ headers: ResponseHeaders; body: Uint8Array }> {
     if (this.#sessions === undefined) throw new Error('gRPC needs HTTP/2')
     const lease = this.#sessions.lease(address)
@@ -77,7 +82,7 @@ export class NodeUpstream implements HttpUpstream {
       const session = await untilAborted(lease.session, signal)
       const request = {
         ':method': 'POST',
-        ':authority': this.#servername ?? address,
+        ':authority': host,
         ':path': path,
         'content-type': 'application/grpc',
         te: 'trailers',

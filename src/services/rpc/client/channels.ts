@@ -10,7 +10,7 @@ import type { Picker } from '../../balancing/picker.ts'
 import type { Endpoint, EndpointSource } from '../../endpoint.ts'
 import { type Channel, type ChannelOptions, createChannel } from './channel.ts'
 
-export interface Channels {
+export interface Channels extends Pick<EndpointSource, 'origin'> {
   readonly pick: Picker['pick']
   channel(endpoint: Endpoint): Channel
   /**
@@ -57,6 +57,7 @@ export function createChannels(runtime: Runtime, options: ChannelsOptions): Chan
   update()
 
   return {
+    origin: source.origin,
     pick(exclude, key, lacking, prefers) {
       const choice = balancer.pick(exclude, key, lacking, prefers)
       if (choice === undefined) source.recheck?.()

@@ -23,6 +23,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { Choice, EndpointFilter } from '../../balancing/picker.ts'
 import type { Endpoint } from '../../endpoint.ts'
+import { noEndpoint } from '../../endpoint.ts'
 import { hasTimedOut } from '../../http/response-result.ts'
 import type { RequestParts } from '../request.ts'
 import { EndpointUnreachableError, OverloadedError, UnimplementedError } from '../rpc-error.ts'
@@ -119,7 +120,7 @@ export function retryLoop(
       return runAttempt(plan, attempt, tried)
     }
     if (choice === undefined) {
-      throw new EndpointUnreachableError(`no endpoint of ${plan.service} is available`)
+      throw new EndpointUnreachableError(noEndpoint(plan.service, channels.origin))
     }
     if (tried.mayHaveRun !== undefined && isAtMostOnce(choice.endpoint, plan)) {
       choice.finish('cancelled', 0)

@@ -16,10 +16,6 @@ import { checkFirstHealthCheck, checkSilentPeer, httpPeer, linkTo, untilListed }
 
 const timeoutMs = 120_000
 const listen = '127.0.0.1:0'
-const failing = {
-  'visibility/first health check':
-    'A caller that has just started takes its endpoints for healthy before it has checked them.',
-}
 
 async function registerPeer({ node, scene }: Setup) {
   registration(node, 'web', {
@@ -131,7 +127,6 @@ export const probes = [
           return () => web.fetch('/')
         }),
     },
-    failing,
   }),
   probe({
     name: 'gateway',
@@ -200,7 +195,6 @@ export const probes = [
           async (addresses, health) => (await gatewayTo(scene, addresses, { health })).get,
         ),
     },
-    failing,
   }),
   probe({
     name: 'protocol endpoints',

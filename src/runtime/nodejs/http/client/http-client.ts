@@ -66,7 +66,7 @@ class SentRequest implements Sending {
   ) {
     const name = context.tls?.servername
     const host = name === undefined ? address : name + address.slice(address.lastIndexOf(':'))
-    this.#host = host.replace(context.tls ? /:443$/ : /:80$/, '')
+    this.#host = request.host ?? host.replace(context.tls ? /:443$/ : /:80$/, '')
     this.#context = context
     this.#address = address
     this.#request = request
