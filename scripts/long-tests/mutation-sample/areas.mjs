@@ -18,6 +18,8 @@ export const areas = {
     sources: ['src/sharding/routing', 'src/sharding/merge', 'src/sharding/pool'],
     size: 60,
     engines: 'postgres,mysql',
+    /** A mutant that leaves a lock makes a test wait, in each of the runs that look for it. */
+    waitMsMax: 30_000,
     /** The tests of ORMs, migrations and reshardings also use the pool, but are left out for their cost. */
     tests: [
       /^tests\/sharding\/(plans|pool)\/(?!.*\.live\.)/,

@@ -145,7 +145,7 @@ for (const file of namedFiles) {
   const path = join(file, '..')
   cpSync(join(root, path), join(copy, path), { recursive: true })
 }
-const runner = await startRunner(copy, area.engines)
+const runner = await startRunner(copy, area)
 try {
   await (area === areas.jobs ? scoreJobs() : scorePool())
 } finally {

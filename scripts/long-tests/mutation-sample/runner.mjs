@@ -49,12 +49,14 @@ function failureOf({ testModules, unhandledErrors }, tests, log) {
   return error && { error: error.message }
 }
 
-export async function startRunner(copy, engines) {
+export async function startRunner(copy, { engines, waitMsMax = Infinity }) {
   const logPath = join(copy, 'mutants.log')
   writeFileSync(join(copy, 'mutant.config.mjs'), config)
   copyFileSync(new URL('test-setup.mjs', import.meta.url), join(copy, 'mutant-setup.mjs'))
   process.chdir(copy)
   process.env.HOLDFAST_TEST_ENGINES ??= engines
+  // `built-modules.ts` then gives the tests the modules of `dist`, which each new process loads much faster.
+  process.argv.push('run')
   const vitest = await createVitest('test', {
     config: 'mutant.config.mjs',
     project: ['unit', 'simulations', 'live'],
@@ -95,6 +97,7 @@ export async function startRunner(copy, engines) {
       HOLDFAST_MUTANT_CANDIDATES: candidates.map(({ id }) => id).join(','),
       HOLDFAST_MUTANT_SINGLY: singly ? '1' : '',
       HOLDFAST_MUTANT_LOG: logPath,
+      HOLDFAST_MUTANT_WAIT_MS: String(waitMsMax),
     }
     vitest.state.filesMap.clear()
     vitest.state.idMap.clear()

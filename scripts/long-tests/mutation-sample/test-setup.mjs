@@ -1,6 +1,6 @@
 /**
- * Runs in Vitest's worker. It logs which test is running, and kills a test that spins. The limit is on CPU time, so a loaded
- * machine cannot reach it. It repeats each test with the `HOLDFAST_MUTANT_CANDIDATES` that the test reaches, which costs far less
+ * Runs in Vitest's worker. It logs which test is running, and kills a test that spins, or that waits for longer than its area
+ * allows. It repeats each test with the `HOLDFAST_MUTANT_CANDIDATES` that the test reaches, which costs far less
  * than a process for each mutant.
  */
 import { appendFileSync } from 'node:fs'
@@ -12,9 +12,13 @@ import { beforeEach } from 'vitest'
 const watchdog = new Worker(
   `const cpuMs = () => process.cpuUsage().user / 1000
   let deadlineMs = Infinity
-  require('node:worker_threads').parentPort.on('message', (limitMs) => { deadlineMs = cpuMs() + limitMs })
+  let startMs = performance.now()
+  require('node:worker_threads').parentPort.on('message', (limitMs) => {
+    deadlineMs = cpuMs() + limitMs
+    startMs = performance.now()
+  })
   setInterval(() => {
-    if (cpuMs() < deadlineMs) return
+    if (cpuMs() < deadlineMs && performance.now() - startMs < ${env.HOLDFAST_MUTANT_WAIT_MS}) return
     require('node:fs').appendFileSync(process.env.HOLDFAST_MUTANT_LOG, 'hang\\n')
     process.kill(process.pid, 'SIGKILL')
   }, 250)`,
