@@ -188,6 +188,19 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
     ])
   })
 
+  it.runIf(isPostgres)('checks the rows without a parent if their nulls are equal', async () => {
+    const { play } = await createTable(
+      fixture,
+      'email text, parent int REFERENCES @t, UNIQUE NULLS NOT DISTINCT (parent, email)',
+    )
+    await play([
+      ['ok', `${insert} (1, :a, 'ann'), (2, :b, 'bob')`],
+      ['duplicate', `${insert} (3, :b, 'ann')`],
+      ['ok', "INSERT INTO @t VALUES (3, :b, 'ann', 2)"],
+      ['duplicate', 'UPDATE @t SET parent = NULL WHERE id = 3'],
+    ])
+  })
+
   it.runIf(isPostgres)('lets rows swap their values under a deferrable constraint', async () => {
     const { play, pool, fill } = await createTable(
       fixture,

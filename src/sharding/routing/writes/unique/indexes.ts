@@ -42,12 +42,15 @@ export const hasGeneratedId = (schema: Schema, table: string, index: UniqueIndex
 
 function spansShards(schema: Schema, table: string, index: UniqueIndex): boolean {
   const { set } = schema.router
-  // The children of one row are in its database.
+  // The children of one row are in its database. Rows without a parent can be in any, and conflict if nulls are equal.
+  const hasEqualNulls = (column: string): boolean =>
+    index.areNullsEqual && index.inputs.some((one) => one.name === column && one.isNullable)
   const hasParent = schema.catalog.foreignKeys.some(
     (key) =>
       key.table === table &&
       set.logicalTables.has(key.parent) &&
-      covers(schema, index, key.columns),
+      covers(schema, index, key.columns) &&
+      !key.columns.some(hasEqualNulls),
   )
   const isInOneDatabase =
     set.shards.size === 1 || hasParent || covers(schema, index, schema.shardKey(table))
