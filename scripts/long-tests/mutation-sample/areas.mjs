@@ -19,8 +19,8 @@ export const areas = {
     size: 60,
     engines: 'postgres,mysql',
     /** A mutant that leaves a lock makes a test wait, in each of the runs that look for it. */
-    waitMsMax: 30_000,
-    /** The tests of ORMs, migrations and reshardings also use the pool, but are left out for their cost. */
+    waitMsMax: 90_000,
+    /** The first need no server. The tests of ORMs, migrations and reshardings also use the pool, but are left out for their cost. */
     tests: [
       /^tests\/sharding\/(plans|pool)\/(?!.*\.live\.)/,
       /^tests\/sharding\/pool\/faults\/postgres/,

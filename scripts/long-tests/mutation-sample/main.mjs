@@ -134,6 +134,8 @@ async function scorePool() {
   }
   if (namedFiles.length > 0) return
   const all = ['unit', 'simulations', 'live'].flatMap(runner.filesOf)
+  for (const file of all.filter((one) => area.tests[0].test(one) && !one.includes('simulation')))
+    await once(`screen ${file}`, () => screen({ file }))
   for (const pattern of area.tests)
     for (const file of all.filter((one) => pattern.test(one)))
       await once(file, () => eliminate(file))
