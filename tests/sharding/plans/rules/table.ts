@@ -1,6 +1,7 @@
-/** Tables of statements, each with one aspect of its plan. */
+/** Tables of statements. A row states one aspect of its plan, and a file in `recorded` has the whole plan or refusal. */
 import { describe, expect, it } from 'vitest'
 import { createPlanner, outline, type PlannerOptions, shopTables } from '../planner.ts'
+import { dialectsOf, expectRecorded, forDialect, statementLine } from '../recorded.ts'
 
 /** A regular expression stands for a refusal. */
 type Result = string | readonly string[] | RegExp
@@ -31,8 +32,16 @@ export const tables = {
   },
 }
 
-const isPerDialect = (expected: Expected) =>
-  typeof expected === 'object' && !Array.isArray(expected) && !(expected instanceof RegExp)
+function wholePlan({ kind, keys, databases, reason, steps }): string[] {
+  const shown = typeof keys === 'string' ? keys : keys.slice(0, 9).join(' ')
+  return [
+    `${kind} [${shown}] in ${databases}: ${reason}`,
+    ...steps.flatMap(({ kind, description, statements }) => [
+      `${kind}: ${description}`,
+      ...statements.map(({ database, sql, values }) => statementLine(database, sql, values)),
+    ]),
+  ]
+}
 
 /** @param aspect gives the part of a plan that the rows state. */
 export function planTable(
@@ -44,12 +53,14 @@ export function planTable(
 ): void {
   const rowsOf = (dialect: string) =>
     rows.flatMap(([sql, given, values]) => {
-      const expected = isPerDialect(given) ? given[dialect] : given
+      const expected = forDialect(given, dialect)
       return expected === undefined ? [] : [{ sql, expected, values }]
     })
   const dialects = (['postgres', 'mysql'] as const).filter((dialect) => rowsOf(dialect).length > 0)
+  const planners = {}
   describe.each(dialects)(`${name} on %s`, async (dialect) => {
     const explain = await createPlanner(dialect, { tables, ...options })
+    planners[dialect] = explain
     for (const { sql, expected, values } of rowsOf(dialect)) {
       it(values ? `${sql} with ${values.map(String)}` : sql, () => {
         const actual = () => aspect(explain(sql, values, call))
@@ -61,6 +72,21 @@ export function planTable(
       })
     }
   })
+  it(`${name}, as recorded`, () =>
+    expectRecorded(
+      name,
+      rows.map(([sql, expected, values]) => ({
+        title: statementLine('', sql, values),
+        dialects: dialectsOf(expected),
+        record(dialect) {
+          try {
+            return wholePlan(planners[dialect](sql, values, call))
+          } catch (error) {
+            return [`refused: ${error.message}`]
+          }
+        },
+      })),
+    ))
 }
 
 export const keysOf = ({ keys }): string => (typeof keys === 'string' ? keys : keys.join(' '))
