@@ -40,6 +40,8 @@ export interface OutgoingRequest {
 }
 
 export interface ResponseListener {
+  /** How long a 2xx response may wait for a body of at most 64 KiB. If that breaks meanwhile, the request has `failed`. */
+  holdMs(): number
   /** The listener is dropped after this call, so that a response which no caller holds can be collected. */
   responded(response: Response): BodyListener | undefined
   /** @param isCallersFault the request body could not be read. */

@@ -9,7 +9,7 @@ import type { Problem } from '../http/problem.ts'
 import type { StickyPool } from './sticky-pool.ts'
 
 export interface ReverseProxyOptions {
-  readonly runtime: Pick<Runtime, 'clock' | 'timers'>
+  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
   readonly observer: Pick<Observer, 'count' | 'measure'>
   /** For metrics. */
   readonly route: string
@@ -19,7 +19,7 @@ export interface ReverseProxyOptions {
   readonly namespace?: string | undefined
   /** What is reported if the pool is empty. */
   readonly noEndpoint: string
-  /** The time until the response begins. It is divided into equal slices: see `sliceCount`. */
+  /** The time until the response begins. */
   readonly timeoutMs: number
   /** How many endpoints may get one request. Connections that fail do not count. */
   readonly attemptsMax: number

@@ -38,7 +38,7 @@ export interface Backends {
 
 /** Where routes lead. */
 export interface RouteTargets {
-  readonly runtime: Pick<Runtime, 'clock' | 'timers'>
+  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
   readonly observer: Observer
   readonly backends: Backends
   /** Absent where there is no node to call services with. */

@@ -16,7 +16,8 @@ import {
 } from '../health/endpoint-pool.ts'
 import { cookieValue } from '../http/cookies.ts'
 
-export interface StickyPool extends Pick<EndpointPool, 'update' | 'pick' | 'states' | 'close'> {
+export interface StickyPool
+  extends Pick<EndpointPool, 'update' | 'pick' | 'states' | 'stateOf' | 'reasonOf' | 'close'> {
   /** The endpoint that this `Cookie` header names, if it is listed, healthy and runs this user's release. */
   stickyEndpoint(cookies: string | undefined, user: string): Choice | undefined
   /** Resolves when it is known which release gets which users, and which endpoints are healthy. */
@@ -58,5 +59,7 @@ export function stickyPool(
     cookieFor: ({ id }, isSecure) =>
       `${name}=${digestOf(id)}; Path=/; HttpOnly; SameSite=Lax${isSecure ? '; Secure' : ''}`,
     states: picker.states,
+    stateOf: picker.stateOf,
+    reasonOf: picker.reasonOf,
   }
 }

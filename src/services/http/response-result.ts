@@ -78,6 +78,17 @@ export function resultOfResponse(response: AnyResponse): ResponseResult {
   return code === undefined ? resultOfHttpStatus(response.status) : resultOfGrpcStatus(code)
 }
 
+/**
+ * The pause that a gRPC server asks for before a retry (gRFC A6). A negative or malformed value forbids the retry.
+ * @param metadata of grpc-js, or headers.
+ */
+export function pushbackMsOf(metadata: unknown): number | undefined {
+  const headers = metadata as Partial<AnyResponse['headers']> | undefined
+  const text = String(headers?.get?.('grpc-retry-pushback-ms') ?? '')
+  if (text === '') return undefined
+  return /^\d+$/.test(text) ? Number(text) : Number.POSITIVE_INFINITY
+}
+
 /** Whether a response may be endless, so that its caller ends it by leaving. */
 export function isStreamType(contentType: unknown): boolean {
   return /stream|nd-?json|json-?(?:l|seq)|grpc|connect|^(?:multipart|audio|video)\//i.test(

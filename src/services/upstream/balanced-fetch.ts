@@ -12,6 +12,7 @@ import type { Choice } from '../balancing/picker.ts'
 import { headerReader } from '../health/preference.ts'
 import {
   isStreamType,
+  pushbackMsOf,
   type ResponseResult,
   resultOfAbandonedBody,
   resultOfResponse,
@@ -22,6 +23,8 @@ import { type FetchRequest, isStream } from './fetch-request.ts'
 
 const redirectStatuses: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 const redirectsMax = 20
+/** A response waits this long at most for a short body, so that it can be retried if that breaks. */
+const holdMsMax = 1_000
 
 interface FetchOptions {
   readonly key: string | undefined
@@ -114,23 +117,31 @@ function planOf(
   answered: Choice[],
 ): CallPlan<Response> {
   const { method, target: path, headers, namedAddress } = request
+  const repeats = repeatsOf(request, idempotent)
+  const hasRpcStatus = isRpc({ header: (name) => headers[name] })
+  const mayHold = repeats !== 'never' && attemptsMax > 1 && !hasRpcStatus
   return {
     key,
     signal,
     prefers: namedAddress
       ? ({ address }) => address === namedAddress
       : preference?.({ key, method, path, header: headerReader(headers) }),
-    repeats: repeatsOf(request, idempotent),
+    repeats,
     abortError: () => signal?.reason,
     begin(choice, _, ended) {
       const { address } = choice.endpoint
       const beganMs = clock.monotonicMs()
-      const isStalled = stallRule(clock, beganMs, (deadlineMs - beganMs) / attemptsMax)
+      const shareMs = (deadlineMs - beganMs) / attemptsMax
+      const isStalled = stallRule(clock, beganMs, shareMs)
       const sending = http.send(address, request, {
+        holdMs: () =>
+          mayHold ? Math.min(holdMsMax, (beganMs + shareMs - clock.monotonicMs()) / 2) : 0,
         responded(value) {
           const meaning = resultOfResponse(value)
           if (meaning.result === 'failed') {
-            return void ended({ ...meaning, kind: 'answered', value })
+            const kind =
+              value.status === 421 && !isStream(request.body) ? 'misdirected' : 'answered'
+            return void ended({ ...meaning, kind, value, pushbackMs: pushbackMsOf(value.headers) })
           }
           answered.push(choice)
           ended({ ...meaning, kind: 'streaming', value })
@@ -138,7 +149,7 @@ function planOf(
             choice,
             meaning,
             clock.monotonicMs() - beganMs,
-            isRpc({ header: (name) => headers[name] }),
+            hasRpcStatus,
             isStreamType(value.headers.get('content-type')) ? undefined : isStalled,
           )
         },

@@ -10,6 +10,7 @@ import { traceHeaders } from '../../observability/tracing/propagation.ts'
 import { isResponse } from '../../resilience/responses.ts'
 import { headerReader } from '../health/preference.ts'
 import {
+  pushbackMsOf,
   type ResponseResult,
   resultOfGrpcStatus,
   resultOfHttpStatus,
@@ -20,7 +21,7 @@ import { carryDeadline } from '../rpc/signal-deadline.ts'
 import { type AttemptEnd, balancedCall, type CallContext, type CallScope } from './balanced-call.ts'
 import type { UpstreamAttempt, UpstreamRunOptions } from './upstream-options.ts'
 
-type Meaning = ResponseResult & Pick<AttemptEnd<never>, 'kind'>
+type Meaning = ResponseResult & Pick<AttemptEnd<never>, 'kind' | 'pushbackMs'>
 
 /** The fields of errors from Node, undici, axios, got, ky, grpc-js and Connect. */
 interface ClientError {
@@ -140,7 +141,11 @@ function meaningOf(thrown: unknown, address: string): Meaning {
     // Connect reports a reset connection as `aborted`, with Node's error as the cause.
     if (typeof error.cause?.code === 'string') return broken
     if (resetAsCancelled.test(error.message ?? '')) return broken
-    return { ...answered, ...resultOfGrpcStatus(error.code) }
+    return {
+      ...answered,
+      ...resultOfGrpcStatus(error.code),
+      pushbackMs: pushbackMsOf(error.metadata),
+    }
   } catch {
     return broken
   }

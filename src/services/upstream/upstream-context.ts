@@ -8,6 +8,7 @@ import type { Subset } from '../discovery/subset.ts'
 import { healthChecks } from '../gateway/health-checks.ts'
 import { endpointPool } from '../health/endpoint-pool.ts'
 import { preference } from '../health/preference.ts'
+import { slowEndpoints } from '../retries/slow-endpoints.ts'
 import { isKeyed } from '../service/client-endpoints.ts'
 import type { CallContext } from './balanced-call.ts'
 import { type UpstreamOptions, upstreamTls } from './upstream-options.ts'
@@ -71,6 +72,7 @@ export async function openContext(
     preference: preference(observer, service, options.prefer),
     // The burst is for a crashed endpoint, which fails all its calls at once.
     budget: retryBudget(runtime, { ratio: 0.2, minPerSecond: 10, burstMax: 100 }),
+    slow: slowEndpoints(),
     recheck: () => source.recheck?.(),
   }
 }

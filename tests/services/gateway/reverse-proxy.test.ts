@@ -107,6 +107,7 @@ async function run(
     observer,
     pool,
     route: '/*',
+    noEndpoint: 'no endpoint',
     timeoutMs: 3_000,
     attemptsMax,
     idempotent: false,

@@ -164,6 +164,7 @@ it('DS-2: half a body does not arrive as a whole one over HTTP/2, in either dire
 
   const breaks = [
     (one: ServerHttp2Stream) => one.destroy(new Error('gone')),
+    (one: ServerHttp2Stream) => one.destroy(),
     (one: ServerHttp2Stream) => one.session?.destroy(),
   ]
   for (const breakOff of breaks) {

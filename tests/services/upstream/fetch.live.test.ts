@@ -14,7 +14,7 @@ import { circuitBreaker, policy, retry } from '../../../src/resilience/index.ts'
 import { client, procedure, service, upstream } from '../../../src/services/index.ts'
 import { certificateAuthority } from '../../../src/testing/engines/index.ts'
 import { remoteBranch } from '../../../src/transactions/index.ts'
-import { backend, echo, front, holding, until } from '../gateway/fixture.ts'
+import { backend, echo, front, holding, sendRequest, until } from '../gateway/fixture.ts'
 import { refusing, upstreamTo } from './fixture.ts'
 
 const post = { method: 'POST', body: 'pay' }
@@ -80,6 +80,7 @@ it('returns a real, decoded Response for every status', async () => {
       await response.text(),
     ]).toEqual([500, `http://${address}/500/${coding}`, ['a=1', 'b=2'], 'hello'])
   }
+  expect(await (await users.fetch('/200/gzip')).text()).toBe('hello')
   expect((await users.fetch('/204/gzip')).body).toBeNull()
   expect((await users.fetch('/200/gzip', { method: 'HEAD' })).body).toBeNull()
   expect((await users.fetch('/999/gzip')).status).toBe(999)
@@ -208,6 +209,62 @@ it.each([
     expect([arrived, named('upstreamCallRetried').length]).toEqual([times, times - 1])
   },
 )
+
+it('resends a POST after 421, and a GET whose short body breaks', async () => {
+  const faulty = await backend(({ method }, response) => {
+    if (method === 'POST') response.writeHead(421).end('not mine')
+    else response.writeHead(200, { 'content-length': 9 }).write('half', () => response.destroy())
+  })
+  const prefer = ({ address }) => address === faulty
+  const { users } = upstreamTo([faulty, await backend(echo)], { prefer })
+  expect(await (await users.fetch('/', post)).json()).toMatchObject(post)
+  expect(await (await users.fetch('/')).json()).toMatchObject({ method: 'GET' })
+  expect((await users.fetch('/', { ...post, body: Readable.from(['pay']) })).status).toBe(421)
+  const alone = upstreamTo([faulty, await refusing()], { prefer }).users
+  expect(await (await alone.fetch('/', post)).text()).toBe('not mine')
+  const dying = await backend(({ socket }) => socket.destroy())
+  await expect(
+    upstreamTo([faulty, dying], { prefer }).users.fetch('/', post),
+  ).rejects.toMatchObject({ outcome: 'unknown' })
+})
+
+it('reads a short compressed body whose connection closes before it is decoded', async () => {
+  const address = await backend(({ url }, response) => {
+    response.setHeader('content-encoding', 'gzip').setHeader('connection', 'close')
+    response.end(gzipSync('x'.repeat(Number(url.slice(1)))))
+  })
+  const { users, named } = upstreamTo([address])
+  for (const size of [5, 500_000])
+    expect(await (await users.fetch(`/${size}`)).text()).toHaveLength(size)
+  expect(named('upstreamCallRetried')).toEqual([])
+})
+
+it('keeps an idle connection as long as Keep-Alive allows, and otherwise briefly', async () => {
+  const sockets = { '/long': new Set(), '/unstated': new Set() }
+  const address = await backend(({ url, socket }, response) => {
+    sockets[url].add(socket)
+    response.writeHead(200, url === '/long' ? { 'keep-alive': 'timeout=600' } : {}).end()
+  })
+  async function callTwice(path: string) {
+    const { node, users } = upstreamTo([address])
+    const { url } = await front([address])
+    const request = {
+      method: 'POST',
+      url: `http://${address}${path}`,
+      address: '127.0.0.1',
+      headers: {},
+      timeoutMs: 90_000,
+    }
+    for (const pauseMs of [1_700, 0]) {
+      await (await users.fetch(path, post)).text()
+      await sendRequest(url + path, 'pay')
+      await node.runtime.network.request({ ...request, keepAlive: true, answerBytesMax: 9 })
+      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    }
+    return sockets[path].size
+  }
+  expect(await Promise.all(['/long', '/unstated'].map(callTwice))).toEqual([3, 6])
+})
 
 it('does not write a POST to a connection that the server has just closed', async () => {
   const sockets = []
@@ -421,7 +478,9 @@ it('ejects a server whose bodies time out, but not for an endless stream', async
   for (const [ejections, path] of ['/endless', '/sized'].entries()) {
     for (let index = 0; index < 5; index++) {
       const controller = new AbortController()
-      const reader = (await users.fetch(path, { signal: controller.signal })).body.getReader()
+      const reader = (
+        await users.fetch(path, { signal: controller.signal, idempotent: false })
+      ).body.getReader()
       await reader.read()
       setImmediate(() => controller.abort(new DOMException('late', 'TimeoutError')))
       await expect(reader.read()).rejects.toThrow('late')

@@ -127,6 +127,34 @@ describe('upstream', () => {
     }),
   )
 
+  it.each([1, 20])('soon stops hedging if all calls are slow, with %i at a time', (callers) =>
+    withNode(async ({ node }) => {
+      const { pass, faults, seen, answers } = fleet(node, 'abc')
+      faults.all = () => pass(700)
+      await Promise.all(Array.from({ length: callers }, () => answers(20 / callers)))
+      expect(seen.length).toBeLessThan(25)
+      faults.all = undefined
+      await answers(3)
+      faults.a = frozen
+      expect(await answers(6)).toBe('bc')
+    })(),
+  )
+
+  it.each([
+    ['-1', 1],
+    ['soon', 1],
+    ['500', 2],
+    ['1', 3],
+  ])('obeys the gRPC pushback %s', (pushback, attempts) =>
+    withNode(async ({ node }) => {
+      const { faults, seen, call } = fleet(node, 'abc')
+      const metadata = new Headers({ 'grpc-retry-pushback-ms': pushback })
+      faults.all = () => Promise.reject(Object.assign(new Error('busy'), { code: 14, metadata }))
+      await expect(call()).rejects.toThrow('busy')
+      expect(seen).toHaveLength(attempts)
+    })(),
+  )
+
   it(
     'keeps retries within the budget',
     withNode(async ({ node }) => {

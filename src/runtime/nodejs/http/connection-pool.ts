@@ -2,9 +2,10 @@
  * A connection pool for requests to endpoints. Node's own agent copies its options and sets a timer for each request,
  * and it hands out a connection on which the endpoint has sent bytes that nobody asked for.
  */
-import { Agent, type ClientRequest } from 'node:http'
+import { Agent, type ClientRequest, type IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Dialer } from './dialer.ts'
+import { allowedIdleMs, defaultIdleMs, idleMsLeft, probeAfterMs } from './idle-time.ts'
 
 interface IdleConnection {
   readonly socket: Socket
@@ -12,14 +13,16 @@ interface IdleConnection {
   readonly untilMs: number
 }
 
-/** Gunicorn closes after two seconds, Node after five. A request that meets a closing connection has an unknown outcome. */
-const idleMs = 1_500
+interface LastResponse {
+  allowedMs: number
+  atMs: number
+}
 
 /** The pool has no fixed size. It grows with the number of concurrent requests. */
 export class ConnectionPool extends Agent {
   /** Idle connections by address, the most recently used last. */
   readonly #idle = new Map<string, IdleConnection[]>()
-  readonly #all = new Set<Socket>()
+  readonly #all = new Map<Socket, LastResponse>()
   #sweeping: NodeJS.Timeout | undefined
   readonly #dialer: Dialer
   #isClosed = false
@@ -41,6 +44,14 @@ export class ConnectionPool extends Agent {
     request.onSocket(entry?.socket.ref() ?? this.#connect(address))
   }
 
+  /** Reads how long the server keeps this connection. */
+  onResponse(response: IncomingMessage): void {
+    const last = this.#all.get(response.socket)
+    if (last === undefined) return
+    last.allowedMs = allowedIdleMs(response)
+    last.atMs = performance.now()
+  }
+
   /** Closes each connection when its request has ended. */
   close(): void {
     this.#isClosed = true
@@ -49,18 +60,20 @@ export class ConnectionPool extends Agent {
 
   override destroy(): void {
     clearTimeout(this.#sweeping)
-    for (const socket of this.#all) socket.destroy()
+    for (const socket of this.#all.keys()) socket.destroy()
   }
 
   #connect(address: string): Socket {
-    const socket = this.#dialer.dial(address, 'http/1.1')
-    this.#all.add(socket)
+    const socket = this.#dialer.dial(address, 'http/1.1').setKeepAlive(true, probeAfterMs)
+    const last: LastResponse = { allowedMs: defaultIdleMs, atMs: 0 }
+    this.#all.set(socket, last)
     socket.on('error', () => {}).on('close', () => this.#all.delete(socket))
     return socket.on('free', () => {
       if (this.#isClosed) return void socket.destroy()
       const idle = this.#idle.get(address) ?? []
       socket.unref()
-      idle.push({ socket, bytesRead: socket.bytesRead, untilMs: performance.now() + idleMs })
+      const untilMs = performance.now() + idleMsLeft(last.allowedMs, last.atMs)
+      idle.push({ socket, bytesRead: socket.bytesRead, untilMs })
       this.#idle.set(address, idle)
       this.#sweepLater()
     })
@@ -74,7 +87,7 @@ export class ConnectionPool extends Agent {
         if (idle.length === 0) this.#idle.delete(address)
       }
       if (this.#idle.size > 0) this.#sweepLater()
-    }, idleMs).unref()
+    }, defaultIdleMs).unref()
   }
 }
 

@@ -9,12 +9,21 @@ import { isIP, type LookupFunction, type Socket } from 'node:net'
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { CancelledError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { HttpClientResponse, HttpRequest, Network } from '../../network.ts'
+import { allowedIdleMs, defaultIdleMs, idleMsLeft } from './idle-time.ts'
 
 /** The most bytes to discard of an unwanted body. If the server sends more, the connection is closed. */
 const drainedBytesMax = 65_536
 
-/** A request that crosses the server's close has an unknown outcome, so idle connections end first. Gunicorn waits 2 s. */
-const pooling = { keepAlive: true, timeout: 1_500 }
+const pooling = { keepAlive: true, timeout: defaultIdleMs }
+
+/** Node's agent only shortens its timeout for a server's `Keep-Alive`. Its listener runs first, and has pooled the socket. */
+function keepAsAllowed(response: http.IncomingMessage): void {
+  const allowedMs = allowedIdleMs(response)
+  if (allowedMs <= defaultIdleMs) return
+  const { socket } = response
+  const respondedMs = performance.now()
+  socket.once('free', () => socket.setTimeout(idleMsLeft(allowedMs, respondedMs)))
+}
 
 /** @param onSocket gets each socket, so that it can be closed with the runtime. */
 export function httpClient(onSocket: (socket: Socket) => void): Network['request'] {
@@ -61,6 +70,7 @@ function httpRequest(
       if (!hasEnded) setImmediate(() => fail(new Error('the connection was closed')))
     })
     outgoing.once('response', (response) => {
+      keepAsAllowed(response)
       const status = response.statusCode ?? 0
       // Node joins the values of every other header.
       const cookies = response.headers['set-cookie']

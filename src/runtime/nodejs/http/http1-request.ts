@@ -57,7 +57,10 @@ export class Http1Request extends ForwardedRequest {
       this.end('failed', cause ?? new Error('the endpoint closed the connection'))
     }
     upstream.on('error', onClose).on('close', onClose)
-    upstream.on('response', (response) => this.#receive(response))
+    upstream.on('response', (response) => {
+      agent.onResponse(response)
+      this.#receive(response)
+    })
     if (isWebSocket) upstream.on('upgrade', (...upgraded) => this.#tunnel(...upgraded))
     if (content !== undefined) upstream.on('socket', readAfterWriteError)
     if (upstream.reusedSocket) send()

@@ -55,11 +55,17 @@ export class Http2Request extends ForwardedRequest {
     this.#stream = stream
     this.isSent = true
     const { id = 0 } = stream
+    const hasEndStream = watchEndStream(stream)
     let failure: unknown
     stream.on('response', (headers, flags) => {
       this.#hasResponse = true
       this.#lease?.onResponse()
-      this.#receive(stream, headers, (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0)
+      this.#receive(
+        stream,
+        headers,
+        (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0,
+        hasEndStream,
+      )
     })
     stream.on('error', (error) => {
       failure = error
@@ -80,7 +86,12 @@ export class Http2Request extends ForwardedRequest {
     content?.sendTo(stream, () => this.end('too-large'))
   }
 
-  #receive(stream: ClientHttp2Stream, headers: IncomingHttpHeaders, isWhole: boolean): void {
+  #receive(
+    stream: ClientHttp2Stream,
+    headers: IncomingHttpHeaders,
+    isWhole: boolean,
+    hasEndStream: () => boolean,
+  ): void {
     const length = Number(headers['content-length'] ?? 0)
     let trailers: IncomingHttpHeaders | undefined
     let sizeBytes = 0
@@ -94,7 +105,7 @@ export class Http2Request extends ForwardedRequest {
     // Node also ends the body of a stream that was reset.
     stream.on('end', () => {
       // After a GOAWAY, a connection that is reset destroys its streams without an error code.
-      const hasAllBytes = length > 0 ? sizeBytes >= length : !stream.destroyed
+      const hasAllBytes = length > 0 ? sizeBytes >= length : !stream.destroyed && hasEndStream()
       const isComplete = isWhole || trailers !== undefined || (!stream.rstCode && hasAllBytes)
       if (isComplete) this.complete(trailers)
       else this.end('failed', closedEarlyError(stream))
@@ -116,6 +127,20 @@ export class Http2Request extends ForwardedRequest {
     if (/\btrailers\b/i.test(String(te))) headers.te = 'trailers'
     return headers
   }
+}
+
+/**
+ * Node has no event for END_STREAM, and ends the body in the same way after a reset with `NO_ERROR`. But only END_STREAM ends it
+ * before the stream is closed. Other runtimes have another order.
+ */
+function watchEndStream(stream: ClientHttp2Stream): () => boolean {
+  let hasEndStream = Boolean(process.versions.bun || process.versions.deno)
+  const { push } = stream
+  stream.push = (chunk, encoding) => {
+    if (chunk === null && !stream.closed) hasEndStream = true
+    return push.call(stream, chunk, encoding)
+  }
+  return () => hasEndStream
 }
 
 function closedEarlyError({ rstCode }: ClientHttp2Stream): Error {

@@ -14,7 +14,7 @@ import type {
 import { ConnectionPool } from '../connection-pool.ts'
 import { plainDialer, tlsDialer } from '../dialer.ts'
 import { readAfterWriteError } from '../http1-request.ts'
-import { type BodyContext, ResponseBody } from './response-body.ts'
+import { type BodyContext, ResponseBody, readAheadBytes } from './response-body.ts'
 import { webResponse } from './web-response.ts'
 
 interface ClientContext extends HttpClientOptions, BodyContext {
@@ -102,7 +102,8 @@ class SentRequest implements Sending {
     this.#outgoing = outgoing
     const isWaiting = (): boolean => this.#outgoing === outgoing && this.#listener !== undefined
     const onClose = (cause?: Error): void => {
-      if (!isWaiting()) return
+      // Once a response has begun, its body reports the end.
+      if (!isWaiting() || this.#body !== undefined) return
       // The server had closed this idle connection, which says nothing about its health.
       if (outgoing.reusedSocket && !this.isSent) this.#begin()
       else this.#fail(cause ?? new Error('the endpoint closed the connection'))
@@ -167,7 +168,8 @@ class SentRequest implements Sending {
     const listener = this.#listener
     if (listener === undefined) return
     this.isSent = true
-    // Such a server closes idle connections sooner than the pool does.
+    this.#context.agent.onResponse(message)
+    // Such a server leaves no safe time for another request.
     if (/timeout=[01]\b/.test(String(message.headers['keep-alive'])))
       outgoing.shouldKeepAlive = false
     const { target, isRedirected, signal } = this.#request
@@ -180,8 +182,16 @@ class SentRequest implements Sending {
       this.#fail(cause)
       return
     }
+    const isShort = Number(message.headers['content-length']) <= readAheadBytes
+    const holdMs = isShort && response.ok && response.body !== null ? listener.holdMs() : 0
+    if (holdMs < 1) this.#respond(response)
+    else this.#body.hold(holdMs, (cause) => (cause ? this.#fail(cause) : this.#respond(response)))
+  }
+
+  #respond(response: Response): void {
+    const listener = this.#listener
     this.#listener = undefined
-    this.#body.reportTo(listener.responded(response))
+    if (listener !== undefined) this.#body?.reportTo(listener.responded(response))
   }
 }
 

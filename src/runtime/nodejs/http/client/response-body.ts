@@ -21,7 +21,7 @@ export interface BodyContext {
   onDrained?: () => void
 }
 
-const readAheadBytes = 65_536
+export const readAheadBytes = 65_536
 const withoutBody: ReadonlySet<number | undefined> = new Set([204, 205, 304])
 const collected = new FinalizationRegistry<ResponseBody>((body) => body.abort(undefined))
 
@@ -42,6 +42,7 @@ export class ResponseBody {
   #listener: BodyListener | undefined
   #reader: ResponseReader | undefined
   #unsubscribe: (() => void) | undefined
+  #hold: { readonly ms: number; done(failure?: Error): void; timer?: NodeJS.Timeout } | undefined
 
   constructor(context: BodyContext, outgoing: ClientRequest, message: IncomingMessage) {
     this.#context = context
@@ -85,6 +86,18 @@ export class ResponseBody {
     return stream
   }
 
+  /** Calls `done` when the body has ended, or after `ms`. */
+  hold(ms: number, done: (failure?: Error) => void): void {
+    this.#hold = { ms, done }
+  }
+
+  #endHold(failure?: Error): void {
+    const hold = this.#hold
+    this.#hold = undefined
+    clearTimeout(hold?.timer)
+    hold?.done(failure)
+  }
+
   reportTo(listener: BodyListener | undefined): void {
     const { statusCode = 0, headers } = this.#message
     this.#listener = listener
@@ -114,6 +127,7 @@ export class ResponseBody {
 
   #watch(stream: ReadableStream): void {
     if (this.#isOver || this.#held === undefined) return
+    if (this.#hold) this.#hold.timer = setTimeout(() => this.#endHold(), this.#hold.ms)
     this.#weakController = new WeakRef(this.#held)
     this.#weakStream = new WeakRef(stream)
     collected.register(this.#held, this, this)
@@ -146,7 +160,10 @@ export class ResponseBody {
     this.#setAwaited(false)
     // A byte stream takes over the memory, which Node's buffers share.
     controller?.enqueue(new Uint8Array(chunk))
-    if ((controller?.desiredSize ?? 0) < -readAheadBytes) this.#source.pause()
+    if ((controller?.desiredSize ?? 0) >= -readAheadBytes) return
+    this.#source.pause()
+    // A short body can be decoded to a long one.
+    this.#endHold()
   }
 
   #complete(): void {
@@ -171,6 +188,7 @@ export class ResponseBody {
     if (!this.#outgoing.writableFinished || !this.#message.readableEnded) this.#outgoing.destroy()
     if (this.#source !== this.#message) this.#source.destroy()
     this.#listener?.ended(failure)
+    this.#endHold(failure)
     if (!this.#context.bodies.delete(this)) return
     clearTimeout(this.#idle)
     collected.unregister(this)
