@@ -2,10 +2,9 @@
  * A storage adapter for Keyv 5 and 6. Keyv 6 converts its absolute expiry times to TTLs for adapters of this form.
  */
 import { store } from '../../data/store/store.ts'
-import { errorFields } from '../../errors/describe-error.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { createCacheCalls } from './cache-calls.ts'
 import { createKeyvNamespace } from './keyv-namespace.ts'
 import { roundTtl } from './ttl.ts'
 
@@ -50,19 +49,31 @@ interface KeyvEntry {
  */
 export function keyvStore(node: HoldfastNode, name: string): KeyvStore {
   const entries = store<unknown>(node, name)
-  const reported = reportFailures(node, name)
+  const calls = createCacheCalls(node, name)
   const namespace = createKeyvNamespace(name)
   /** The length keeps the namespace `a` apart from `a:b`. */
   const prefix = (): string => `${adapter.namespace?.length ?? 0}:${adapter.namespace ?? ''}:`
   const get = <Value>(key: string): Promise<Value | undefined> =>
-    reported(entries.get(prefix() + key)) as Promise<Value | undefined>
+    calls.read(() => entries.get(prefix() + key)) as Promise<Value | undefined>
   const has = async (key: string): Promise<boolean> => (await get(key)) !== undefined
-  const remove = (key: string): Promise<boolean> => reported(entries.delete(prefix() + key))
+  const remove = (key: string): Promise<boolean> =>
+    calls.write(() => entries.delete(prefix() + key))
 
   async function set(key: string, value: unknown, ttlMs = 0): Promise<boolean> {
     if (ttlMs < 0) await remove(key)
-    else await reported(entries.set(prefix() + key, value, ttlMs ? { ttlMs: roundTtl(ttlMs) } : {}))
+    else await put(key, value, ttlMs)
     return true
+  }
+
+  /** Callers of a cache ignore a refusal, so the old value must go. */
+  async function put(key: string, value: unknown, ttlMs: number): Promise<void> {
+    const options = ttlMs ? { ttlMs: roundTtl(ttlMs) } : {}
+    try {
+      await calls.write(() => entries.set(prefix() + key, value, options))
+    } catch (error) {
+      if (outcomeOf(error) === 'invalid') await remove(key).catch(() => {}) // it is reported
+      throw error
+    }
   }
 
   const bulkMethods = {
@@ -101,27 +112,11 @@ export function keyvStore(node: HoldfastNode, name: string): KeyvStore {
     set,
     has,
     delete: remove,
-    clear: async () => void (await reported(entries.clear({ prefix: prefix() }))),
+    clear: async () => void (await calls.report(entries.clear({ prefix: prefix() }))),
     on() {
       namespace.onListener(isKeyv5)
       return adapter
     },
   }
   return adapter
-}
-
-/** By default Keyv turns a failure into a miss, or into an event that has no listener. */
-function reportFailures(
-  node: HoldfastNode,
-  name: string,
-): <Result>(call: Promise<Result>) => Promise<Result> {
-  const outage = trackOutage(node, { task: `Keyv store "${name}"`, signal: node.signal })
-  function onFailure(error: unknown): void {
-    if (outcomeOf(error) !== 'invalid') outage.failed(error)
-    else node.observer.event('keyvCallRefused', { name, ...errorFields(error) })
-  }
-  return (call) => {
-    call.then(outage.recovered, onFailure)
-    return call
-  }
 }

@@ -2,6 +2,7 @@ import { promisify } from 'node:util'
 import 'express-session'
 import { Keyv } from 'keyv'
 import { expect, it, vi } from 'vitest'
+import { createCacheCalls } from '../../../src/adapters/stores/cache-calls.ts'
 import {
   expressSessionStore,
   fastifySessionStore,
@@ -173,5 +174,43 @@ it(
     expect(put.mock.calls[0][1].key).not.toContain('secret-id')
     await pass(30 * minuteMs - 1_000)
     expect(await store.ids()).toEqual(['secret-id'])
+  }),
+)
+
+it(
+  'keyvStore removes the old value if the new one is refused',
+  withNode(async ({ node }) => {
+    const store = keyvStore(node, 'pages')
+    await store.set('key', 'old')
+    await expect(store.set('key', 'x'.repeat(1_100_000))).rejects.toMatchObject({
+      outcome: 'invalid',
+    })
+    expect(await store.get('key')).toBeUndefined()
+  }),
+)
+
+it(
+  'the calls of a cache adapter fail fast while its engine is silent, until one succeeds',
+  withNode(async ({ node }) => {
+    const { clock, timers } = node.runtime
+    const calls = createCacheCalls(node, 'pages')
+    let sent = 0
+    async function silent() {
+      sent += 1
+      await sleep(timers, 5_000)
+      throw new Error('no answer')
+    }
+    await expect(calls.read(silent)).rejects.toThrow('no answer')
+    const fromMs = clock.monotonicMs()
+    for (let count = 0; count < 3; count++)
+      await expect(calls.read(silent)).rejects.toMatchObject({ outcome: 'not-applied' })
+    await expect(calls.write(silent)).rejects.toMatchObject({ outcome: 'unknown' })
+    expect(sent).toBe(3)
+    expect(clock.monotonicMs() - fromMs).toBeLessThan(1_000)
+    await sleep(timers, 6_000)
+    const slow = () => sleep(timers, 500).then(() => 'value')
+    await expect(calls.read(slow)).rejects.toThrow('does not respond')
+    await sleep(timers, 500)
+    expect(await calls.read(slow)).toBe('value')
   }),
 )

@@ -5,16 +5,29 @@ const marker = '\u0001'
 const markerInJson = '\\u0001'
 
 export function encodeMessage(message: object): string {
-  return JSON.stringify(message, function (this: Record<string, unknown>, key, value: unknown) {
-    // `value` is the result of `toJSON`, which a Buffer has.
-    const original = this[key]
-    const view = original instanceof ArrayBuffer ? new Uint8Array(original) : original
-    if (ArrayBuffer.isView(view)) {
-      const bytes = Buffer.from(view.buffer, view.byteOffset, view.byteLength)
-      return marker + bytes.toString('base64')
-    }
-    return typeof value === 'string' && value.startsWith(marker) ? marker + value : value
+  const copies = new Map<object, object>()
+  return JSON.stringify(message, (_, value: unknown) => {
+    if (typeof value === 'string') return value.startsWith(marker) ? marker + value : value
+    if (typeof value !== 'object' || value === null) return value
+    const view = value instanceof ArrayBuffer ? new Uint8Array(value) : value
+    if (ArrayBuffer.isView(view))
+      return marker + Buffer.from(view.buffer, view.byteOffset, view.byteLength).toString('base64')
+    if (!Object.values(value).some(Buffer.isBuffer)) return value
+    // The same copy each time, so that `stringify` still detects a cycle.
+    if (!copies.has(value)) copies.set(value, withoutBuffers(value))
+    return copies.get(value)
   })
+}
+
+/** The `toJSON` of a Buffer runs before the replacer, and builds an array with a number for each byte. */
+function withoutBuffers(holder: object): object {
+  const toView = (member: unknown): unknown =>
+    Buffer.isBuffer(member)
+      ? new Uint8Array(member.buffer, member.byteOffset, member.byteLength)
+      : member
+  return Array.isArray(holder)
+    ? holder.map(toView)
+    : Object.fromEntries(Object.entries(holder).map(([key, member]) => [key, toView(member)]))
 }
 
 export function decodeMessages<Message>(text: string): readonly Message[] {
