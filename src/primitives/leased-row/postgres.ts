@@ -12,6 +12,7 @@ import {
   secondPostgresConnections,
   surviveUnderKysely,
 } from './connections.ts'
+import { failAfterReconnect } from './postgres-js-3.ts'
 import {
   boundedWait,
   type LockSession,
@@ -44,6 +45,7 @@ export async function lockOnPostgres(
   const { row } = statement
   const isOnPg = surviveUnderKysely(tx)
   const reconnects = isOnPg !== undefined && (await isOnPg) ? false : reconnectsInTransaction(tx)
+  if (reconnects) failAfterReconnect(tx)
   const isFence = row.token !== undefined
   const watched = (sent: PartStatement) => watchOnPostgres(tx, row, schema, run(sent))
   const answer = await watched(qualify(withoutWaiting(statement, reconnects), schema))

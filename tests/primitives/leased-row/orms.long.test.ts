@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { mysql } from '../../../src/drivers/mysql/index.ts'
 import { engineSuiteWith, mysqlServer } from '../../../src/testing/engines/index.ts'
 import { clients } from '../../orms/clients.mjs'
 import { installOrms } from '../../orms/install.mjs'
-import { orms } from '../../orms/orms.mjs'
+import { orms, requireIn } from '../../orms/orms.mjs'
 import { places } from '../../orms/places.ts'
 import { expectReported, expectTakeover, fenceCases, run, setUp, usePlace } from './cases.ts'
 
@@ -68,6 +68,44 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
         const frozen = await given.freeze(old.fence)
         await old.release()
         await expectReported(given, frozen, given.begin((await given.acquire()).fence))
+      },
+    )
+    test.each(['postgres.js', 'Drizzle over postgres.js'])(
+      '%s 3 sends no more of a fenced transaction after its session has ended',
+      async (name) => {
+        const loaded = requireIn('.')('postgres')
+        let onclose: (id: number) => void
+        const closed = new Promise((resolve) => {
+          onclose = resolve
+        })
+        const sql = (loaded.default ?? loaded)(place.url, { max: 1, onclose })
+        onTestFinished(() => sql.end({ timeout: 0 }))
+        const drizzle = () => requireIn('.')('drizzle-orm/postgres-js').drizzle({ client: sql })
+        const held = await setUp(place).acquire()
+        let rest: Promise<PromiseSettledResult<unknown>[]>
+        async function stall(tx, send, nested) {
+          await held.fence(tx)
+          await send('SET LOCAL idle_in_transaction_session_timeout = 50')
+          rest = closed.then(async () => {
+            const beforeReconnect = await Promise.allSettled([send('SELECT 1')])
+            await sql`SELECT 1`
+            return [...beforeReconnect, ...(await Promise.allSettled([send('SELECT 1'), nested()]))]
+          })
+          await rest
+        }
+        const ended =
+          name === 'postgres.js'
+            ? sql.begin((tx) => stall(tx, tx.unsafe, () => tx.savepoint(() => {})))
+            : drizzle().transaction((tx) =>
+                stall(
+                  tx,
+                  (text) => tx.execute(text),
+                  () => tx.transaction(async () => {}),
+                ),
+              )
+        await expect(ended).rejects.toThrow()
+        expect((await rest).map(({ status }) => status)).toEqual(Array(3).fill('rejected'))
+        expect(await sql.begin((tx) => held.fence(tx).then(() => 'committed'))).toBe('committed')
       },
     )
   })
