@@ -220,7 +220,7 @@ export const areas = {
     imports: [...foundation, 'protocol-hosts', 'drivers'],
   },
   'compat/workflows': {
-    about: 'replay of runs of 0.3',
+    about: 'the rules of older runs',
     layer: 'features',
     imports: ['jobs:types'],
   },

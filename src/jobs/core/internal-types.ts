@@ -49,6 +49,8 @@ export interface BeginExtras {
   /** The timeout of a whole workflow run. */
   readonly timeoutMs?: number | undefined
   readonly forkOf?: string | undefined
+  /** A fork keeps the rules of an original that release 0.5 or earlier began. */
+  readonly hasOldRules?: boolean | undefined
   /** The first entry of the journal, from `values.encodeEntry`. It is dropped if the id exists. */
   readonly entry?: ((id: string) => JournalEntry) | undefined
 }

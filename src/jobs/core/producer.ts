@@ -9,7 +9,7 @@ import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import { requireList, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { NewJob } from '../../ports/jobs/job-store.ts'
-import type { Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import {
   checkOptionNames,
   type OptionNames,
@@ -245,9 +245,9 @@ export function prepareJob(
       : Math.max(0, dueAtMs - nowMs())
   const encodedInput = client.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
-  // A negative version makes workers of release 0.3 skip the job, because they would ignore these options, or run an
-  // incomplete fork.
-  const needsNewWorker = (attemptsMax ?? backoff ?? timeoutMs ?? forkOf) !== undefined
+  // A negative version makes workers of release 0.3 skip the job, because they would ignore these options, or give the
+  // steps of a run other ids.
+  const needsNewWorker = isRun || (attemptsMax ?? backoff ?? timeoutMs) !== undefined
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
@@ -258,7 +258,8 @@ export function prepareJob(
     backoff: backoff && { baseMs: backoff.baseMs, capMs: backoff.capMs, jitter: backoff.jitter },
     timeoutMs,
     deadlineAtMs: isRun ? timeoutMs && nowMs() + delayMs + timeoutMs : undefined,
-    salt: isRun ? node.runtime.runSalt?.() : undefined,
+    rules: isRun && !extras.hasOldRules ? 2 : undefined,
+    salt: isRun ? (node.runtime.runSalt?.() ?? hashNamespace(node)) : undefined,
     forkOf,
     parent,
     isDebounced: debounce && true,
@@ -284,6 +285,17 @@ export function prepareJob(
     entry: extras.entry?.(id),
     tags: copyTags(options.tags),
   }
+}
+
+const namespaceHashes = new WeakMap<HoldfastNode, string>()
+
+/** The cursors of streams have room for 12 letters or digits. */
+function hashNamespace(node: HoldfastNode): string {
+  const hash =
+    namespaceHashes.get(node) ??
+    node.runtime.cryptography.hmac(new Uint8Array(32), node.namespace).slice(0, 12)
+  namespaceHashes.set(node, hash)
+  return hash
 }
 
 /** Stored format: a key that no store could index is replaced by its hash. */

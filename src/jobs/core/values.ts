@@ -24,8 +24,8 @@ export const progressLengthMax = 16_384
 /** Stored format: the settings of a job that only workers interpret. It is unencrypted JSON, which is opaque to drivers. */
 export interface JobMeta extends TraceHeaders, AttemptOptions {
   /**
-   * The version of the definition; 1 if absent. Read it with `versionOf`. It is negated if the job has options that release
-   * 0.3 would ignore, because that release skips versions that it does not know.
+   * The version of the definition; 1 if absent. Read it with `versionOf`. It is negated if the job has a salt or options that
+   * release 0.3 would ignore, because that release skips versions that it does not know.
    */
   readonly version?: number
   /** Replay parks the run at the first difference. Set on every workflow run, unless release 0.3 began it. */
@@ -34,7 +34,9 @@ export interface JobMeta extends TraceHeaders, AttemptOptions {
   readonly isValidated?: true
   /** When a run with `timeoutMs` times out. */
   readonly deadlineAtMs?: number
-  /** See `Runtime.runSalt`. */
+  /** The rules of a workflow run. Absent if release 0.5 or earlier began it, or the run that it is a fork of. */
+  readonly rules?: 2
+  /** Ends the ids of a run's steps: a hash of the namespace, or `Runtime.runSalt`. Every release from 0.4 on appends it. */
   readonly salt?: string
   /** The run and position from which this run was forked. */
   readonly forkOf?: string

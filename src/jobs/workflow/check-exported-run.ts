@@ -41,7 +41,7 @@ export async function checkExportedRun(
   exported: ExportedRun,
 ): Promise<Misfit | undefined> {
   const history = importHistory(exported)
-  const { workflow, id, isStrict, isInDoubt, parent, input } = exported
+  const { workflow, id, isStrict, rules, isInDoubt, parent, input } = exported
   const version = history.version ?? exported.version
   const toMisfit = ({ expected, got, reason }: Omit<Difference, 'keys'>): Misfit => ({
     workflow,
@@ -62,7 +62,7 @@ export async function checkExportedRun(
     client: versions.client,
     definition,
     about: { workflow, id },
-    meta: { ...(isStrict && { isStrict }), ...(parent && { parent }) },
+    meta: { ...(isStrict && { isStrict }), ...(rules && { rules }), ...(parent && { parent }) },
     wasInterrupted: isInDoubt,
     readInput: () => decodeValue(JSON.stringify(input)),
   }
@@ -95,7 +95,7 @@ async function findDifference(
 /** A replay cannot look past the history, so a run that may continue as new is taken to pass on the input that it got. */
 async function checkNextPass(run: ReplayedRun, history: History): Promise<void> {
   const pass = describePass(run, history)
-  const mayContinue = history.continuations > 0 || `${run.definition.run}`.includes('continueAsNew')
+  const mayContinue = history.continuations > 0 || pass.rules.mayContinue(run.definition.run)
   if (mayContinue && pass.recorded !== null) await resolveNextInput(pass, inputOf(pass))
 }
 

@@ -21,6 +21,7 @@ import { callKey } from './replay/entries.ts'
 import { createFlow, type FlowOptions } from './replay/flow.ts'
 import type { History } from './replay/history.ts'
 import { Replay, type ReplayOptions } from './replay/replay.ts'
+import { rulesOf } from './rules.ts'
 
 export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
   readonly version: number
@@ -41,7 +42,7 @@ export interface ReplayedRun extends Pick<FlowOptions, 'onCall'> {
   readonly client: JobClient
   readonly definition: Definition
   readonly about: { readonly workflow: string; readonly id: string }
-  readonly meta: Pick<JobMeta, 'isStrict' | 'parent'>
+  readonly meta: Pick<JobMeta, 'isStrict' | 'parent' | 'rules'>
   /** Its last worker did not release it, so the function may have run to the end of the history. */
   readonly wasInterrupted: boolean
   /** A new copy of what `begin` stored. */
@@ -59,6 +60,9 @@ export function describePass(run: ReplayedRun, history: History): CurrentPass {
   const { node, client, definition, about } = run
   const versions = node.findPart('workflow', about.workflow) as WorkflowVersions | undefined
   return {
+    node,
+    about,
+    rules: rulesOf(run.meta),
     subject: `input of ${client.subject}`,
     definition,
     latest: versions?.definitions.get(Math.max(...versions.definitions.keys())) ?? definition,
@@ -90,6 +94,7 @@ export async function startReplay(
     runtime,
     about,
     isStrict: history.isStrict ?? meta.isStrict === true,
+    rules: rulesOf(meta),
     lastExecutedTurn: lastExecutedTurn(run, history),
     resolveInput: (next, options) => resolveNextInput(describePass(run, history), next, options),
     ...(host && { onStray: host.onStray }),

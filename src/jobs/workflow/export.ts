@@ -28,6 +28,7 @@ export async function exportRuns(
       version: await readVersion(client, job),
       status: job.status,
       isStrict: meta.isStrict === true,
+      ...(meta.rules && { rules: meta.rules }),
       isInDoubt: job.attempt > 0 && job.state !== 'ended',
       ...(meta.parent && { parent: meta.parent }),
       input: toPlainJson(values.decodeInput(job)),

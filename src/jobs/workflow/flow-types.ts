@@ -15,8 +15,8 @@ export type StepResult<Returned> = Exclude<Awaited<Returned>, Refusal>
 
 export interface WorkflowStepContext {
   /**
-   * The same for every attempt of this step and for its compensation, and different for every other step and run. Use it as
-   * the idempotency key. At most 200 characters.
+   * The same for every attempt of this step and for its compensation, and different for every other step, run and namespace.
+   * Use it as the idempotency key. At most 200 characters.
    */
   readonly id: string
   /** The number of this attempt, from 1. */
@@ -153,7 +153,7 @@ export interface ContinueOptions {
   readonly version?: 'latest'
   /**
    * `true`: the schema parses the whole input, as in `begin`. `false`: the next pass gets it unchanged and unchecked.
-   * @defaultValue only what cannot be the schema's output is parsed, such as a missing default
+   * @defaultValue it counts as parsed, except for what cannot be the schema's output, such as a missing default. Changing a member that the schema converts warns.
    */
   readonly parse?: boolean
 }

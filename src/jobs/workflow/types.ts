@@ -129,6 +129,8 @@ export interface ExportedRun {
   readonly status: WorkflowStatus
   /** `false` if release 0.3 began it. */
   readonly isStrict: boolean
+  /** Absent if the run follows the rules of release 0.5. */
+  readonly rules?: 2
   /** Whether a worker had leased the run, or had crashed with its lease, at the time of the export. */
   readonly isInDoubt: boolean
   readonly parent?: { readonly name: string; readonly id: string; readonly key: string }

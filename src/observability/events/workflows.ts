@@ -47,6 +47,9 @@ export const workflows: Section = {
   workflowContinuedAfterSuspension: error(
     '{workflow}: {id} awaited something that is not a flow call while it was suspended, and what followed was dropped; move it into flow.step()',
   ),
+  workflowInputAmbiguous: warn(
+    '{workflow}: {id} continues as new with a changed member that its schema converts, and that member is not parsed again; set the option "parse" of flow.continueAsNew() to true if it is raw, or to false',
+  ),
   workflowValueDropped: warn(
     '{workflow}: {id} could not store {what}[: {error}]; the run goes on without it',
   ),

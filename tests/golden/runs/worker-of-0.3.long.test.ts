@@ -41,35 +41,6 @@ async function untilAtGo(runs, id: string): Promise<void> {
   await expect.poll(async () => (await runs.find(id)).steps.at(-1)?.name).toBe('go')
 }
 
-it('finishes a plain run, and repeats nothing', async () => {
-  const deploy = await deploys(() => {})
-  const present = await deploy(project)
-  await present.runs.begin(null, { id: 'run' })
-  await untilAtGo(present.runs, 'run')
-  await present.stop()
-
-  const old = await deploy(release)
-  await old.runs.signal('run', 'go', 'now')
-  const result = ['charge', 'child', 'charge', expect.any(String), 'now', 'ship']
-  expect(await old.runs.wait('run')).toEqual({ status: 'completed', result })
-  expect(old.work).toEqual([expect.stringMatching(/^ship /)])
-})
-
-it('compensates a plain run with the step ids that its steps had', async () => {
-  const deploy = await deploys(() => {})
-  const present = await deploy(project)
-  await present.runs.begin(null, { id: 'run' })
-  await untilAtGo(present.runs, 'run')
-  await present.stop()
-
-  const old = await deploy(release)
-  await old.runs.cancel('run')
-  expect(await old.runs.wait('run')).toEqual({ status: 'cancelled' })
-  const [first, , second] = present.work
-  expect(first).not.toBe(second)
-  expect(old.work).toEqual([`undo ${second}`, `undo ${first}`])
-})
-
 interface Feature {
   before?(flow): unknown
   readonly options?: object
@@ -78,6 +49,7 @@ interface Feature {
 }
 
 const features: Record<string, Feature> = {
+  'the namespace in its step ids': {},
   'a request': { before: (flow) => flow.waitForRequest('change', { timeoutMs: 10 }) },
   waitForAny: { before: (flow) => flow.waitForAny('any', { signals: ['x'], timeoutMs: 10 }) },
   onCancel: { before: (flow) => flow.onCancel('notify', () => {}) },

@@ -1,4 +1,5 @@
 /** Everything that an operator sees of each way in which a job or run can go: `find`, events and metrics. */
+import { createHmac } from 'node:crypto'
 import { refuse } from 'holdfast'
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
@@ -17,6 +18,7 @@ const show = (value: unknown): string =>
     return field === undefined ? 'undefined' : field
   })
     .replace(/@[0-9a-z]{8}/g, '@STAMP')
+    .replace(/\+[0-9a-f]{12}/g, '')
     .replace(/deploy-\d+/g, 'PROCESS')
     .replaceAll('"', '')
 
@@ -189,13 +191,14 @@ test('the ids of steps and children keep their format, because other systems sto
   await made.cancel('r')
   await made.wait('r')
   const stamp = (await made.find('r')).createdAtMs.toString(36)
-  expect(ids.map((id) => id.replace(stamp, 'T'))).toEqual([
-    'w/r/s@T',
-    'w/r/s@T.1',
-    'w/r/s#2@T.1',
-    'w/r/a b%25%2F%23%40@T.1',
-    'w/r/s@T.1-1',
-    'w/r/s@T.1-cleanup',
+  const salt = createHmac('sha256', Buffer.alloc(32)).update('test').digest('hex').slice(0, 12)
+  expect(ids.map((id) => id.replace(stamp, 'T').replace(salt, 'SALT'))).toEqual([
+    'w/r/s@T+SALT',
+    'w/r/s@T.1+SALT',
+    'w/r/s#2@T.1+SALT',
+    'w/r/a b%25%2F%23%40@T.1+SALT',
+    'w/r/s@T.1-1+SALT',
+    'w/r/s@T.1-cleanup+SALT',
   ])
 })
 

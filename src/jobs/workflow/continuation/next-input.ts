@@ -6,6 +6,7 @@
  * whether that is due to a transform or to a misfit.
  */
 import { InvalidArgumentError, SchemaMismatchError } from '../../../errors.ts'
+import { type MisuseContext, reportMisuse } from '../../../ports/options/misuse.ts'
 import { parseWith, type Schema } from '../../../ports/schema.ts'
 import {
   type CheckedInput,
@@ -15,6 +16,7 @@ import {
 import { isSameValue } from '../../core/same-value.ts'
 import { decodeValue, encodeValue, valueLengthMax } from '../../core/values.ts'
 import type { ContinueOptions } from '../flow-types.ts'
+import type { RunRules } from '../rule-types.ts'
 import { type Comparison, isRecord, memberOf, parseRawValues, typeOf } from './raw-values.ts'
 
 /** Stored format: the recorded value of a pass's input. */
@@ -38,6 +40,9 @@ interface Version {
 }
 
 export interface CurrentPass {
+  readonly node: MisuseContext
+  readonly about: { readonly workflow: string; readonly id: string }
+  readonly rules: RunRules
   readonly subject: string
   readonly definition: Version
   readonly latest: Version
@@ -91,18 +96,30 @@ export async function resolveNextInput(
     { got: inputOf(pass), passed, parsed },
     readSource,
   )
-  const { value, isAmbiguous } = await parseRawValues(comparison, {
+  const { value, verdict } = await parseRawValues(comparison, {
+    rules: pass.rules,
     expected: staysLegacy ? 'raw' : pass.recorded?.source && 'parsed',
     parserAt: (keys) => (member) => parseMember(schema, passed, keys, member),
   })
-  if (isAmbiguous)
+  if (verdict === 'ambiguous')
     throw new InvalidArgumentError('the schema would convert it, and it may be raw or parsed')
+  if (verdict === 'undeclared') reportUndeclared(pass)
   if (isSameValue(value, parsed)) return asRaw
   return {
     input: value,
     version,
     recorded: { source: schema === before ? source : { input: passed } },
   }
+}
+
+function reportUndeclared({ node, about }: CurrentPass): void {
+  const message = 'it changes a member that the schema converts, without the option "parse"'
+  reportMisuse(node, {
+    event: 'workflowInputAmbiguous',
+    key: about.workflow,
+    message,
+    fields: about,
+  })
 }
 
 /** @param before the schema of the current pass. */

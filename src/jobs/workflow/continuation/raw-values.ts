@@ -3,6 +3,7 @@
  * comparing what the function passed with what it got, and with what the schema would make of it.
  */
 import { isSameValue } from '../../core/same-value.ts'
+import type { InputFacts, InputVerdict, RunRules } from '../rule-types.ts'
 import { ignores, normalizes, type ParseMember } from './schema-probes.ts'
 
 type Members = Record<string, unknown>
@@ -133,23 +134,15 @@ const isDerived = ({ got, passed, parsed, gotParsed }: Change): boolean =>
   isSameValue(passed, got) &&
   isSameValue(got, gotParsed)
 
-/** By how many powers of ten parsing brings a number closer to the one that the function got. */
-function gainOf({ got, passed, parsed }: Change): number {
-  if (typeof got !== 'number' || typeof passed !== 'number' || typeof parsed !== 'number') return 0
-  const gain = Math.abs(Math.log10(passed / got)) - Math.abs(Math.log10(parsed / got))
-  return Number.isFinite(gain) ? gain : 0
-}
-
 export interface Circumstances {
-  /** `raw`: release 0.4 has executed the run. `parsed`: the function has passed the schema's output before. */
-  readonly expected: 'raw' | 'parsed' | undefined
+  readonly rules: RunRules
+  readonly expected: InputFacts['expected']
   parserAt(keys: readonly string[]): ParseMember
 }
 
 export interface Resolved {
   readonly value: unknown
-  /** The function may have undone the schema's conversion. */
-  readonly isAmbiguous: boolean
+  readonly verdict: InputVerdict
 }
 
 type Treatment = 'normalized' | 'added' | 'converted'
@@ -175,7 +168,7 @@ export async function parseRawValues(
   comparison: Comparison,
   circumstances: Circumstances,
 ): Promise<Resolved> {
-  const { expected } = circumstances
+  const { expected, rules } = circumstances
   const changes: Change[] = []
   mapChanges(comparison, (change) => changes.push(change))
   const treatments = await findTreatments(changes, circumstances)
@@ -188,8 +181,7 @@ export async function parseRawValues(
     !isAdded(change) &&
     change.got !== undefined &&
     typeOf(change.got) === typeOf(change.parsed)
-  if (!hasPassedOn && changes.some(provesRaw))
-    return { value: comparison.parsed, isAmbiguous: false }
+  if (!hasPassedOn && changes.some(provesRaw)) return { value: comparison.parsed, verdict: 'raw' }
   const takesParsed = (change: Change): boolean => {
     const { passed, parsed, parsedTwice, path } = change
     if (passed === undefined || isDerived(change) || isNewRule(change)) return true
@@ -200,17 +192,14 @@ export async function parseRawValues(
       (treatments.get(path) === 'normalized' && isSameValue(parsed, parsedTwice))
     )
   }
-  const kept = changes.filter(
-    (change) => !takesParsed(change) && !isAdded(change) && change.parsed !== undefined,
-  )
-  if (expected === 'raw' && !hasPassedOn)
-    return { value: comparison.parsed, isAmbiguous: kept.some((change) => gainOf(change) < -1) }
-  const looksRaw = (change: Change): boolean =>
-    isSameValue(change.got, change.parsed) || (expected !== 'parsed' && gainOf(change) > 1)
-  return {
-    value: mapChanges(comparison, (change) =>
-      takesParsed(change) ? change.parsed : change.passed,
-    ),
-    isAmbiguous: !hasPassedOn && kept.length > 0 && kept.every(looksRaw),
-  }
+  const converted = changes
+    .filter((change) => !takesParsed(change) && !isAdded(change) && change.parsed !== undefined)
+    .map((change) => ({
+      ...change,
+      isPassedOn: isPassedOn(change),
+      restoresInput: isSameValue(change.got, change.parsed),
+    }))
+  const verdict = rules.judgeInput({ converted, hasPassedOn, expected })
+  const choose = (change: Change): unknown => (takesParsed(change) ? change.parsed : change.passed)
+  return { value: verdict === 'raw' ? comparison.parsed : mapChanges(comparison, choose), verdict }
 }

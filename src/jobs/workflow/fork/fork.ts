@@ -189,7 +189,7 @@ async function prepareFork(
       ...(group !== '' && { group }),
       ...(tags && { tags }),
     },
-    { version: history.version ?? versionOf(meta), timeoutMs, forkOf },
+    { version: history.version ?? versionOf(meta), timeoutMs, forkOf, hasOldRules: !meta.rules },
   )
   const copy = new History(job.id, client.values)
   for (const { entry, key } of selected)

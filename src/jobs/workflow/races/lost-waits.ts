@@ -4,7 +4,7 @@
  *
  * Nothing links a wait inside an async function to that function's promise. So if such a promise has lost a race, a second replay,
  * which runs no step and writes nothing, tries the message first. The wait is lost if all that happens is that the loser gets a value.
- * The same goes for a `then` callback that calls a function.
+ * The same goes for a wait behind a `then` callback.
  */
 import { type ReplayedRun, startReplay } from '../definition.ts'
 import type { Call } from '../replay/call.ts'
@@ -96,7 +96,7 @@ export class LostWaits {
       probe.changedCalls.length > 0 || probe.turns.hasPublished || probe.end || probe.halted
     const resolved = hasMovedOn
       ? undefined
-      : losers.find(({ state, isLost, isVoid }) => state !== 'pending' && isLost && !isVoid)
+      : losers.find(({ state, mayBeLost, isVoid }) => state !== 'pending' && mayBeLost && !isVoid)
     const wrapper = [...subscribers.opaqueLosers].find(({ index }) => index === resolved?.index)
     if (wrapper === undefined && subscribers.possibleWrappers(call).length === 0)
       this.#lateProbes += 1

@@ -6,7 +6,7 @@
  * are wrapped while a turn runs, and restored when it ends.
  */
 import type { Call } from '../replay/call.ts'
-import { type CallbackKind, classifyCallback } from './callbacks.ts'
+import type { CallbackKind, RunRules } from '../rule-types.ts'
 
 type AnyPromise = Promise<unknown>
 type Handler = ((value: unknown) => unknown) | null | undefined
@@ -34,23 +34,34 @@ export class Tracked {
   readonly turn: number
   /** Its source is unknown, as for the result of an async function. */
   readonly isOpaque: boolean
+  /** It may be a constant, or derive from one. */
+  mayBeConstant: boolean
 
   constructor(index: number, turn: number, isOpaque: boolean) {
     this.index = index
     this.turn = turn
     this.isOpaque = isOpaque
+    this.mayBeConstant = isOpaque
   }
 
-  /** Whether its value could only go to races that are decided. */
+  /** Whether its value could only go to races that are decided, and no callback on the way can have an effect. */
   get isLost(): boolean {
-    if (this.isAwaited || this.derived.some(({ callback }) => callback !== 'converts')) return false
-    const next = [...this.races, ...this.derived.filter((one) => !one.#isIdleCatch)]
-    return next.length === 0 ? this.lostAfter !== undefined : next.every(({ isLost }) => isLost)
+    return this.#endsInLostRaces(false)
   }
 
-  /** Whether its value reaches a callback that changes the function's state. */
+  /** As `isLost`, unless a trial shows that a callback has an effect. */
+  get mayBeLost(): boolean {
+    return this.#endsInLostRaces(true)
+  }
+
+  /** Whether its value reaches a callback that changes the function's state, or is wanted beside a callback that has lost. */
   get hasListener(): boolean {
-    return this.derived.some(({ callback, hasListener }) => callback === 'changes' || hasListener)
+    return this.derived.some(
+      (one) =>
+        one.callback === 'changes' ||
+        one.hasListener ||
+        (one.callback === 'unknown' && one.hasEverLost && !this.mayBeLost),
+    )
   }
 
   get hasEverLost(): boolean {
@@ -59,6 +70,15 @@ export class Tracked {
 
   get isReceived(): boolean {
     return this.isAwaited || this.isUsed || this.derived.some(({ isReceived }) => isReceived)
+  }
+
+  #endsInLostRaces(passesUnknown: boolean): boolean {
+    const passes = ({ callback }: Tracked): boolean =>
+      callback === 'converts' || (passesUnknown && callback === 'unknown')
+    if (this.isAwaited || !this.derived.every(passes)) return false
+    const next = [...this.races, ...this.derived.filter((one) => !one.#isIdleCatch)]
+    if (next.length === 0) return this.lostAfter !== undefined
+    return next.every((one) => one.#endsInLostRaces(passesUnknown))
   }
 
   get #isIdleCatch(): boolean {
@@ -70,7 +90,9 @@ export class Tracked {
 interface Wait {
   readonly tracked: Tracked
   readonly number: number
-  /** The lost entries that are taken to wrap it, because the function has made the same wait again. */
+  /** The function has made the same wait again. */
+  isSuperseded?: true
+  /** The lost entries that are then taken to wrap it, if nothing links it to a race. */
   wrappers?: readonly Tracked[]
 }
 
@@ -103,7 +125,7 @@ const trackedPrototype: object = Object.create(Promise.prototype, {
     writable: true,
     value(this: AnyPromise, onValue: Handler, onError: Handler) {
       const next = untracked(() => Promise.prototype.then.call(this, onValue, onError))
-      current?.onDerived([this], next, typeof onValue !== 'function', classifyCallback(onValue))
+      current?.onDerived([this], next, typeof onValue !== 'function', onValue)
       return next
     },
   },
@@ -111,7 +133,7 @@ const trackedPrototype: object = Object.create(Promise.prototype, {
     writable: true,
     value(this: AnyPromise, onEnd: () => void) {
       const next = untracked(() => Promise.prototype.finally.call(this, onEnd))
-      current?.onDerived([this], next, false, classifyCallback(onEnd))
+      current?.onDerived([this], next, false, onEnd)
       return next
     },
   },
@@ -166,9 +188,11 @@ export class Subscribers {
   #tracked: WeakMap<object, Tracked> | undefined
   readonly #waits = new Map<string, Wait>()
   readonly #turn: () => number
+  readonly #rules: RunRules
   #count = 0
 
-  constructor(turn: () => number) {
+  constructor(turn: () => number, rules: RunRules) {
+    this.#rules = rules
     this.#turn = turn
   }
 
@@ -191,7 +215,9 @@ export class Subscribers {
 
   isLost({ key }: Call): boolean {
     const wait = this.#waits.get(key)
-    return wait?.tracked.isLost === true || wait?.wrappers?.some(isPendingLoser) === true
+    if (wait === undefined) return false
+    const { tracked, isSuperseded, wrappers = [] } = wait
+    return (isSuperseded ? tracked.mayBeLost : tracked.isLost) || wrappers.some(isPendingLoser)
   }
 
   promiseOf({ key }: Call): Tracked | undefined {
@@ -206,14 +232,15 @@ export class Subscribers {
   /** The losers that may wrap this wait, because they were raced while it was pending. */
   possibleWrappers({ key }: Call): Tracked[] {
     const number = this.#waits.get(key)?.number ?? Infinity
-    return [...this.opaqueLosers].filter((one) => (one.lostAfter ?? 0) > number && one.isLost)
+    return [...this.opaqueLosers].filter((one) => (one.lostAfter ?? 0) > number && one.mayBeLost)
   }
 
   /** Lets a new wait of the same name take the place of this pending one. @returns `false` if it has lost no race. */
   supersede(call: Call): boolean {
     const wait = this.#waits.get(call.key)
     if (wait === undefined) return false
-    if (!wait.tracked.isLost) wait.wrappers = this.possibleWrappers(call)
+    wait.isSuperseded = true
+    if (!wait.tracked.mayBeLost) wait.wrappers = this.possibleWrappers(call)
     return this.isLost(call)
   }
 
@@ -226,15 +253,22 @@ export class Subscribers {
     sources: readonly unknown[],
     promise: AnyPromise,
     isCatch: boolean,
-    callback: CallbackKind = 'converts',
+    handler?: unknown,
   ): void {
+    const callback =
+      typeof handler === 'function' ? this.#rules.classifyCallback(handler) : 'converts'
     const isOpaque = callback !== 'converts' || sources.some((source) => this.#isOpaque(source))
+    const mayBeConstant =
+      callback === 'calls' ||
+      callback === 'changes' ||
+      sources.some((source) => this.#mayBeConstant(source))
     for (const source of sources) {
       const parent = this.#tracked?.get(source as object)
       if (parent === undefined) continue
       const child = this.#track(promise, isOpaque)
       child.isCatch = isCatch
       child.callback = callback
+      child.mayBeConstant = mayBeConstant
       parent.isUsed ||= !isCatch
       parent.derived.push(child)
     }
@@ -258,7 +292,7 @@ export class Subscribers {
       .map((entry) => (entry instanceof Promise ? entry : Promise.resolve(entry)))
     const members = promises.map((promise) => this.#track(promise, this.#isOpaque(promise)))
     const onSettled = (member: Tracked, state: Tracked['state']): void => {
-      member.isInstant ||= member.isOpaque && member.turn === this.#turn()
+      member.isInstant ||= member.mayBeConstant && member.turn === this.#turn()
       member.state = state
       this.opaqueLosers.delete(member)
       if (member.races.has(race) && (endsAtError || state === 'fulfilled'))
@@ -278,6 +312,7 @@ export class Subscribers {
       result,
       members.some(({ isOpaque }) => isOpaque),
     )
+    race.mayBeConstant = members.some(({ mayBeConstant }) => mayBeConstant)
     for (const member of members) member.races.add(race)
     return result
   }
@@ -299,6 +334,10 @@ export class Subscribers {
     return known?.isOpaque ?? !(otherCall in Object(promise))
   }
 
+  #mayBeConstant(promise: unknown): boolean {
+    return this.#tracked?.get(promise as object)?.mayBeConstant ?? this.#isOpaque(promise)
+  }
+
   #track(promise: AnyPromise, isOpaque: boolean): Tracked {
     const known = this.#tracked?.get(promise)
     if (known !== undefined) return known
@@ -313,4 +352,5 @@ export class Subscribers {
   }
 }
 
-export const isPendingLoser = (entry: Tracked): boolean => entry.state === 'pending' && entry.isLost
+export const isPendingLoser = (entry: Tracked): boolean =>
+  entry.state === 'pending' && entry.mayBeLost

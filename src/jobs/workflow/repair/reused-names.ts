@@ -12,6 +12,7 @@ import type { History } from '../replay/history.ts'
 import { isPlainStep } from '../replay/repairs.ts'
 import type { Replay } from '../replay/replay.ts'
 import { copyHistory } from '../replay-stored.ts'
+import { rulesOf } from '../rules.ts'
 import { captureFrames, type Frame, isOtherPlace } from './call-stacks.ts'
 
 interface TracedCall {
@@ -24,7 +25,7 @@ interface TracedCall {
   /** How many writes were pending. */
   readonly writes: number
   readonly frames: readonly Frame[]
-  /** A child's target and input, a step's source code, or else the place of the call. */
+  /** A child's target and input, what the rules know of a step, or else the place of the call. */
   readonly work: string | undefined
 }
 
@@ -47,9 +48,9 @@ const recordOf = (history: History, key: string): CallRecord | ValueRecord | und
 const repairOf = (record: CallRecord | ValueRecord): number | undefined =>
   record.repairedAt ?? record.replacedAfter
 
-function describeWork({ plan, input }: CallSource): string | undefined {
-  if (plan?.child === undefined)
-    return plan?.isSignal ? undefined : (plan?.transaction?.work ?? plan?.work)?.toString()
+function describeWork(run: ReplayedRun, { plan, input }: CallSource): string | undefined {
+  const work = plan?.isSignal ? undefined : (plan?.transaction?.work ?? plan?.work)
+  if (plan?.child === undefined) return work && rulesOf(run.meta).describeStep(work)
   try {
     return `${plan.child.target.client.subject} ${encodeValue('an input', input)}`
   } catch {
@@ -74,7 +75,9 @@ async function startTracing(
       writes: started?.pendingWrites.length ?? 0,
       frames,
       // A `begin` call directly follows that of its child.
-      work: source.plan?.childKey ? trace.at(-1)?.work : (describeWork(source) ?? frames[0]?.place),
+      work: source.plan?.childKey
+        ? trace.at(-1)?.work
+        : (describeWork(run, source) ?? frames[0]?.place),
     })
   }
   started = await startReplay({ ...run, onCall }, history, host)
@@ -246,7 +249,7 @@ export class ReusedNames {
 const isSameCode = (first: TracedCall, second: TracedCall): boolean =>
   first.name === second.name && !isOtherPlace(first.frames, second.frames)
 
-/** The variables that a function has captured are invisible. */
+/** Nothing shows whether two functions do the same. */
 function ambiguousCall(key: string): Difference {
   const reason = `${describeCall(key)} ran after the failure, and the repaired run calls it from another place; if that is other work, retry(id) runs it with a new id, and if it is the same, skip(id) treats both as one call`
   return { ...reusedName(key), reason, replacesOnRetry: true }

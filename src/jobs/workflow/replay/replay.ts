@@ -20,6 +20,7 @@ import { toJobError } from '../../core/values.ts'
 import type { NextInput } from '../continuation/next-input.ts'
 import type { ContinueOptions } from '../flow-types.ts'
 import { Subscribers } from '../races/subscribers.ts'
+import type { RunRules } from '../rule-types.ts'
 import { type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
 import { callsMax } from './call-plans.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
@@ -49,6 +50,7 @@ export interface ReplayOptions {
   readonly about: TurnListener['about']
   /** Whether calls must come in their recorded order. It is `false` for a run that release 0.3 began. */
   readonly isStrict: boolean
+  readonly rules: RunRules
   /** The last turn that an earlier execution counts as having run. `flow.patched` depends on it. */
   readonly lastExecutedTurn: number
   /** Called when the function continues outside a turn. Absent if no worker executes this replay. */
@@ -62,7 +64,7 @@ export class Replay {
   readonly isStrict: boolean
   readonly matcher: Matcher
   readonly turns: Turns
-  readonly subscribers: Subscribers = new Subscribers(() => this.matcher.turn)
+  readonly subscribers: Subscribers
   readonly calls: Map<string, Call> = new Map()
   readonly pending: Set<Call> = new Set()
   /** The worker drains these two lists: new and aborted calls, and the writes to store if the function matches the history. */
@@ -97,6 +99,7 @@ export class Replay {
     this.isStrict = options.isStrict
     this.lastExecutedTurn = options.lastExecutedTurn
     this.matcher = new Matcher(history, options.isStrict)
+    this.subscribers = new Subscribers(() => this.matcher.turn, options.rules)
     this.turns = new Turns(options.runtime, options.about, (error) => this.#onThrow(error))
     this.turns.onActive = (isActive) => this.subscribers.setActive(isActive)
     this.#resolveInput = options.resolveInput

@@ -33,8 +33,9 @@ const hashKey = new Uint8Array(32)
 const escapeIdPart = (text: string): string => text.replace(/[%/#@]/g, encodeURIComponent)
 
 /**
- * Builds the id of a step or child, such as `expense/claim-7/reserve@mjx3k2a1`. The part after `@` distinguishes the run from
- * an earlier one with the same id. Other systems store these ids, so the format never changes.
+ * Builds the id of a step or child, such as `expense/claim-7/reserve@mjx3k2a1+5f0c1e9ab372`. The part after `@` distinguishes the run from
+ * others with the same id, earlier or in another namespace. Other systems store these ids, so the format never changes, and all parts
+ * come from the stored run.
  * @param isNewChild a child that replaces an earlier one needs another id, which its compensation does not share.
  */
 export function buildCallId(

@@ -4,7 +4,9 @@ import { checkReplay } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { resolveNextInput } from '../../../../src/jobs/workflow/continuation/next-input.ts'
+import { rulesOf } from '../../../../src/jobs/workflow/rules.ts'
 import { test } from '../virtual-time.ts'
+import { beginAsRelease05 } from './helpers.ts'
 
 const cents = z
   .number()
@@ -115,7 +117,9 @@ for (const [name, schema, first, next, third, how] of [
 ]) {
   test(`continueAsNew passes on ${name}`, async (fixture) => {
     const got = []
-    const runs = looping({ schema }, got, next, how)(fixture.node)
+    const { app: runs } = await fixture.deploy(looping({ schema }, got, next, how), {
+      strict: false,
+    })
     await runs.begin(first, { id: 'r' })
     await go(fixture, runs, 2)
     expect(got[2]).toEqual(third)
@@ -126,6 +130,46 @@ test('an input that may be raw or parsed parks the run', async (fixture) => {
   const runs = looping({ schema: cents }, [], (n) => n / 100)(fixture.node)
   await runs.begin(9, { id: 'r' })
   expect((await go(fixture, runs)).parked.reason).toContain('{ parse: true }')
+})
+
+for (const price of [0.5, 29, 90]) {
+  test(`a converted member that changes to ${price} is not parsed, and warns`, async (fixture) => {
+    const got = []
+    const { app } = await fixture.deploy(
+      looping({ schema: cents }, got, () => price),
+      { strict: false },
+    )
+    await app.begin(99, { id: 'r' })
+    await go(fixture, app, 2)
+    expect(got).toEqual([9_900, price, price])
+    expect(fixture.events('workflowInputAmbiguous')).toMatchObject([{ workflow: 'w', id: 'r' }])
+  })
+
+  test(`a strict node parks the change to ${price}`, async (fixture) => {
+    const runs = looping({ schema: cents }, [], () => price)(fixture.node)
+    await runs.begin(99, { id: 'r' })
+    expect((await go(fixture, runs)).parked.reason).toContain('{ parse: true }')
+  })
+}
+
+test('a strict node lets a run change other members, and pass on a converted one', async (fixture) => {
+  const got = []
+  const schema = z.object({ month: z.number(), cents })
+  const runs = looping({ schema }, got, (input) => ({ ...input, month: input.month + 1 }))(
+    fixture.node,
+  )
+  await runs.begin({ month: 1, cents: 1 }, { id: 'r' })
+  await go(fixture, runs, 2)
+  expect(got[2]).toEqual({ month: 3, cents: 100 })
+})
+
+test('a run of 0.5 changes a converted member on a strict node, in every pass', async (fixture) => {
+  const got = []
+  await beginAsRelease05(fixture.node)
+  const runs = looping({ schema: doubled }, got, (n) => n + 1)(fixture.node)
+  await runs.begin(3, { id: 'r' })
+  await go(fixture, runs, 2)
+  expect(got).toEqual([6, 7, 8])
 })
 
 const loose = z.object({ date })
@@ -155,8 +199,26 @@ for (const [name, schema, next] of [
   })
 }
 
-it('checkReplay finds that schema before the run continues', async () => {
-  const check = (schema) => checkReplay((node) => void looping({ schema }, [])(node), exported)
+let continued = []
+test('an export names the rules of a run that has continued', async (fixture) => {
+  const runs = looping({ schema: loose }, [])(fixture.node)
+  await runs.begin({ date: '1970' }, { id: 'r' })
+  await go(fixture, runs)
+  continued = await runs.export()
+  expect(continued).toMatchObject([{ rules: 2 }])
+})
+
+it('checkReplay finds that schema before a run continues again', async () => {
+  const { misfits } = await checkReplay(
+    (node) => void looping({ schema: strict }, [])(node),
+    continued,
+  )
+  expect(misfits).toMatchObject([{ got: expect.stringContaining('unit') }])
+})
+
+it('checkReplay finds that schema before a run of 0.5 first continues', async () => {
+  const old = exported.map(({ rules: _, ...run }) => run)
+  const check = (schema) => checkReplay((node) => void looping({ schema }, [])(node), old)
   expect((await check(loose)).misfits).toEqual([])
   expect((await check(strict)).misfits).toMatchObject([{ got: expect.stringContaining('unit') }])
 })
@@ -224,6 +286,7 @@ test('a run gets a new default of a nested object', async (fixture) => {
 it('a run whose input 0.4 converted still takes raw input', async () => {
   const definition = { version: 1, schema: doubled }
   const pass = {
+    rules: rulesOf({}),
     subject: 'input',
     definition,
     latest: definition,

@@ -26,6 +26,7 @@ test('export gives the state of each run, and omits one that is deleted meanwhil
     workflow: 'w',
     version: 2,
     isStrict: true,
+    rules: 2,
     entries: expect.any(Array),
   }
   expect(exported).toStrictEqual({

@@ -9,6 +9,27 @@ export async function begun({ node, pass }, code, options = {}) {
   return runs
 }
 
+/** Until the returned function is called, the runs that this node begins have the metadata of release 0.5. */
+export async function beginAsRelease05(node) {
+  const store = await node.port('jobs')
+  const batch = store.batch ?? {}
+  const [addOne, addBatch] = [store.add, batch.add]
+  const asOld = ({ meta, ...job }) => {
+    const { rules: _, salt: __, ...old } = JSON.parse(meta)
+    return { ...job, meta: JSON.stringify(old) }
+  }
+  store.add = (name, jobs) => addOne(name, jobs.map(asOld))
+  batch.add = (jobs, options) =>
+    addBatch(
+      jobs.map((named) => ({ ...named, job: asOld(named.job) })),
+      options,
+    )
+  return () => {
+    store.add = addOne
+    batch.add = addBatch
+  }
+}
+
 /** Calls `action` once, between the next read of a journal and its response. */
 export async function afterJournalRead(node, action) {
   const store = await node.port('jobs')

@@ -2,7 +2,7 @@
 import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { test } from '../virtual-time.ts'
-import { afterJournalRead, begun } from './helpers.ts'
+import { afterJournalRead, beginAsRelease05, begun } from './helpers.ts'
 
 const unread = async (runs) => (await runs.find('r')).signals.map(({ payload }) => payload)
 const wait = (flow) => flow.waitForSignal('a')
@@ -16,6 +16,14 @@ const forms = {
       .catch(() => 0)
       .finally(() => {}),
   'a callback that calls a function': (flow) => wait(flow).then((one) => one.trim()),
+  'a callback with an assignment': (flow) =>
+    wait(flow).then((one) => {
+      let text = ''
+      text += one
+      return text
+    }),
+  'a wait with a timeout and a callback': (flow) =>
+    flow.waitForSignal('a', { timeoutMs: 2_000 }).then((one) => one),
   'an inner race': (flow) => Promise.race([wait(flow), flow.waitForSignal('b')]),
   'Promise.all': (flow) => Promise.all([wait(flow)]).then(([one]) => one),
   'an async function': async (flow) => `${await wait(flow)}`,
@@ -114,12 +122,12 @@ test('a race that is decided while the wait consumes leaves the signal to the ne
 })
 
 for (const [name, listen] of Object.entries({
-  assigns: (flow, got) =>
-    wait(flow).then((one) => {
-      got[0] = one
-      return 'label'
-    }),
-  'adds to a list': (flow, got) => wait(flow).then((one) => got.push(one)),
+  'is a callback without a result': (flow, got) => wait(flow).then((one) => void got.push(one)),
+  'shares its wait with a listener': (flow, got) => {
+    const shared = wait(flow)
+    void shared.then((one) => got.push(one))
+    return shared.then(() => 'label')
+  },
   'returns nothing': async (flow, got) => void got.push(await wait(flow)),
   'starts a step': async (flow, got) =>
     got.push(await wait(flow).then((one) => flow.step('note', () => one))),
@@ -137,6 +145,36 @@ for (const [name, listen] of Object.entries({
     expect([(await runs.wait('r')).result, await unread(runs)]).toEqual([['x'], []])
   })
 }
+
+test('a run of 0.5 and its fork still take a callback that assigns for a listener', async (fixture) => {
+  const restore = await beginAsRelease05(fixture.node)
+  const runs = await begun(fixture, async (flow) => {
+    const got = []
+    await Promise.race([wait(flow).then((one) => got.push(one)), flow.sleep('idle', 200)])
+    await flow.sleep('busy', 3_000)
+    return got
+  })
+  restore()
+  await runs.fork('r', { before: 'busy', id: 'fork' })
+  await runs.begin(0, { id: 'new' })
+  await fixture.pass(1_000)
+  const ids = ['r', 'fork', 'new']
+  for (const id of ids) await runs.signal(id, 'a', 'x')
+  const ends = await Promise.all(ids.map((id) => runs.wait(id)))
+  expect(ends.map(({ result }) => result)).toEqual([['x'], ['x'], []])
+})
+
+test('a wait loses to a callback on a signal that has come already', async (fixture) => {
+  const runs = await begun(fixture, async (flow) => {
+    const stop = flow.waitForSignal('b')
+    await stop
+    await Promise.race([stop.then(() => 'stop'), wait(flow).then((one) => one)])
+    await flow.sleep('busy', 3_000)
+  })
+  for (const name of 'ba') await runs.signal('r', name, name)
+  await runs.wait('r')
+  expect(await unread(runs)).toEqual(['a'])
+})
 
 test('a loser that would return an empty payload leaves it unread', async (fixture) => {
   const runs = await begun(fixture, async (flow) => {

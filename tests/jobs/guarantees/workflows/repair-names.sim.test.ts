@@ -3,7 +3,7 @@ import { refuse } from 'holdfast'
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { test } from '../virtual-time.ts'
-import { begun } from './helpers.ts'
+import { beginAsRelease05, begun } from './helpers.ts'
 import { brokenFor, services } from './repair-helpers.ts'
 
 function shop({ node }, ...failing) {
@@ -70,8 +70,9 @@ describe.each(['retry', 'resume'])('%s', (command) => {
     })
   }
 
-  test('gives a step another id than a different step of its name in catch', async (fixture) => {
+  test('gives a step of a run of 0.5 another id than one of its name in catch with other code', async (fixture) => {
     const { step, down, call, idCount } = services('pay')
+    await beginAsRelease05(fixture.node)
     const { repair } = await broken(fixture, async (flow) => {
       await step(flow, 'pay').catch(async (error) => {
         await step(flow, 'mail')
@@ -211,14 +212,14 @@ for (const [command, result] of [
 }
 
 for (const [command, ids] of Object.entries({ retry: 2, skip: 1 })) {
-  test(`only a ${command} by id decides about a plain step in a shared helper`, async (fixture) => {
-    const { step, down, idCount } = services('pay')
+  test(`only a ${command} by id decides about a plain step, whatever its code`, async (fixture) => {
+    const { step, down, call, idCount } = services('pay')
     const { runs, repair } = await brokenFor('resume')(fixture, async (flow) => {
       await step(flow, 'pay').catch(async (error) => {
         await step(flow, 'mail')
         throw error
       })
-      await step(flow, 'mail')
+      await flow.step('mail', (context) => call('mail', context))
     })
     down.clear()
     expect([await repair(), await runs.retryAll()]).toEqual(['parked', 0])

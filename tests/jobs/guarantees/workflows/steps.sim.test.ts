@@ -131,7 +131,7 @@ describe('a step', () => {
     const [fits, interrupted] = [await idOf(200), await idOf(201)]
     expect(fits.length).toBe(200)
     expect(interrupted.length).toBe(200)
-    expect(fits).toMatch(/y@\w+$/)
+    expect(fits).toMatch(/y@\w+\+\w+$/)
     expect(interrupted).toMatch(/^w\/(201){30}\/y+~[\w-]{32}$/)
   })
 })
@@ -174,4 +174,22 @@ test('an abort leaves a call that has ended as it is', async (fixture) => {
   const [first, second] = (await runs.find('r')).steps
   expect(first.status).toBe('completed')
   expect(second.dueAtMs).toEqual(second.startedAtMs)
+})
+
+test('steps and children of runs that begin together differ in their ids by namespace', async (fixture) => {
+  const ids = []
+  for (const namespace of ['acme', 'birch']) {
+    const define = (node) => {
+      const child = workflow(node, 'child', (_, flow) =>
+        flow.step('a', ({ id }) => void ids.push(id)),
+      )
+      return workflow(node, 'bill', async (_, flow) => {
+        await flow.step('charge', ({ id }) => void ids.push(id))
+        await flow.run('child', child, null)
+      })
+    }
+    await (await fixture.deploy(define, { namespace })).app.run(null, { id: 'month' })
+  }
+  const withoutTimes = ids.map((id) => id.replace(/@\w+/g, ''))
+  expect(new Set(withoutTimes).size).toBe(4)
 })

@@ -1,0 +1,97 @@
+/** A rolling deploy and a rollback: workers of the real 0.5 and of today's build take turns with one run. */
+import { join } from 'node:path'
+import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { builtRelease, newStore, project, releases } from '../stores.mjs'
+import { nodeOf } from './builds.mjs'
+
+const builds = { present: project, '0.5': '' }
+beforeAll(() => {
+  builds['0.5'] = builtRelease(releases['0.5'])
+}, 900_000)
+
+type Build = keyof typeof builds
+
+/** Each step fails until another deploy attempts it, so both builds compute every id. */
+async function alternatingDeploys(order: readonly Build[]) {
+  const store = await newStore('sqlite')
+  onTestFinished(store.stop)
+  const attempts = new Map<string, { build: Build; id: string }[]>()
+  let turn = 0
+  async function deploy() {
+    const build = order[turn++ % 2]
+    const node = nodeOf(builds[build], join(store.address.folder, 'runs.db'))
+    onTestFinished(node.stop)
+    const attempt = (label: string, id: string): void => {
+      const seen = [...(attempts.get(label) ?? []), { build, id }]
+      attempts.set(label, seen)
+      if (seen.every((one) => one.build === build)) throw new Error('down')
+    }
+    const step = (flow, label: string, options = {}) =>
+      flow.step(label.split(' ')[0], ({ id }) => attempt(label, id), {
+        attemptsMax: 1_000,
+        backoff: { baseMs: 20, capMs: 20 },
+        compensate: (_, { id }) => attempt(label, id),
+        ...options,
+      })
+    const child = node.workflow('child', {}, (_, flow) => step(flow, 'pack'))
+    const runs = node.workflow('order', {}, async (pass: number, flow) => {
+      if (pass === 1) {
+        await flow.run('child', child, null)
+        return flow.continueAsNew(2)
+      }
+      await step(flow, 'charge')
+      await step(flow, `ship ${flow.id}`, {
+        attemptsMax: 1,
+        compensate: undefined,
+        pivot: flow.id === 'run',
+      })
+    })
+    await node.start()
+    return { runs, stop: node.stop }
+  }
+  let current = await deploy()
+  /** Deploys the other build until the run has this status. */
+  async function until(id: string, status: string) {
+    for (;;) {
+      await new Promise((resolve) => setTimeout(resolve, 300))
+      const isThere = (await current.runs.find(id)).status === status
+      await current.stop()
+      current = await deploy()
+      if (isThere) return current.runs
+    }
+  }
+  return { runs: current.runs, until, attempts }
+}
+
+for (const order of [
+  ['present', '0.5'],
+  ['0.5', 'present'],
+] as const) {
+  it(`keeps the ids of a run that ${order[0]} began, through a child, a continuation, a fork and a repair`, async () => {
+    const { runs, until, attempts } = await alternatingDeploys(order)
+    await runs.begin(1, { id: 'run' })
+    await (await until('run', 'parked')).retry('run')
+    await (await until('run', 'completed')).fork('run', { before: 'ship', id: 'fork' })
+    await until('fork', 'failed')
+
+    expect([...attempts.keys()]).toEqual(['pack', 'charge', 'ship run', 'ship fork'])
+    for (const [label, seen] of attempts)
+      expect(new Set(seen.map(({ id }) => id)).size, label).toBe(1)
+    expect(/\+[0-9a-f]{12}$/.test(attempts.get('charge')[0].id)).toBe(order[0] === 'present')
+  })
+
+  it(`compensates with the id of the step in a run that ${order[0]} began, and gives its fork another`, async () => {
+    const { runs, until, attempts } = await alternatingDeploys(order)
+    await runs.begin(2, { id: 'other' })
+    const next = await until('other', 'failed')
+    const count = attempts.get('charge').length
+    await next.fork('other', { before: 'charge', id: 'fork' })
+    await until('fork', 'failed')
+    const ids = attempts.get('charge').map(({ id }) => id)
+    expect([
+      new Set(ids.slice(0, count)).size,
+      new Set(ids.slice(count)).size,
+      new Set(ids).size,
+    ]).toEqual([1, 1, 2])
+  })
+}
