@@ -142,6 +142,59 @@ groups:
         annotations:
           summary: Callers in {{ $labels.instance }} wait for connections to {{ $labels.pool }}.
 
+      # Every process that runs transactions counts all that are in its store, also those of other services.
+      - alert: HoldfastTransactionsParked
+        expr: max by (name) (holdfast_transactions{state="parked"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Transactions of {{ $labels.name }} are parked. List them with `holdfast transactions list --status parked`.
+
+      - alert: HoldfastTransactionsFailing
+        expr: max by (name) (holdfast_transactions{state="failing"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A step of {{ $labels.name }} keeps failing. Read its error with `holdfast transactions list --status failing`.
+
+      - alert: HoldfastTransactionsOld
+        expr: max by (name) (holdfast_transaction_oldest_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A transaction of {{ $labels.name }} has been running for more than 15 minutes.
+
+      # The second line fires if the last process that counted them is gone too.
+      - alert: HoldfastTransactionsAbandoned
+        expr: |
+          max by (name) (holdfast_transactions{state="abandoned"}) > 0
+          or max by (name) (last_over_time(holdfast_transactions{state="open"}[6h]) > 0 unless on (job) holdfast_transactions_partial)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: No process works on unfinished transactions of {{ $labels.name }}. Start one that defines them.
+
+      - alert: HoldfastTransactionsUnchecked
+        expr: max by (job) (holdfast_transactions_partial) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Some unfinished transactions are not counted, so their alerts may not fire. There are over 1,000, or one cannot be read.
+
+      - alert: HoldfastBranchStillTried
+        expr: max by (job, name) (holdfast_branch_oldest_seconds) > 300
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A try of {{ $labels.name }} has got neither a confirm nor a cancel. List it with `holdfast work list branch {{ $labels.name }}`.
+
+      - alert: HoldfastBranchStillPrepared
+        expr: sum by (job) (increase(holdfast_events_total{event="branchStillPrepared"}[3m])) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: An XA branch holds its locks and has got no decision. List it with `holdfast transactions branches`.
+
       - alert: HoldfastBranchOrphaned
         expr: sum by (job, name) (increase(holdfast_orphaned_branches_seen_total[5m])) > 0
         labels: { severity: critical }
@@ -186,7 +239,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The process {{ $labels.instance }} cannot read its queues, topics or jobs, so their alerts cannot fire.
+          summary: The process {{ $labels.instance }} cannot read its queues, topics, jobs or transactions, so their alerts cannot fire.
 
       - alert: HoldfastProcessDown
         expr: up == 0 and on (job, instance) last_over_time(holdfast_process_resident_bytes[1d])

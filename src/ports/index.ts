@@ -168,6 +168,8 @@ export type {
 } from './rate-store.ts'
 export type {
   Addition,
+  DuePage,
+  DueRecord,
   RecordCapabilities,
   RecordStore,
   RecordWrite,

@@ -54,6 +54,13 @@ export interface RecordStore {
   ): Promise<readonly StoredRecord[]>
 
   /**
+   * Records that have a due time and whose key starts with `prefix`, earliest first; at most `limit` (1 to 1_000). It changes
+   * nothing, and reads no record without a due time. One whose due time changes during the call may be missing.
+   * @throws {CapabilityMissingError} the server is too old for it.
+   */
+  listDue?(space: string, page: DuePage): Promise<readonly DueRecord[]>
+
+  /**
    * Calls `wake` after a write with `wakes`. The notification can be lost, late or spurious.
    * @returns a function that stops the watch.
    */
@@ -128,6 +135,18 @@ export interface StoredRecord {
   readonly key: string
   readonly value: string
   readonly version: bigint
+}
+
+export interface DuePage {
+  /** The start of the keys, in ASCII. */
+  readonly prefix: string
+  /** The most records to return. */
+  readonly limit: number
+}
+
+export interface DueRecord extends StoredRecord {
+  /** By the store's clock. It is below 0 if the record is overdue. */
+  readonly dueInMs: number
 }
 
 export interface RecordCapabilities {

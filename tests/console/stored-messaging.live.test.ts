@@ -23,7 +23,9 @@ import {
 } from '../../src/testing/engines/index.ts'
 import { flawsOnPhone, openBrowser, openPage } from './browser.ts'
 import {
+  leaveFailingCheckout,
   leaveMessaging,
+  leaveOrphans,
   leaveOutboxRows,
   longId,
   longName,
@@ -172,6 +174,28 @@ function pagesOn(engine: string, start, driver): void {
     await see(`Rolled back: ${longReason}`)
     await worker.stop()
   }, 300_000)
+
+  it.runIf(engine === 'postgres' || engine === 'mariadb')(
+    'finds a failing transaction and orphaned branches in the store',
+    async () => {
+      await leaveFailingCheckout(nodeOn('checkout'))
+      stops.push(await leaveOrphans(nodeOn('stock'), driver(store.url)))
+      await go('overview')
+      await see(/order-7 \(decision: committed, at pay, \d+ attempts\): billing is down/)
+      await see('1 orphaned branch in reserve')
+      // Postgres knows the age, and lists it only after a minute.
+      if (engine === 'mariadb') await see('1 orphaned branch in (XA)')
+      await follow(/^1 (failing|abandoned) transaction in checkout$/)
+      await see('Failing step')
+      await page.locator('[data-step="pay"] .track i.warn').waitFor()
+      await fits('transaction-failing')
+      await go('overview')
+      await follow('1 orphaned branch in reserve')
+      await see('trans_type=tcc&gid=lost&branch_id=01')
+      await fits('branch-orphaned')
+    },
+    300_000,
+  )
 
   it('shows a webhook that was given up, and discards it', async () => {
     await go('webhooks')

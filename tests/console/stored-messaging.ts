@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import { vi } from 'vitest'
 import { type HoldfastNode, refuse } from '../../src/index.ts'
 import { outbox, queue, webhook } from '../../src/messaging/index.ts'
-import { saga } from '../../src/transactions/index.ts'
+import { branch, saga, tcc } from '../../src/transactions/index.ts'
 
 export const longName =
   'reconcile-payouts-with-the-bank-statement-of-the-previous-business-day-for-all-merchant-accounts'
@@ -118,4 +118,40 @@ export async function leaveOutboxRows(node: HoldfastNode): Promise<void> {
       ],
     })
   }
+}
+
+/** Leaves a committed TCC whose step `pay` keeps failing to confirm. */
+export async function leaveFailingCheckout(node: HoldfastNode): Promise<void> {
+  let failures = 0
+  function fail(): never {
+    failures += 1
+    throw new Error('billing is down')
+  }
+  const checkout = tcc(node, 'checkout', { version: 1 })
+    .step('stock', { try() {}, confirm() {}, cancel() {} })
+    .step('pay', { try() {}, confirm: fail, cancel() {} })
+  await node.start()
+  await checkout.begin({}, { id: 'order-7' })
+  await until(async () => failures > 3).toBe(true)
+  await node.stop()
+}
+
+/**
+ * Leaves an old try and a prepared XA branch, beside a confirmed try and the action of a saga, which are no orphans.
+ * @returns a function that ends the XA branch and stops the node.
+ */
+export async function leaveOrphans(node: HoldfastNode, database): Promise<() => Promise<void>> {
+  const reserve = branch(node, 'reserve', { database, try() {}, confirm() {}, cancel() {} })
+  const ship = branch(node, 'ship', { database, run() {}, compensate() {} })
+  const charge = branch(node, 'charge', { database, prepare() {} })
+  await node.start()
+  const call = (to, protocol: string, operation: string, gid: string) =>
+    to.rpc({ protocol, operation, gid, branchId: '01', input: null, timeoutMs: 60_000 })
+  for (const gid of ['lost', 'ended']) await call(reserve, 'tcc', 'try', gid)
+  await call(reserve, 'tcc', 'confirm', 'ended')
+  await call(ship, 'saga', 'action', 'shipped')
+  await call(charge, 'xa', 'action', 'lost')
+  const text = 'UPDATE holdfast_effects SET at_ms = at_ms - 600000'
+  await (await node.port('database')).run({ text, values: [] })
+  return () => call(charge, 'xa', 'rollback', 'lost').then(() => node.stop())
 }

@@ -54,7 +54,10 @@ export const transactionCommands: readonly Command[] = [
     options: {
       ...recordOptions,
       name: optional(text('NAME', 100), 'only those of this name'),
-      status: optional(oneOf(['running', 'parked', 'ended']), 'only these'),
+      status: optional(
+        oneOf(['running', 'parked', 'ended', 'abandoned', 'failing', 'old']),
+        'only these',
+      ),
       limit: withDefault(wholeNumber(1), '100', 'the most transactions to list'),
       json,
     },

@@ -8,6 +8,7 @@ import { shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { findTransactions } from '../../transactions/find-transactions/find-transactions.ts'
 import {
+  type ListedTransaction,
   listStoredTransactions,
   type OperatorRequest,
   retryStoredTransactions,
@@ -63,13 +64,15 @@ export function retryAll(target: NodeTarget, name: string | undefined): Promise<
 
 export function list({ name, status, limit, json, ...target }: ListRequest): Promise<number> {
   return withRecords(target, async (node) => {
+    const { found, isPartial } = await listStoredTransactions(node, { name, status })
+    if (isPartial)
+      warn('not all unfinished transactions were checked, so more may need attention', 0)
     let count = 0
-    for await (const view of listStoredTransactions(node, name)) {
-      if (view.status !== (status ?? view.status)) continue
+    for await (const view of found) {
       if (count++ === limit) return warn(`there are more than ${limit}; raise --limit`, 0)
-      print(json ? JSON.stringify(view) : formatHeadline(view))
+      print(json ? JSON.stringify(view) : formatListed(view))
     }
-    return count === 0 ? warn('there is none', 0) : 0
+    return count === 0 && !(isPartial && status) ? warn('there is none', 0) : 0
   })
 }
 
@@ -102,6 +105,17 @@ export function act(request: NodeTarget & OperatorRequest): Promise<number> {
 function formatHeadline({ name, id, status, end, reason: parked }: TransactionView): string {
   const reason = end === undefined || end.status === 'committed' ? parked : end.reason
   return `${name}  ${id}  ${end?.status ?? status}${reason === undefined ? '' : `: ${reason}`}`
+}
+
+function formatListed(view: ListedTransaction): string {
+  const { status, attention, decision, failure } = view
+  if (status !== 'running') return formatHeadline(view)
+  const facts = [
+    attention,
+    decision && `decision: ${decision}`,
+    failure && `${failure.step} failed, attempt ${failure.attempts}: ${failure.error}`,
+  ]
+  return [formatHeadline(view), ...facts.filter(Boolean)].join('  ')
 }
 
 function formatStep({

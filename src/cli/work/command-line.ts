@@ -28,7 +28,7 @@ const filter = {
 }
 const kind: Operand = {
   name: 'KIND',
-  about: 'job, workflow, schedule, message, saga, webhook, outbox or half-message',
+  about: 'job, workflow, schedule, message, saga, webhook, outbox, half-message or branch',
 }
 const name: Operand = { name: 'NAME', about: 'the name of the job, queue, saga, …' }
 const ids: Operand = { name: 'ID', about: 'up to 1,000 ids', count: 'any' }

@@ -50,6 +50,7 @@ const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
   workers: [Workers],
   webhooks: [() => <KindPage kind="webhook" />],
   'half-messages': [() => <KindPage kind="half-message" />],
+  branches: [() => <KindPage kind="branch" />],
   outboxes: [() => <KindPage kind="outbox" />],
   actions: [ActionLog],
   services: [Services, ServicePage],

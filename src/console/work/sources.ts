@@ -16,4 +16,5 @@ export const workSources: WorkSources = {
   outbox: async (node) => (await import('./outboxes/source.ts')).openOutboxSource(node),
   'half-message': async (node) =>
     (await import('./half-messages/source.ts')).openHalfMessageSource(node),
+  branch: async (node) => (await import('./branches/source.ts')).openBranchSource(node),
 }

@@ -22,6 +22,7 @@ export type WorkKind =
   | 'webhook'
   | 'outbox'
   | 'half-message'
+  | 'branch'
 
 /** `skip`, `roll-back` and `force` release parked work. */
 export type WorkAction =
@@ -76,6 +77,8 @@ export interface WorkName {
   /** The actions on the whole name, which take neither ids nor a filter. */
   readonly actions: readonly WorkAction[]
   readonly facts?: readonly WorkFact[] | undefined
+  /** The oldest entry of some statuses that need an operator. */
+  readonly examples?: readonly WorkEntry[] | undefined
   /** Only jobs and workflows have this. */
   readonly health?: WorkHealth | undefined
 }

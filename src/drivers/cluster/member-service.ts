@@ -87,8 +87,9 @@ export function memberService(parts: MemberParts): (namespace: string) => LinkSe
     const runRead = Object.hasOwn(readCalls, call) ? readCalls[call] : undefined
     if (runRead === undefined) throw new InvalidArgumentError(`the member has no method "${call}"`)
     await barrier(here)
+    const nowMs = machine.state.timeMs + (call === 'records.listDue' ? elapsed() : 0)
     const reply = runUnchecked(call, () =>
-      runRead(machine.keyspace(namespace), machine.state.timeMs, ...(values as never[])),
+      runRead(machine.keyspace(namespace), nowMs, ...(values as never[])),
     )
     return call === 'leases.read'
       ? subtractElapsed(reply as readonly LeaseInfo[], elapsed())

@@ -11,5 +11,10 @@ export const getStatement: string = `select name, value, cast(version as char) a
 export const listStatement: string = `select name, value, cast(version as char) as version
   from holdfast_record where space = ? and name > ? and ${isLive} order by name limit ?`
 
+export const listDueStatement: string = `select name, value, cast(version as char) as version,
+    cast(due - ${nowUs} as char) as due_in_us
+  from holdfast_record force index (holdfast_record_due)
+  where space = ? and due is not null and instr(name, ?) = 1 and ${isLive} order by due limit ?`
+
 export const lastWakeStatement =
   'select cast(max(woke) as char) as woke from holdfast_record where space = ?'

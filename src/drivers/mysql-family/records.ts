@@ -25,7 +25,12 @@ import {
 } from '../shared/record-arguments.ts'
 import type { MysqlConnection, MysqlStatements, MysqlValue } from './client.ts'
 import { mysqlEntries } from './entries.ts'
-import { getStatement, lastWakeStatement, listStatement } from './record-statements.ts'
+import {
+  getStatement,
+  lastWakeStatement,
+  listDueStatement,
+  listStatement,
+} from './record-statements.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 4_000_000,
@@ -145,6 +150,13 @@ export function mysqlRecords(
       requirePage(space, { after, limit })
       const rows = await connection.query<Row>(listStatement, [scope(space), after, String(limit)])
       return rows.map(parseRecord)
+    },
+
+    async listDue(space, { prefix, limit }) {
+      requirePage(space, { after: prefix, limit })
+      const values = [scope(space), prefix, String(limit)]
+      const rows = await connection.query<Row & { due_in_us: string }>(listDueStatement, values)
+      return rows.map((row) => ({ ...parseRecord(row), dueInMs: Number(row.due_in_us) / 1_000 }))
     },
 
     watch(space, wake) {

@@ -21,6 +21,13 @@ export const getStatement: string = `select value, version::text as version from
 export const listStatement: string = `select key, value, version::text as version from holdfast_record
   where space = $1 and key > $2 and ${isLive} order by key limit $3`
 
+/** The prefix is not a range of keys, so that the planner takes the index of due times. */
+export const listDueStatement: string = `select key, value, version::text as version,
+    (extract(epoch from due - now()) * 1000)::float8 as due_in
+  from holdfast_record
+  where space = $1 and due is not null and left(key, length($2::text)) = $2::text and ${isLive}
+  order by due limit $3`
+
 /**
  * Applies many writes in one commit, in key order so that two processes cannot deadlock. Arrays: space, key, expected version
  * or null, value, due in ms (-1 for never), expires in ms, 1 to notify watchers.

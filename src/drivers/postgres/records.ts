@@ -31,6 +31,7 @@ import { postgresEntries } from './entries.ts'
 import {
   addStatement,
   getStatement,
+  listDueStatement,
   listStatement,
   putStatement,
   sweepStatement,
@@ -118,6 +119,13 @@ export function postgresRecords(
       requirePage(space, { after, limit })
       const rows = await connection.query<Row>(listStatement, [scope(space), after, limit])
       return rows.map(parseRecord)
+    },
+
+    async listDue(space, { prefix, limit }) {
+      requirePage(space, { after: prefix, limit })
+      const values = [scope(space), prefix, limit]
+      const rows = await connection.query<Row & { due_in: number }>(listDueStatement, values)
+      return rows.map((row) => ({ ...parseRecord(row), dueInMs: Number(row.due_in) }))
     },
 
     watch(space, wake) {

@@ -90,6 +90,21 @@ local found, times = call('ZRANGE', due, 0, ARGV[1] - 1, 'WITHSCORES'), {}
 for at = 2, #found, 2 do times[#times + 1] = math.ceil(found[at] - ms) end
 return times`
 
+/**
+ * ARGV: prefix, limit, first and last rank in `due`. Returns how many ranks exist; then key, value, version and in how many ms
+ * it is due, for each match.
+ */
+export const listDueScript: string = `${prelude}
+local found, page = call('ZRANGE', due, ARGV[3], ARGV[4], 'WITHSCORES'), {}
+for at = 1, #found, 2 do
+  local key = found[at]
+  if #page == tonumber(ARGV[2]) then break end
+  if string.sub(key, 1, #ARGV[1]) == ARGV[1] and not expired(key) then
+    page[#page + 1] = { key, call('HGET', values, key), call('HGET', versions, key), math.ceil(found[at + 1] - ms) }
+  end
+end
+return { #found / 2, page }`
+
 /** ARGV: limit, hold in ms. Returns in how many ms the next is due, or -1; then key, value and version of each. */
 export const takeScript: string = allowOom(`${writePrelude}
 local taken = {}

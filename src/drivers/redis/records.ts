@@ -5,7 +5,12 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { EntryStore } from '../../ports/data/entry-store.ts'
-import type { RecordCapabilities, RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import type {
+  DueRecord,
+  RecordCapabilities,
+  RecordStore,
+  StoredRecord,
+} from '../../ports/record-store.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import {
@@ -22,6 +27,7 @@ import { redisEntries } from './entries/entries.ts'
 import {
   addScript,
   getScript,
+  listDueScript,
   listScript,
   putScript,
   putWhenFullScript,
@@ -39,6 +45,9 @@ const capabilities: RecordCapabilities = {
     '`appendfsync everysec`, none with `always`. Needs `maxmemory-policy noeviction`.',
 }
 
+/** How many due times one script examines, because it blocks the server. */
+const ranksMax = 2_000
+
 export interface RedisRecordsOptions {
   readonly namespace: string
   readonly timers: Timers
@@ -48,6 +57,7 @@ export interface RedisRecordsOptions {
 
 export interface RedisRecords extends RecordStore {
   readonly entries: Required<EntryStore>
+  readonly listDue: NonNullable<RecordStore['listDue']>
 }
 
 export function recordTag(namespace: string, space: string, bucket?: number): string {
@@ -116,6 +126,20 @@ export function redisRecords(
       const start = page.after ? `(${page.after}` : '-'
       const rows = await connection.script(listScript, spaceKeys(space), [start, page.limit])
       return (rows as Row[]).map(parseRecord)
+    },
+
+    async listDue(space, { prefix, limit }) {
+      requirePage(space, { after: prefix, limit })
+      const found = new Map<string, DueRecord>()
+      for (let from = 0; found.size < limit; from += ranksMax) {
+        const values = [prefix, limit - found.size, from, from + ranksMax - 1]
+        const reply = await connection.script(listDueScript, spaceKeys(space), values)
+        const [ranks, rows] = reply as [number, [...Row, dueInMs: number][]]
+        for (const [key, value, version, dueInMs] of rows)
+          found.set(key, { ...parseRecord([key, value, version]), dueInMs })
+        if (ranks < ranksMax) break
+      }
+      return [...found.values()]
     },
 
     watch(space, wake) {

@@ -2,14 +2,16 @@
  * The check-back of half messages. After the sender's timeout, any process determines the outcome of its work, and sends or
  * drops the message. The evidence is a commit marker in SQL, or the result of the user's function.
  */
+
 import { errorFields, errorText } from '../../errors/describe-error.ts'
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { isHoldfastError, isRefusal, outcomeOf, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { Progress, WatchedFamily } from '../../primitives/decision/attention/attention.ts'
 import type { DecisionKind, DecisionRunner } from '../../primitives/decision/decision-runner.ts'
 import type { NodeRunner } from '../../primitives/decision/node-runner.ts'
 import { redriveRequest } from '../../primitives/decision/parked-decisions.ts'
-import type { Decisions, Ownership } from '../../primitives/decision/types.ts'
+import type { Decision, Decisions, Ownership } from '../../primitives/decision/types.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import type { Destination } from '../outbox/destination.ts'
@@ -127,6 +129,24 @@ export async function storeHalfMessage(
 export function isParked(state: HalfState, outcome: unknown): boolean {
   return state.reason !== undefined && (outcome === undefined || state.isCommitted === true)
 }
+
+/** Its errors are in the log, and not in its state. */
+function halfMessageProgress({ state, outcome }: Decision<HalfState | null, unknown>): Progress {
+  if (state === null) return { isParked: false, activeAtMs: 0 }
+  const { atMs, failures: attempts, isCommitted } = state
+  const step = isCommitted ? 'delivery' : 'check-back'
+  return {
+    isParked: isParked(state, outcome),
+    activeAtMs: atMs,
+    decision: isCommitted && 'committed',
+    failure: attempts > 0 ? { step, attempts, error: 'the log has the error' } : undefined,
+  }
+}
+
+export const watchedHalfMessages: readonly WatchedFamily[] = keyRoots.map((prefix) => ({
+  prefix,
+  progressOf: halfMessageProgress,
+}))
 
 export const requestIds = (ownership: HalfOwnership): string[] =>
   ownership.requests.map(({ id }) => id)

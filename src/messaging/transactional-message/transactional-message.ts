@@ -18,6 +18,7 @@ import {
 } from '../../ports/arguments.ts'
 import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { publishOpenDecisions } from '../../primitives/decision/attention/gauges.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
@@ -41,7 +42,13 @@ import {
 import type { SendOptions } from '../queue/queue.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { requireKeyName } from '../webhook/destination-url.ts'
-import { checkBackKind, type HalfSender, keyRoots, type SenderContext } from './check-back.ts'
+import {
+  checkBackKind,
+  type HalfSender,
+  keyRoots,
+  type SenderContext,
+  watchedHalfMessages,
+} from './check-back.ts'
 import {
   type CheckBackAnswer,
   type CheckBackRequest,
@@ -319,6 +326,7 @@ function createSender(
       requireDueTimes(await node.port('records'), `transactional messages ("${name}")`)
       const { context } = await open()
       context.runner.start()
+      publishOpenDecisions(node, 'messages', watchedHalfMessages)
     },
   }
 }

@@ -14,7 +14,7 @@ import {
 } from '../../ports/data/encryption.ts'
 import type { EntryStore } from '../../ports/data/entry-store.ts'
 import type { StoredValue } from '../../ports/data/stored-values.ts'
-import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import type { DuePage, RecordStore, StoredRecord } from '../../ports/record-store.ts'
 
 export interface EncryptedRecords extends RecordStore {
   /**
@@ -38,8 +38,9 @@ export function encryptedRecords(
 ): EncryptedRecords {
   const valueMaxBytes = plainBytesMax(inner.capabilities.valueMaxBytes)
   const index = createSpaceIndexer(inner)
+  const listDue = inner.listDue?.bind(inner)
 
-  function decrypt(space: string, record: StoredRecord): StoredRecord {
+  function decrypt<Read extends StoredRecord>(space: string, record: Read): Read {
     if (isNumber(record.value)) return record
     // The record may be older than the index. If indexing fails, the next read tries again.
     if (!encryption.isCurrent(record.value)) index(space).catch(() => {})
@@ -83,6 +84,10 @@ export function encryptedRecords(
           throw error
         }
       }),
+    ...(listDue && {
+      listDue: async (space: string, page: DuePage) =>
+        (await listDue(space, page)).map((record) => decrypt(space, record)),
+    }),
     watch: (space, wake) => inner.watch(space, wake),
     async reencrypt() {
       let count = 0
@@ -90,8 +95,8 @@ export function encryptedRecords(
         for await (const listed of allRecords(inner, space)) {
           let record: StoredRecord | undefined = listed
           while (record && !isNumber(record.value) && !encryption.isCurrent(record.value)) {
-            const { key, value, version } = decrypt(space, record)
-            const isWritten =
+            const { key, value, version }: StoredRecord = decrypt(space, record)
+            const isWritten: boolean =
               (await store.put({ space, key, value, expected: version })) !== undefined
             if (isWritten) count += 1
             record = isWritten ? undefined : await inner.get(space, key)

@@ -5,7 +5,7 @@
 import { additionDigest } from '../../drivers/shared/transfer/addition-digest.ts'
 import type { DriverContext, Port, Stores } from '../../ports/driver.ts'
 import type { Lease, LeaseAnswer, LeaseStore } from '../../ports/lease-store.ts'
-import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import type { DuePage, RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import type { Registry, RegistryEntry } from '../../ports/registry.ts'
 import {
   additionSpace,
@@ -61,7 +61,8 @@ function withAdditions(
 }
 
 function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
-  const addOffset = (record: StoredRecord): StoredRecord => ({
+  const listDue = inner.listDue?.bind(inner)
+  const addOffset = <Read extends StoredRecord>(record: Read): Read => ({
     ...record,
     version: record.version + offset,
   })
@@ -84,6 +85,9 @@ function offsetRecords(inner: RecordStore, offset: bigint): RecordStore {
       return { ...taken, records: taken.records.map(addOffset) }
     },
     list: async (space, page) => (await inner.list(space, page)).map(addOffset),
+    ...(listDue && {
+      listDue: async (space: string, page: DuePage) => (await listDue(space, page)).map(addOffset),
+    }),
   }
 }
 

@@ -13,6 +13,8 @@ export interface Gauge {
 export interface GaugeSection {
   /** The label for what follows the slash in the section's name. */
   readonly label?: string
+  /** The snapshot has `names`, a list of pairs of the label's value and its fields. Its other fields have no label. */
+  readonly hasNames?: true
   /** `max`: every node sees the same thing, so their values must not be added. */
   readonly aggregator: 'sum' | 'max'
   readonly gauges: readonly Gauge[]
@@ -23,6 +25,7 @@ const oldest = ({ oldestMs }: Fields): number => Number(oldestMs) / 1_000
 const failingServers = ({ servers }: Fields): number | undefined =>
   (servers as readonly Fields[] | undefined)?.filter(({ state }) => state !== 'closed').length
 const jobStates = ['delayed', 'waiting', 'running', 'compensating', 'parked', 'failed']
+const transactionStates = ['open', 'parked', 'abandoned', 'failing', 'old']
 const messageStates = ['ready', 'delayed', 'inFlight', 'blocked', 'dead']
 
 export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
@@ -62,6 +65,23 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
     gauges: [
       gauge('job_worker_in_flight', 'Jobs or runs that this process holds.', (of) => of.inFlight),
       gauge('job_worker_concurrency', 'How many it may hold at once.', (of) => of.concurrency),
+    ],
+  },
+  'open-transactions': {
+    label: 'name',
+    hasNames: true,
+    aggregator: 'max',
+    gauges: [
+      gauge('transactions', 'Unfinished transactions in the store.', transactionStates),
+      gauge('transaction_oldest_seconds', 'The age of the oldest in the state old, or 0.', oldest),
+      gauge('transactions_partial', '1 while some are not counted.', (of) => Number(of.isPartial)),
+    ],
+  },
+  'tried-branches': {
+    label: 'name',
+    aggregator: 'max',
+    gauges: [
+      gauge('branch_oldest_seconds', 'How long a TCC try has waited for its second phase.', oldest),
     ],
   },
   groups: {

@@ -45,7 +45,7 @@ export function gaugeReaders(
       const readings = await readAll(context, current)
       count('metricReadsFailed', noLabels, current.length - readings.length)
       reading = undefined
-      return readings
+      return section.hasNames ? readings.flatMap(([, all]) => splitByName(section, all)) : readings
     }
     for (const gauge of section.gauges) {
       gauges.push({
@@ -68,6 +68,14 @@ export function gaugeReaders(
     return () => void sources?.delete(source)
   }
   return { gauges, snapshot }
+}
+
+function splitByName({ label = '' }: GaugeSection, { names, ...common }: Fields): Readings {
+  const named = names as readonly (readonly [string, Fields])[]
+  return [
+    [noLabels, common],
+    ...named.map(([name, fields]) => [{ [label]: name }, fields] as const),
+  ]
 }
 
 async function readAll({ timers }: GaugeContext, sources: readonly Source[]): Promise<Readings> {

@@ -11,6 +11,7 @@ import { register } from './registry.ts'
 const rareCounters = ['leaseRenewalsFailed', 'leasesLost', 'metricReadsFailed']
 /** The same for the events that the shipped alerting rules select. */
 const rareEvents = [
+  'branchStillPrepared',
   'jobLeaseLost',
   'scheduleBlocked',
   'scheduleSkipped',

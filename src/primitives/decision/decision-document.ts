@@ -2,6 +2,7 @@
  * The stored JSON format of a decision. `Decisions` describes its three statuses.
  */
 import { CorruptDataError, FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
+import type { Clock } from '../../runtime/clock.ts'
 
 /** Bumped when an older process could misread what a newer one wrote. 1 was another table, in 0.1. */
 const formatVersion = 2
@@ -18,6 +19,8 @@ export interface DecisionDocument {
   readonly stamp: string
   /** Absent while it has no owner. */
   readonly owner?: string | undefined
+  /** The wall time at which a long pause ends. It tells operators a decision that has just become due from an abandoned one. */
+  readonly pausedUntilMs?: number | undefined
   /** Pending requests from other callers to the owner, oldest first. */
   readonly requests: readonly StoredRequest[]
   /** Present if and only if the decision is resolved or settled. */
@@ -32,6 +35,12 @@ export interface StoredRequest {
   readonly body: unknown
 }
 
+/** A shorter pause is not stored, because it is far from the idle time of an abandoned decision. */
+const longPauseMs = 30_000
+
+export const pauseEndMs = (clock: Clock, dueInMs = 0): number | undefined =>
+  dueInMs > longPauseMs ? Math.ceil(clock.wallMs() + dueInMs) : undefined
+
 /** @throws {InvalidArgumentError} the caller's part is not JSON. */
 export function encodeDocument(document: DecisionDocument): string {
   try {
@@ -44,7 +53,7 @@ export function encodeDocument(document: DecisionDocument): string {
 /** @throws {FormatTooNewError} @throws {CorruptDataError} */
 export function decodeDocument(key: string, text: string): DecisionDocument {
   const raw = parse(key, text)
-  const { format, status, epoch, stamp, owner, requests, outcome, state } = raw
+  const { format, status, epoch, stamp, owner, pausedUntilMs, requests, outcome, state } = raw
   if (typeof format === 'number' && format > formatVersion) {
     throw new FormatTooNewError(
       `decision "${key}" has format ${format}; this process reads up to ${formatVersion}`,
@@ -63,6 +72,7 @@ export function decodeDocument(key: string, text: string): DecisionDocument {
     epoch: epoch as number,
     stamp,
     ...(typeof owner === 'string' ? { owner } : {}),
+    ...(typeof pausedUntilMs === 'number' ? { pausedUntilMs } : {}),
     requests,
     ...(status === 'open' ? {} : { outcome: outcome ?? null }),
     state: state ?? null,

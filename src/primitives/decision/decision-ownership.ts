@@ -16,11 +16,13 @@ import {
   withStoreRetries,
   writeDocument,
 } from './conditional-write.ts'
-import { type DecisionDocument, decodeDocument } from './decision-document.ts'
+import { type DecisionDocument, decodeDocument, pauseEndMs } from './decision-document.ts'
 import type { Decided, OwnedUntil, Ownership, Proposal } from './types.ts'
 
 /** Each concurrent request causes one conflict, and the number of requests is bounded. */
 const conflictsMax = 100
+/** Fifty years. A decision that waits for a request keeps a due time, so that `listDue` finds every unfinished one. */
+const parkedDueMs = 1_577_880_000_000
 
 /** The runner's view of an ownership, which it renews and can stop. */
 export interface ManagedOwnership<State, Outcome> extends Ownership<State, Outcome>, Deadline {
@@ -165,16 +167,18 @@ export class DecisionOwnership<State, Outcome> implements ManagedOwnership<State
     answered: handledRequestIds = [],
     dueInMs,
   }: OwnedUntil<State>): Promise<void> {
+    const { records, runtime } = this.#context
+    const pausedUntilMs = pauseEndMs(runtime.clock, dueInMs)
     await this.#writeOrThrow(
       (from, stamp) => {
         const requests = pendingRequests(from, handledRequestIds)
-        return { ...from, stamp, state, requests, owner: undefined }
+        return { ...from, stamp, state, requests, owner: undefined, pausedUntilMs }
       },
       // A request that came in the meantime must not wait for the due time.
       ({ requests }) =>
         dueInMs === 0 || requests.length > 0
           ? { dueInMs: 0, wakes: true }
-          : { dueInMs: dueInMs ?? 'never' },
+          : { dueInMs: dueInMs ?? (records.listDue ? parkedDueMs : 'never') },
     )
     this.#hasEnded = true
     this.leftForMs = dueInMs

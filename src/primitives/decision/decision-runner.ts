@@ -13,7 +13,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { createCommitDelay } from './commit-delay.ts'
 import { decisionSpace, withStoreRetries, writeDocument } from './conditional-write.ts'
 import { retainMsDefault, toDecision } from './decision.ts'
-import { type DecisionDocument, decodeDocument } from './decision-document.ts'
+import { type DecisionDocument, decodeDocument, pauseEndMs } from './decision-document.ts'
 import { DecisionOwnership, type ManagedOwnership } from './decision-ownership.ts'
 import { createPoller, type Lane } from './poller.ts'
 import { createIndexWriter, type IndexedKind } from './status-index/writer.ts'
@@ -308,7 +308,8 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
           if (await acquire(entry, 'ordinary', key, document, 'absent'))
             return { status: 'created' }
         } else {
-          const document = { ...fresh, epoch: 0, state: stateOf(false) }
+          const pausedUntilMs = pauseEndMs(clock, dueInMs)
+          const document = { ...fresh, epoch: 0, pausedUntilMs, state: stateOf(false) }
           // A runner that is merely full takes the decision when a slot frees up. One that does not poll must wake others.
           const writeOptions = { dueInMs, wakes: dueInMs === 0 && (draining || !runsHere) }
           if ((await writeDocument(options, key, document, 'absent', writeOptions)) !== undefined) {

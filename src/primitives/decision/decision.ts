@@ -133,7 +133,7 @@ export function toDecision<State, Outcome>(
   key: string,
   document: DecisionDocument,
 ): Decision<State, Outcome> {
-  const { format: _, stamp: __, owner, outcome, state, ...rest } = document
+  const { format: _, stamp: __, pausedUntilMs: ___, owner, outcome, state, ...rest } = document
   return {
     ...rest,
     key,

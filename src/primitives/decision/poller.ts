@@ -15,7 +15,7 @@ import { trackUnclaimable } from './unclaimable.ts'
  * How long a fetched record is hidden from other pollers. It is short because this process may not be able to run it. A late
  * claim fails its version check.
  */
-const reservationMs = 500
+export const reservationMs = 500
 const batchMax = 100
 /** A poll reads up to this many batches to get past records that this process cannot run. */
 const batchesPerPollMax = 10

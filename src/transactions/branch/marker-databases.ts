@@ -2,6 +2,7 @@
  * Where the markers of a branch are: in its only database, or in the shard of each input's key. A resharding copies them with
  * the rows.
  */
+
 import {
   ConfigurationError,
   InvalidArgumentError,
@@ -20,13 +21,14 @@ import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { inSchema } from '../../runtime/text/sql-schema-names.ts'
-import { participantSchema } from '../participant/marker-table.ts'
+import { heldMs, participantSchema, triedMs } from '../participant/marker-table.ts'
 import {
   createParticipant,
   type Participant,
   type SyncTransaction,
 } from '../participant/node-participant.ts'
 import { runAsync, runSync } from '../participant/savepoints.ts'
+import { publishTriedMarkers } from '../participant/tried-markers.ts'
 import type { AnyOptions, ReceivedCall } from './types.ts'
 
 export interface MarkerDatabases {
@@ -56,14 +58,18 @@ export function markerDatabases(
   retainMs: number,
 ): MarkerDatabases {
   const { database, appliedRetainMs } = options
+  // A resharding leaves outdated copies of markers, which would look like orphans.
+  const isWatched = options.try !== undefined && !shardAccess.has(database)
+  const appliedOffsetMs = isWatched ? triedMs : heldMs
   const opener = (one: Database<unknown>): Open =>
     openOnce(async () => {
-      const retention = { retainMs, appliedRetainMs, schema: one.schema }
+      const retention = { retainMs, appliedRetainMs, appliedOffsetMs, schema: one.schema }
       const participant = createParticipant(node, name, retention)
       await participant.start?.()
       // On a synchronous connection, the first use creates the table.
       if (!isSynchronous(options))
         await ensureSchema(node, migratedDatabase(one), participantSchema)
+      if (isWatched) publishTriedMarkers(node, name, one)
       return participant
     })
   const shards = shardAccess.get(database)

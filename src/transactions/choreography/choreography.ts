@@ -32,6 +32,7 @@ import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/n
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
+import { publishOpenTransactions } from '../find-transactions/progress.ts'
 import { requireName, runOptionNames } from '../steps/transaction-options.ts'
 import { trackBacklog } from './backlog.ts'
 import {
@@ -185,6 +186,7 @@ function createChoreography<Event>(
       runner = await shared.runner()
       runner.add(kind)
       runner.start()
+      publishOpenTransactions(node)
     },
   }
 }

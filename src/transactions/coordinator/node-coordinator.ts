@@ -9,6 +9,7 @@ import { decisions } from '../../primitives/decision/decision.ts'
 import { requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
+import { publishOpenTransactions } from '../find-transactions/progress.ts'
 import { parkedRetryMsDefault, resumeParked } from '../steps/parking.ts'
 import { Coordinator } from './coordinator.ts'
 import { isRefusedByAll } from './phases.ts'
@@ -53,6 +54,7 @@ function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
 
   async function activate(name: string): Promise<Coordinator> {
     const instance = await open()
+    publishOpenTransactions(node)
     for (const plan of plans) {
       if (plan.isComplete || plan.name !== name) continue
       if (plan.steps.length === 0)

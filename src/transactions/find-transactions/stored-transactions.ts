@@ -2,10 +2,13 @@
  * The global transactions of a namespace as an operator sees them: listed and acted on as they are stored, without
  * their definitions.
  */
+
 import { LimitExceededError } from '../../errors.ts'
 import { requireObject, requireOneOf, requireText } from '../../ports/arguments.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { Attention, StepFailure } from '../../primitives/decision/attention/attention.ts'
+import { readOpenDecisions } from '../../primitives/decision/attention/open-decisions.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
 import type { Decision } from '../../primitives/decision/types.ts'
 import { forceChoreography } from '../choreography/choreography.ts'
@@ -16,6 +19,7 @@ import { getNodeSagas, storedSagas } from '../saga/node-sagas.ts'
 import { sagaPrefix, toDurableView } from '../saga/view.ts'
 import { retryAllParked } from '../steps/parking.ts'
 import { requireName } from '../steps/transaction-options.ts'
+import { progressOf, watchedTransactions } from './progress.ts'
 
 export type TransactionView = DurableView<End<unknown>>
 
@@ -31,24 +35,71 @@ export const storedKinds: readonly {
 
 const pageLength = 200
 
-/** Yields all retained transactions, or those of one name, ordered by kind, name and id. */
-export async function* listStoredTransactions(
+export interface ListedTransaction extends TransactionView {
+  /** Set if it is running and needs an operator. */
+  readonly attention?: Exclude<Attention, 'parked'>
+  readonly failure?: StepFailure
+}
+
+/** These statuses are listed without reading the transactions that have ended. */
+const isAttention = (status: string | undefined): status is Exclude<Attention, 'parked'> =>
+  status === 'abandoned' || status === 'failing' || status === 'old'
+
+function toListed(stored: Decision<never, never>, attention?: Attention): ListedTransaction {
+  const kind = storedKinds.find(({ prefix }) => stored.key.startsWith(prefix))
+  const view = (kind as (typeof storedKinds)[number]).viewOf(stored)
+  if (view.status === 'ended') return view
+  const { decision, failure } = progressOf(stored) ?? {}
+  return {
+    ...view,
+    ...(decision && { decision }),
+    ...(failure && { failure }),
+    ...(view.status === 'running' && isAttention(attention) && { attention }),
+  }
+}
+
+export interface TransactionList {
+  /** Ordered by kind. Within one, a status that needs attention is ordered by due time, and any other by name and id. */
+  readonly found: AsyncIterable<ListedTransaction>
+  /** Not all unfinished transactions could be checked for `attention`. */
+  readonly isPartial: boolean
+}
+
+/** Lists all retained transactions, or those of one name or status. */
+export async function listStoredTransactions(
   node: HoldfastNode,
-  name?: string,
-): AsyncGenerator<TransactionView> {
+  { name, status }: { readonly name?: string | undefined; readonly status?: string | undefined },
+): Promise<TransactionList> {
   const stored = await storedSagas(node)
-  for (const kind of storedKinds) {
-    const prefix = name === undefined ? kind.prefix : `${kind.prefix}${name}/`
-    for (let after: string | undefined = prefix; after !== undefined; ) {
-      const page: readonly Decision<never, never>[] = await stored.list({
-        prefix,
-        after,
-        limit: pageLength,
-      })
-      yield* page.map(kind.viewOf)
-      after = page.at(-1)?.key
+  const suffix = name === undefined ? '' : `${name}/`
+  const nowMs = node.runtime.clock.wallMs()
+  const reading = await readOpenDecisions(await node.port('records'), watchedTransactions, nowMs)
+  const attentions = new Map(reading.open.map((item) => [item.stored.key, item.attention]))
+
+  async function* flagged(): AsyncGenerator<ListedTransaction> {
+    for (const item of reading.open)
+      if (item.attention === status && item.name === (name ?? item.name))
+        yield toListed(item.stored, item.attention)
+  }
+
+  async function* scanned(): AsyncGenerator<ListedTransaction> {
+    for (const kind of storedKinds) {
+      const prefix = kind.prefix + suffix
+      for (let after: string | undefined = prefix; after !== undefined; ) {
+        const page: readonly Decision<never, never>[] = await stored.list({
+          prefix,
+          after,
+          limit: pageLength,
+        })
+        const views = page.map((decision) => toListed(decision, attentions.get(decision.key)))
+        yield* views.filter((view) => view.status === (status ?? view.status))
+        after = page.at(-1)?.key
+      }
     }
   }
+
+  const isPartial = reading.isPartial && status !== 'parked' && status !== 'ended'
+  return { found: isAttention(status) ? flagged() : scanned(), isPartial }
 }
 
 /** Returns the input, or only its length for a large saga input that is stored separately. An unknown transaction has neither. */

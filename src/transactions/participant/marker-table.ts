@@ -69,9 +69,14 @@ export function* isRefusedIn({ scope, id }: MarkerKey): TransactionPart<boolean>
  */
 export const heldMs = 4_000_000_000_000_000
 
+/** Takes the place of `heldMs` for the try of a TCC branch, which must get a second phase. Release 0.5 never purges it. */
+export const triedMs = 5_000_000_000_000_000
+
 export interface Retention {
   readonly retainMs: number
   readonly appliedRetainMs: number | undefined
+  /** `heldMs` or `triedMs`. */
+  readonly appliedOffsetMs?: number
 }
 
 /**
@@ -83,9 +88,10 @@ export function* updateMarker(
   { scope, id }: MarkerKey,
   { state, result }: Marker,
   nowMs: number,
+  appliedOffsetMs: number = heldMs,
 ): TransactionPart<void> {
   const set = 'SET state = ?, result = ?, at_ms = ?'
-  const values = [state, result, state === 'applied' ? heldMs + nowMs : nowMs]
+  const values = [state, result, state === 'applied' ? appliedOffsetMs + nowMs : nowMs]
   yield dialect === 'postgres'
     ? {
         text: `${insert} ON CONFLICT (scope, id) DO UPDATE ${set}`,
@@ -103,12 +109,12 @@ export function* updateMarker(
  */
 export function* purgeMarkers(
   scope: string,
-  { retainMs, appliedRetainMs }: Retention,
+  { retainMs, appliedRetainMs, appliedOffsetMs: offsetMs = heldMs }: Retention,
   nowMs: number,
   count: number,
 ): TransactionPart<void> {
   const ranges = [[0, nowMs - retainMs]]
-  if (appliedRetainMs !== undefined) ranges.push([heldMs, heldMs + nowMs - appliedRetainMs])
+  if (appliedRetainMs !== undefined) ranges.push([offsetMs, offsetMs + nowMs - appliedRetainMs])
   const old = 'WHERE scope = ? AND at_ms > ? AND at_ms < ?'
   for (const range of ranges) {
     const values = [scope, ...range]

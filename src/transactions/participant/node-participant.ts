@@ -39,6 +39,7 @@ import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
 import { type MarkerOps, runLockedTransition, type Work } from './locked-transition.ts'
 import {
+  heldMs,
   isRefusedIn,
   lockMarker,
   type Marker,
@@ -250,7 +251,9 @@ export function createParticipant(
     if (calls++ % every === 0) {
       // The purge's read fixes InnoDB's snapshot, which must include the request that this one waits for.
       if (dialect === 'mysql') yield* lockMarker(dialect, { scope, id }, nowMs)
-      yield* purgeMarkers(scope, retention, nowMs, 2 * every)
+      // The first purge also covers the tries of 0.5, which are in the range of `heldMs`.
+      const ranges = calls === 1 ? { ...retention, appliedOffsetMs: heldMs } : retention
+      yield* purgeMarkers(scope, ranges, nowMs, 2 * every)
     }
     const marker = yield* lockMarker(dialect, { scope, id }, nowMs)
     // New markers, and those of `databaseParticipant`, have no result.
@@ -300,7 +303,8 @@ export function createParticipant(
         const marker = { state, result: stored }
         return runPart(
           runner,
-          (dialect) => updateMarker(dialect, { scope, id }, marker, wallMs()),
+          (dialect) =>
+            updateMarker(dialect, { scope, id }, marker, wallMs(), retention.appliedOffsetMs),
           schema,
         )
       },

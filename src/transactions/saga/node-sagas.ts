@@ -10,6 +10,7 @@ import type { Decisions } from '../../primitives/decision/types.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { claimName } from '../coordinator/transaction-name.ts'
+import { publishOpenTransactions } from '../find-transactions/progress.ts'
 import type { SagaDefinition } from './definition.ts'
 import { createIdGenerator, createSagaEngine } from './engine.ts'
 import type { RunOptions, SagaEngine, SagaHandle } from './types.ts'
@@ -79,6 +80,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
       if (entry.handle !== undefined || (name ?? definition.name) !== definition.name) continue
       entry.handle = opened.register(definition)
     }
+    publishOpenTransactions(node)
     if (!lifecycle.stopping.aborted) opened.start()
   }
 

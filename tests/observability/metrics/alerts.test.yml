@@ -134,3 +134,33 @@ tests:
         expr: &depth max(holdfast_job_ready{namespace="shop",name="export"} * (1 - holdfast_job_paused) + holdfast_job_in_flight)
         exp_samples: [{ labels: '{}', value: 34 }]
       - { eval_time: 1m, expr: *depth, exp_samples: [{ labels: '{}', value: 4 }] }
+
+  # The process of `legacy` stops with an open transaction, and that of `idle` without one.
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_transactions{job="shop",name="order",state="open"}', values: 5x60 }
+      - { series: 'holdfast_transactions{job="shop",name="order",state="parked"}', values: 0x10 1x50 }
+      - { series: 'holdfast_transactions{job="shop",name="order",state="failing"}', values: 0x7 1 1 0 1x50 }
+      - { series: 'holdfast_transactions{job="shop",name="order",state="abandoned"}', values: 0x10 1x50 }
+      - { series: 'holdfast_transaction_oldest_seconds{job="shop",name="order"}', values: 900x10 901x50 }
+      - { series: 'holdfast_transactions_partial{job="shop"}', values: 0x10 1x50 }
+      - { series: 'holdfast_transactions{job="legacy",name="refund",state="open"}', values: 1x10 stale }
+      - { series: 'holdfast_transactions_partial{job="legacy"}', values: 0x10 stale }
+      - { series: 'holdfast_transactions{job="idle",name="signup",state="open"}', values: 1x5 0x4 stale }
+      - { series: 'holdfast_transactions_partial{job="idle"}', values: 0x10 stale }
+      - { series: 'holdfast_branch_oldest_seconds{name="stock"}', values: 300x10 301x50 }
+      - { series: 'holdfast_events_total{event="branchStillPrepared"}', values: 0x10 2+2x50 }
+      - { series: holdfast_process_resident_bytes, values: 1x60 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
+      - eval_time: 45m
+        expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HoldfastTransactionsParked",name="order"}', value: 1 }
+          - { labels: '{alertname="HoldfastTransactionsFailing",name="order"}', value: 1 }
+          - { labels: '{alertname="HoldfastTransactionsOld",name="order"}', value: 1 }
+          - { labels: '{alertname="HoldfastTransactionsAbandoned",name="order"}', value: 1 }
+          - { labels: '{alertname="HoldfastTransactionsAbandoned",name="refund"}', value: 1 }
+          - { labels: '{alertname="HoldfastTransactionsUnchecked"}', value: 1 }
+          - { labels: '{alertname="HoldfastBranchStillTried",name="stock"}', value: 1 }
+          - { labels: '{alertname="HoldfastBranchStillPrepared"}', value: 1 }

@@ -19,7 +19,7 @@ import {
   postgresServer,
   prometheusServer,
 } from 'holdfast/testing/engines'
-import { saga, twoPhaseCommit } from 'holdfast/transactions'
+import { branch, saga, tcc, twoPhaseCommit } from 'holdfast/transactions'
 import { createPool } from 'mysql2/promise'
 import pg from 'pg'
 import { Registry } from 'prom-client'
@@ -114,12 +114,19 @@ engineSuite('postgres', 'metrics on Postgres', () => {
       database: postgres(pool),
       run() {},
     })
+    branch(node, 'reserve', { database: postgres(pool), try() {}, confirm() {}, cancel() {} })
+    const failing = tcc(node, 'checkout', { version: 1 }).step('pay', {
+      try() {},
+      confirm: () => Promise.reject(new Error('planted')),
+      cancel() {},
+    })
     alert(node, 'always', { when: () => 1, above: 0, forMs: 0 })
     const exporting = job(node, 'export')
     exporting.consume(() => Promise.reject(new Error('planted')), { attemptsMax: 2 })
     const refund = workflow(node, 'refund', {}, () => 1)
     await schedules(node, 'refunds', { to: refund }).set('often', { everyMs: 200 })
     await node.start()
+    await failing.begin(1)
     await exporting.run(1)
     const calls = client(node, bank, { timeoutMs: 60_000 })
     await calls.pay(undefined)

@@ -34,11 +34,12 @@ const shownMax = 20
 function listTargets(now: ConsoleView): readonly Match[] {
   return [
     ...navItems.map(({ name, page }) => [name, 'page', hrefOf(page)] as const),
-    ...(['job', 'workflow', 'schedule', 'webhook', 'outbox', 'half-message'] as const).flatMap(
-      (kind) =>
-        (namesByKind.value[kind]?.output?.names ?? []).map(
-          ({ name }) => [name, kind, workHref({ kind, name })] as const,
-        ),
+    ...(
+      ['job', 'workflow', 'schedule', 'webhook', 'outbox', 'half-message', 'branch'] as const
+    ).flatMap((kind) =>
+      (namesByKind.value[kind]?.output?.names ?? []).map(
+        ({ name }) => [name, kind, workHref({ kind, name })] as const,
+      ),
     ),
     ...selectServices(now).map(
       ({ service }) => [service, 'service', hrefOf('services', service)] as const,

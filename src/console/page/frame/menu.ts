@@ -25,6 +25,7 @@ const usageRules: Readonly<Partial<Record<NavItem['page'], UsageRule>>> = {
   webhooks: { kinds: ['webhook'] },
   outboxes: { kinds: ['outbox'] },
   'half-messages': { kinds: ['half-message'] },
+  branches: { kinds: ['branch'] },
   locks: { published: ['locks', 'waiters', 'raft/'] },
   caches: { published: ['caches/'] },
   services: {

@@ -19,6 +19,7 @@ export interface NavItem {
     | 'webhooks'
     | 'outboxes'
     | 'half-messages'
+    | 'branches'
     | 'caches'
     | 'compute'
     | 'queues'
@@ -50,6 +51,7 @@ export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
   { page: 'webhooks', name: 'Webhooks', key: 'b', stored: 'webhook' },
   { page: 'outboxes', name: 'Outboxes', key: 'u', stored: 'outbox' },
   { page: 'half-messages', name: 'Half messages', key: 'i', stored: 'half-message' },
+  { page: 'branches', name: 'Branches', key: 'v', stored: 'branch' },
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
   { page: 'caches', name: 'Caches', key: 'k' },
   { page: 'services', name: 'Services', key: 's' },

@@ -1,10 +1,12 @@
 /**
  * One list of the findings from the processes and from the store, and what the overview may say if it is empty.
  */
-import type { WorkKind } from '../../work/types.ts'
+
+import type { WorkKind, WorkName } from '../../work/types.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { selectQueues } from '../queues/queue-list.ts'
 import { selectTransactions } from '../transactions/transaction-list.ts'
+import { kinds as kindLabels } from '../work/kinds.ts'
 import { collectFindings, type Finding } from './findings.ts'
 import { type StoreResults, storeFindings } from './store-findings.ts'
 
@@ -29,13 +31,19 @@ export interface Health {
 export function assessHealth(input: HealthInput): Health {
   const { view, answers: results } = input
   const stored = storeFindings(results).filter((finding) => !isDuplicate(finding, view))
-  const all = [...collectFindings(view), ...stored]
+  // The store knows more of a slow transaction than its process reports.
+  const isRead = results.saga?.output?.names.some(({ examples }) => examples?.length) === true
+  const reported = collectFindings(view).filter(({ hurt }) => !(isRead && hurt[1] === 'slow'))
+  const all = [...reported, ...stored]
   const findings = (['bad', 'warn'] as const).flatMap((tone) =>
     all.filter((finding) => finding.tone === tone),
   )
   const healthyText = findings.length === 0 ? 'Nothing needs you now.' : undefined
   return { findings, verdict: describeUncertainty(input) ?? healthyText }
 }
+
+const checkedKinds = ['saga', 'half-message', 'webhook', 'branch'] as const
+const isCut = ({ isPartial }: WorkName): boolean => isPartial === true
 
 function describeUncertainty({
   isLive,
@@ -52,12 +60,17 @@ function describeUncertainty({
   const named = [results.job, results.workflow].flatMap((result) => result?.output?.names ?? [])
   if (named.some(({ health }) => health === undefined))
     return 'The store is read through a process of release 0.3, which does not check workers and backlogs.'
+  if (results.saga?.output?.names.some(({ counts }) => counts.failing === undefined))
+    return 'The store is read through a process of release 0.5 or earlier, which does not check running transactions.'
+  const cut = checkedKinds.find((kind) => results[kind]?.output?.names.some(isCut))
+  if (cut !== undefined)
+    return `Not all ${kindLabels[cut].title.toLowerCase()} have been checked, so more may need attention.`
   const isCounting = results.schedule?.output?.names.some(({ isPartial }) => isPartial)
   return isCounting ? 'Still checking a large set of schedules …' : undefined
 }
 
 function isDuplicate({ work }: Finding, view: ConsoleView): boolean {
-  if (work?.kind === 'saga')
+  if (work?.kind === 'saga' && work.status === 'parked')
     return selectTransactions(view).some(
       ({ name, group }) => name === work.name && group === 'stuck',
     )

@@ -57,7 +57,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
           aside={<a href={hrefOf('transactions')}>{formatOpenCount(view)}</a>}
         >
           {sagas.length === 0 ? (
-            <EmptyState title="None yet">
+            <EmptyState title="None in running processes">
               {view.page ? <a href={view.page}>Use the application</a> : 'Start a saga'}, and each
               transaction appears here step by step.
             </EmptyState>

@@ -38,6 +38,7 @@ export function storeFindings(results: StoreResults): Finding[] {
     checkFailures,
     checkLateMessages,
     checkStatuses,
+    checkExamples,
     checkUnretained,
   ]
   const sizeOf = ({ hurt }: Finding): number => Number(hurt[0].replace(/\D/g, ''))
@@ -259,10 +260,11 @@ const adviceByStatus: Readonly<Record<string, Advice>> = {
 }
 
 function checkStatuses(info: NameInfo): Finding[] {
-  const { kind, name, counts, isPartial, statuses } = info
+  const { kind, name, counts, isPartial, statuses, examples } = info
   return statuses.flatMap(({ status, tone: statusTone }): Finding[] => {
     const count = counts[status] ?? 0
     if (statusTone !== 'bad' || count === 0) return []
+    if (examples?.some((entry) => entry.status === status)) return []
     const [tone, why, remedy] = adviceByStatus[status] ?? notRetried
     const word = status.replaceAll('-', ' ')
     return [
@@ -278,6 +280,49 @@ function checkStatuses(info: NameInfo): Finding[] {
         title: `${many(count, kind, word)} in ${name}`,
       },
     ]
+  })
+}
+
+const adviceByExample: Readonly<Record<string, Advice>> = {
+  abandoned: [
+    'bad',
+    'It is due, and no process has worked on it for over a minute.',
+    'Start a process that defines it in its version, or raise its concurrency.',
+  ],
+  failing: [
+    'bad',
+    'It has attempts left.',
+    'Fix the cause of the error. It then continues by itself.',
+  ],
+  old: [
+    'warn',
+    'It began over a minute ago.',
+    'Look for a slow step, or for transactions that wait for a slot.',
+  ],
+  orphaned: [
+    'bad',
+    'Its second phase has not come, so it holds its reservation or locks.',
+    'Resolve the transaction at its coordinator. The page of the branch says how to end it without one.',
+  ],
+}
+
+/** These findings name the oldest entry. */
+function checkExamples(info: NameInfo): Finding[] {
+  const { kind, name, counts, isPartial, examples = [] } = info
+  return examples.map(({ id, status, summary, attempts, error }): Finding => {
+    const [tone, why, remedy] = adviceByExample[status] ?? notRetried
+    const count = counts[status] ?? 1
+    const facts = [summary, attempts && pluralize(attempts, 'attempt')].filter(Boolean).join(', ')
+    const subject = `${count === 1 ? '' : 'The oldest is '}${id}${facts && ` (${facts})`}`
+    return {
+      tone,
+      remedy,
+      hurt: [`${formatCount(count)}${isPartial ? '+' : ''}`, status],
+      title: `${many(count, kind, status)} in ${name}`,
+      why: `${subject}${error ? `: ${error.replace(/\.$/, '')}` : ''}. ${why}`,
+      at: [kinds[kind].page],
+      work: count === 1 ? { kind, name, id } : { kind, name, status },
+    }
   })
 }
 

@@ -31,6 +31,7 @@ const paths = {
   schedules: 'M2.5 3.5h11v10h-11zM2.5 6.5h11M5.5 2v3M10.5 2v3',
   workers: 'M2.5 2.5h11v4.5h-11zM2.5 9h11v4.5h-11zM5 4.7v.1M5 11.2v.1',
   webhooks: 'M14 2L2 7l4.5 2.5L9 14zM14 2L6.5 9.5',
+  branches: 'M4 2v12M4 10c5 0 8-1 8-6M10 6l2-2 2 2',
   'half-messages': 'M2 3.5h12v9H2zM2 3.5l6 5 6-5',
   outboxes: 'M2 9.5v4h12v-4M8 10.5v-8M5 5.5l3-3 3 3',
   routes: 'M2 8h4l3-4h5M6 8l3 4h5M12 2l2 2-2 2M12 10l2 2-2 2',

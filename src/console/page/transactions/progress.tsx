@@ -4,7 +4,7 @@
 import type { JSX } from 'preact'
 import { type IconName, State, type Tone } from '../parts/icon.tsx'
 import { formatDuration } from '../parts/quantity.tsx'
-import { lengthMs, type Transaction } from './transaction-list.ts'
+import { lengthMs, type Step, type Transaction } from './transaction-list.ts'
 
 /** Each looks different even without colour. */
 export const kinds = ['waited', 'done', 'running', 'failed', 'undone'] as const
@@ -37,6 +37,10 @@ export function Bar(props: {
   )
 }
 
+/** It is between two attempts, of a saga's step or of a second phase. */
+const isFailingStep = ({ status, error }: Step): boolean =>
+  error !== undefined && (status === 'waiting' || status === 'prepared')
+
 function buildParts(saga: Transaction, nowMs: number): readonly Part[] {
   const ran = saga.steps.flatMap(({ name, status, attempts, ...step }): Part[] => {
     const parts: Part[] = []
@@ -45,7 +49,12 @@ function buildParts(saga: Transaction, nowMs: number): readonly Part[] {
       const text = `${name} ${kind}, ${formatDuration(Math.max(0, toMs - fromMs))}${tries}`
       parts.push({ kind, text, fromMs, toMs: Math.max(fromMs, toMs) })
     }
-    const forward = status === 'failed' || status === 'running' ? status : 'done'
+    const isFailing = isFailingStep({ name, status, attempts, ...step })
+    const forward = isFailing
+      ? 'failed'
+      : status === 'failed' || status === 'running'
+        ? status
+        : 'done'
     // Between two attempts a step has an end, and is still not over.
     const endMs = status === 'running' ? nowMs : step.endedAtMs
     const undoEndMs = status === 'undoing' ? nowMs : step.undoEndedAtMs
@@ -92,5 +101,10 @@ export function Progress({ of }: { readonly of: Transaction }): JSX.Element {
     const tries = current.attempts > 1 ? `, attempt ${current.attempts}` : ''
     return <State icon="run" tone="acc">{`${current.name}${tries}`}</State>
   }
+  const failing = steps.find(isFailingStep)
+  if (failing !== undefined)
+    return (
+      <State icon="warn" tone="warn">{`${failing.name} failed, attempt ${failing.attempts}`}</State>
+    )
   return <State icon="wait">{status === 'back' ? 'turning back' : 'waits'}</State>
 }

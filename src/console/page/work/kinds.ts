@@ -13,6 +13,7 @@ export interface KindLabels {
     | 'webhooks'
     | 'outboxes'
     | 'half-messages'
+    | 'branches'
   readonly title: string
   readonly one: string
   readonly many: string
@@ -114,6 +115,14 @@ export const kinds: Readonly<Record<WorkKind, KindLabels>> = {
       retry: 'The relay sends it again.',
       discard: 'The row is deleted, and its message is never sent.',
     },
+  },
+  branch: {
+    page: 'branches',
+    title: 'Orphaned branches',
+    one: 'branch',
+    many: 'branches',
+    hint: 'A TCC or XA branch in the database of this node appears here when its second phase has not come for a minute.',
+    effects: {},
   },
   'half-message': {
     page: 'half-messages',

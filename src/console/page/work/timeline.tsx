@@ -15,7 +15,7 @@ import { Attempts, Facts, Status, statusStyle, Value } from './parts.tsx'
 
 const rowsMax = 100
 const isOpen = (step: WorkStep): boolean =>
-  step.isOpen ?? ['running', 'waiting', 'parked'].includes(step.status)
+  step.isOpen ?? ['running', 'waiting', 'retrying', 'parked'].includes(step.status)
 
 export function Timeline(props: {
   readonly steps: readonly WorkStep[]

@@ -63,14 +63,15 @@ export function createRemoteWork(
   }
 }
 
-/** A process of 0.4 rejects the kind `half-message`, which must not look like a failure of its store. */
+/** A process of 0.4 rejects the kind `half-message`, and one of 0.5 `branch`. That must not look like a failure of its store. */
 function orEmpty<Output>(
   kind: WorkKind,
   reading: Promise<Output>,
   empty: NoInfer<Output>,
 ): Promise<Output> {
   return reading.catch((error: unknown) => {
-    if (kind === 'half-message' && Object(error).code === 'invalid-argument') return empty
+    if ((kind === 'half-message' || kind === 'branch') && Object(error).code === 'invalid-argument')
+      return empty
     throw error
   })
 }

@@ -2,8 +2,10 @@
  * Entries of the lists of decisions, and their order: newest first, then by key.
  */
 
+import { InvalidArgumentError } from '../../../errors.ts'
 import type { Listing } from '../../../primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
+import type { WorkQuery } from '../types.ts'
 
 /** Decisions that are stored under one prefix, as `PREFIX NAME/ID`. */
 export interface DecisionFamily {
@@ -23,6 +25,13 @@ export const comparePointers = (a: Pointer, b: Pointer): number =>
 export function parseKey(key: string): { readonly name: string; readonly id: string } {
   const [, name = '', ...rest] = key.split('/')
   return { name, id: rest.join('/') }
+}
+
+export function parseCursor({ after, toMs = Number.MAX_SAFE_INTEGER }: WorkQuery): Pointer {
+  if (after === undefined) return { atMs: toMs, key: '' }
+  const [, atMs, key] = /^(\d{1,16}):(.*)$/s.exec(after) ?? []
+  if (key !== undefined) return { atMs: Number(atMs), key }
+  throw new InvalidArgumentError('after is not the `next` of a page of this list')
 }
 
 /** Merges sorted sequences, and drops duplicates. */

@@ -2,7 +2,6 @@
  * Lists of stored decisions by name, status and time. The status index and a scan suggest entries; each is read and checked
  * before it is listed, so a list never shows an old status.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { decisionSpace } from '../../../primitives/decision/conditional-write.ts'
@@ -22,6 +21,7 @@ import {
   type DecisionFamily,
   mergeSorted,
   type Pointer,
+  parseCursor,
   parseKey,
 } from './entries.ts'
 import { createScan, type Scan, tryParseDecision } from './scan.ts'
@@ -118,7 +118,8 @@ export function createDecisionLists(
 
   async function describeName(name: string, statuses: readonly WorkStatus[]): Promise<WorkName> {
     const counts: Record<string, number> = {}
-    let isPartial = false
+    // Until its first scan has ended, parked decisions that the index lacks are missing.
+    let isPartial = scans.some((scan) => scan.progress() !== undefined)
     for (const { status, tone } of statuses) {
       const scanned = scans.map((scan) => scan.countOf(name, status))
       if (scanned.every((count) => count !== undefined))
@@ -161,13 +162,6 @@ function progressFacts(scans: readonly Scan[]): WorkName['facts'] {
   if (counts.length === 0) return undefined
   const count = counts.reduce((sum, item) => sum + item).toLocaleString('en')
   return [{ label: 'Scan for unindexed entries', text: `${count} records read so far` }]
-}
-
-function parseCursor({ after, toMs = Number.MAX_SAFE_INTEGER }: WorkQuery): Pointer {
-  if (after === undefined) return { atMs: toMs, key: '' }
-  const [, atMs, key] = /^(\d{1,16}):(.*)$/s.exec(after) ?? []
-  if (key !== undefined) return { atMs: Number(atMs), key }
-  throw new InvalidArgumentError('after is not the `next` of a page of this list')
 }
 
 /** Skip-scans the keys, with one read for each name. */

@@ -1,10 +1,12 @@
 /**
  * Parked transactional messages. Each `send` stores its own half message, so an action applies to all that have the id.
  */
+
 import {
   type HalfState,
   isParked,
   keyRoots,
+  watchedHalfMessages,
 } from '../../../messaging/transactional-message/check-back.ts'
 import { requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
@@ -15,6 +17,7 @@ import { redriveRequest } from '../../../primitives/decision/parked-decisions.ts
 import type { Listable, Listing } from '../../../primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
+import { withAttention } from '../decisions/attention.ts'
 import { parseKey } from '../decisions/entries.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { tryParseDecision } from '../decisions/scan.ts'
@@ -55,7 +58,13 @@ function toDetail(stored: StoredMessage): WorkDetail {
 
 export async function openHalfMessageSource(node: HoldfastNode): Promise<WorkSource> {
   const records = await findStore(node, 'records')
-  return records === undefined ? emptySource(statuses) : createSource(node, records)
+  if (records === undefined) return emptySource(statuses)
+  return withAttention(createSource(node, records), {
+    node,
+    records,
+    families: watchedHalfMessages,
+    toEntry,
+  })
 }
 
 function createSource(node: HoldfastNode, records: RecordStore): WorkSource {

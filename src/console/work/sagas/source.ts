@@ -1,18 +1,21 @@
 /**
  * Sagas, TCC, commits and choreographies, as they are stored.
  */
+
 import { requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
 import { decisions, retainMsDefault } from '../../../primitives/decision/decision.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { commitOperator } from '../../../transactions/coordinator/operator.ts'
+import { watchedTransactions } from '../../../transactions/find-transactions/progress.ts'
 import { runOperatorAction } from '../../../transactions/find-transactions/stored-transactions.ts'
 import { isCancellable } from '../../../transactions/saga/definition-registry.ts'
 import { createInputStore } from '../../../transactions/saga/inputs.ts'
 import { getNodeSagas } from '../../../transactions/saga/node-sagas.ts'
 import { sagaPrefix } from '../../../transactions/saga/view.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
+import { withAttention } from '../decisions/attention.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { emptySource } from '../empty-source.ts'
 import { findStore } from '../stores.ts'
@@ -31,7 +34,13 @@ const cancelReason = 'cancelled by an operator'
 
 export async function openSagaSource(node: HoldfastNode): Promise<WorkSource> {
   const records = await findStore(node, 'records')
-  return records === undefined ? emptySource(statuses) : createSource(node, records)
+  if (records === undefined) return emptySource(statuses)
+  return withAttention(createSource(node, records), {
+    node,
+    records,
+    families: watchedTransactions,
+    toEntry,
+  })
 }
 
 function createSource(node: HoldfastNode, records: RecordStore): WorkSource {

@@ -1,7 +1,9 @@
 /**
  * The steps of a stored transaction as a timeline, with their results and failed attempts.
  */
+
 import type { BranchState } from '../../../transactions/coordinator/state.ts'
+import { isFailingBranch, isFailingStep } from '../../../transactions/find-transactions/progress.ts'
 import type {
   FailedAttempt,
   RollbackCause,
@@ -80,7 +82,8 @@ function forwardStatus(step: StepState, { isOver, parkedAt }: TimelineContext): 
   if (status === 'failed') return error?.code === 'refused' ? 'refused' : 'failed'
   if (status !== 'waiting') return status
   if (attempts === 0) return isOver ? 'not-run' : 'not-started'
-  return isOver || parkedAt === name ? 'failed' : 'waiting'
+  if (isOver || parkedAt === name) return 'failed'
+  return isFailingStep(step) ? 'retrying' : 'waiting'
 }
 
 export function sagaTimeline(
@@ -113,7 +116,7 @@ export function sagaTimeline(
         label: name,
         facts: branchFacts(step, undoAttempts),
         startedAtMs: undoStartedAtMs,
-        status: isRunning ? 'running' : ended,
+        status: isRunning ? (isFailingStep(step) ? 'retrying' : 'running') : ended,
         endedAtMs: isRunning ? undefined : undoEndedAtMs,
         attemptList: withLastError(
           history,
@@ -135,7 +138,9 @@ const branchStatuses: Readonly<Record<string, string>> = {
 export function commitTimeline(
   steps: readonly BranchState[],
   { isOver, parkedAt }: TimelineContext,
+  hasEnded: boolean,
 ): readonly WorkStep[] {
+  const failing = hasEnded ? 'failed' : 'retrying'
   return steps.map((step) => {
     const { name, status, startedAtMs, endedAtMs, result, error, failed, attempts } = step
     const branchStatus =
@@ -154,8 +159,8 @@ export function commitTimeline(
       label: name,
       startedAtMs,
       endedAtMs,
-      facts: branchFacts(step, attempts, 'Attempts of the second phase'),
-      status: parkedAt === name ? 'failed' : branchStatus,
+      facts: branchFacts(step, attempts, 'Phase 2 attempts'),
+      status: parkedAt === name ? 'failed' : isFailingBranch(step) ? failing : branchStatus,
       value: result === undefined ? undefined : { json: result },
       attemptList: withLastError(
         history,

@@ -1,6 +1,7 @@
 /**
  * Stored sagas, commits and choreographies as entries and details.
  */
+
 import type { End } from '../../../ports/durable.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import {
@@ -18,6 +19,7 @@ import {
   toCommitView,
   withRegistrations,
 } from '../../../transactions/coordinator/state.ts'
+import { progressOf } from '../../../transactions/find-transactions/progress.ts'
 import type { TransactionView } from '../../../transactions/find-transactions/stored-transactions.ts'
 import { isDeferred } from '../../../transactions/saga/progress/partial-results.ts'
 import { parkedOf } from '../../../transactions/saga/state.ts'
@@ -77,6 +79,7 @@ function describeCommit(stored: StoredCommit): Description {
     timeline: commitTimeline(
       state ? listBranches(withRegistrations(state, stored.requests).steps) : [],
       context,
+      stored.status === 'settled',
     ),
     parkedActions: isBlocked(stored)
       ? ['force']
@@ -136,6 +139,7 @@ export function toEntry(stored: StoredDecision): WorkEntry {
   const parkedStep = status === 'parked' && Object(stored.state).parked?.step
   const current =
     timeline.findLast(({ label }) => label === parkedStep) ??
+    timeline.findLast((step) => step.status === 'retrying') ??
     timeline.findLast((step) => ['running', 'waiting', 'failed', 'refused'].includes(step.status))
   const at = current && `at ${current.type} ${current.label}`
   const summary = status === 'committed' ? undefined : at
@@ -162,9 +166,14 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   const view = family.toView(stored)
   const reason = reasonOf(view)
   const hasEnded = status !== 'running' && status !== 'parked'
+  const { decision = view.decision, failure } = (hasEnded ? undefined : progressOf(stored)) ?? {}
   const facts: (WorkFact | false)[] = [
     { label: 'Kind', text: version === undefined ? protocol : `${protocol}, version ${version}` },
-    view.decision !== undefined && { label: 'Decision', text: view.decision },
+    decision !== undefined && { label: 'Decision', text: decision },
+    failure !== undefined && {
+      label: 'Failing step',
+      text: `${failure.step}, attempt ${failure.attempts}`,
+    },
     startedAtMs !== undefined && { label: 'Started', atMs: startedAtMs },
     status !== 'running' && atMs !== undefined && { label: hasEnded ? 'Ended' : 'Parked', atMs },
     hasEnded &&

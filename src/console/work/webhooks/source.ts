@@ -1,16 +1,19 @@
 /**
  * Outgoing webhooks, as they are stored. The path of a URL is often the receiver's secret, so only operators see it.
  */
+
 import type { WebhookState } from '../../../messaging/webhook/schedule.ts'
 import { type WebhookEnd, webhookListing } from '../../../messaging/webhook/worker.ts'
 import { requireOneOf } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { RecordStore } from '../../../ports/record-store.ts'
+import type { WatchedFamily } from '../../../primitives/decision/attention/attention.ts'
 import { decisionSpace } from '../../../primitives/decision/conditional-write.ts'
 import { decisions } from '../../../primitives/decision/decision.ts'
 import { redriveRequest } from '../../../primitives/decision/parked-decisions.ts'
 import type { Decision } from '../../../primitives/decision/types.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
+import { withAttention } from '../decisions/attention.ts'
 import { parseKey } from '../decisions/entries.ts'
 import { createDecisionLists } from '../decisions/lists.ts'
 import { tryParseDecision } from '../decisions/scan.ts'
@@ -27,6 +30,15 @@ const statuses: readonly WorkStatus[] = [
   { status: 'waiting', tone: 'busy', actions: ['run-now'] },
   { status: 'delivered', tone: 'good', actions: [] },
 ]
+
+const watched: WatchedFamily = {
+  prefix,
+  isPatient: true,
+  progressOf: ({ state: { reason, history, sinceMs } }: StoredWebhook) => ({
+    isParked: reason !== undefined,
+    activeAtMs: Math.max(sinceMs, history?.at(-1)?.atMs ?? 0),
+  }),
+}
 
 function toEntry(stored: StoredWebhook): WorkEntry {
   const { to, attempts, reason, history, answer: response } = stored.state
@@ -101,7 +113,8 @@ function toDetail(stored: StoredWebhook): WorkDetail {
 
 export async function openWebhookSource(node: HoldfastNode): Promise<WorkSource> {
   const records = await findStore(node, 'records')
-  return records === undefined ? emptySource(statuses) : createSource(node, records)
+  if (records === undefined) return emptySource(statuses)
+  return withAttention(createSource(node, records), { node, records, families: [watched], toEntry })
 }
 
 function createSource(node: HoldfastNode, records: RecordStore): WorkSource {

@@ -1,5 +1,7 @@
 /** A remote `RecordStore`, which validates each call and forwards it. */
+import { CapabilityMissingError } from '../../../errors.ts'
 import type {
+  DueRecord,
   RecordCapabilities,
   RecordStore,
   StoredRecord,
@@ -14,6 +16,7 @@ import {
   requireTake,
   requireWrite,
 } from '../../shared/record-arguments.ts'
+import type { DueRow } from '../state-machine/record-table.ts'
 import { subscribeToWakes } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
@@ -37,6 +40,14 @@ export function recordService(records: ServedRecords): LinkService {
       'records.watch': ({ news }, space: string) => records.watch(space, () => news(0)),
     },
   }
+}
+
+/** The arguments are valid, so a member that rejects them lacks the call. */
+function explainMissingCall(cause: unknown): never {
+  if (Object(cause).code !== 'invalid-argument') throw cause
+  throw new CapabilityMissingError('a member of release 0.5 or earlier cannot list due records', {
+    cause,
+  })
 }
 
 export function remoteRecords(
@@ -74,6 +85,21 @@ export function remoteRecords(
         const length = found.reduce((sum, { value }) => sum + value.length, 0)
         if (length < responseLengthMax || records.length === page.limit) return records
       }
+    },
+    async listDue(space, { prefix, limit }) {
+      requirePage(space, { after: prefix, limit })
+      const rows = await link
+        .call<readonly DueRow[]>('records.listDue', space, { prefix, limit })
+        .catch(explainMissingCall)
+      const records: DueRecord[] = []
+      for (const { key, value, version, dueInMs } of rows) {
+        const record =
+          value === undefined
+            ? await link.call<StoredRecord | undefined>('records.get', space, key)
+            : { key, value, version }
+        if (record !== undefined) records.push({ ...record, dueInMs })
+      }
+      return records
     },
     watch(space, wake) {
       requireName('space', space, 100)

@@ -1,6 +1,6 @@
 /** What one namespace holds: its leases, its registry and its records. */
 import type { RateAsk } from '../../../ports/rate-store.ts'
-import type { Addition, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
+import type { Addition, DuePage, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
 import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
 import { overheadBytes } from '../quota/sizes.ts'
 import { type LeaseTable, leaseTable } from './lease-table.ts'
@@ -97,4 +97,6 @@ export const readCalls: Readonly<Record<string, Call>> = {
   'registry.list': ({ registry }, _, prefix: string) => registry.list(prefix),
   'records.get': ({ records }, _, space: string, key: string) => records.get(space, key),
   'records.list': ({ records }, _, space: string, page: Page) => records.list(space, page),
+  'records.listDue': ({ records }, nowMs, space: string, page: DuePage) =>
+    records.listDue(space, page, nowMs),
 }

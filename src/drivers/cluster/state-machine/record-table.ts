@@ -5,6 +5,8 @@ import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
 import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
 import type {
   Addition,
+  DuePage,
+  DueRecord,
   RecordWrite,
   StoredRecord,
   Taken,
@@ -35,6 +37,8 @@ export interface SpaceSnapshot {
   readonly additions: Iterable<AdditionRow>
 }
 
+export type DueRow = Omit<DueRecord, 'value'> & { readonly value?: string }
+
 export interface RecordTable {
   get(space: string, key: string): StoredRecord | undefined
   put(write: RecordWrite, nowMs: number): bigint | undefined
@@ -45,6 +49,8 @@ export interface RecordTable {
     space: string,
     page: { readonly after?: string; readonly limit: number; readonly lengthMax?: number },
   ): readonly StoredRecord[]
+  /** Omits the values once they have `takenLengthMax` characters. */
+  listDue(space: string, page: DuePage, nowMs: number): readonly DueRow[]
   /** The number of rows in all spaces. */
   size(): number
   sizeBytes(): number
@@ -223,6 +229,7 @@ export function recordTable({ nextVersion, wake }: RecordTableOptions): RecordTa
       }
       return records
     },
+    listDue: (space, page, nowMs) => listDue(spaces.get(space), page, nowMs),
     expire(nowMs) {
       for (const name of [...expiries.until(nowMs)]) {
         const at = name.indexOf('\0')
@@ -354,4 +361,23 @@ function requireAddition({ by, id, retainMs }: Addition): void {
   requireInteger('by', by, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
   if (id !== undefined) requireText('id', id, 200)
   if (retainMs !== undefined) requireInteger('retainMs', retainMs, 1, 604_800_000)
+}
+
+function listDue(
+  space: { readonly rows: OrderedMap<RecordRow>; readonly due: ExpiryIndex } | undefined,
+  { prefix, limit }: DuePage,
+  nowMs: number,
+): readonly DueRow[] {
+  requireInteger('limit', limit, 1, 1_000)
+  const found: DueRow[] = []
+  let length = 0
+  for (const key of space?.due.until(Number.POSITIVE_INFINITY) ?? []) {
+    const row = key.startsWith(prefix) ? space?.rows.get(utf8SortKey(key)) : undefined
+    if (row === undefined) continue
+    const { value, version, dueMs = nowMs } = row
+    length += value.length
+    found.push({ key, version, dueInMs: dueMs - nowMs, ...(length <= takenLengthMax && { value }) })
+    if (found.length === limit) break
+  }
+  return found
 }

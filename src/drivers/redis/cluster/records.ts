@@ -154,6 +154,12 @@ export function clusterRecords(
       requireTake(space, takeOptions, capabilities)
       return take(space, takeOptions)
     },
+    async listDue(space, page) {
+      requirePage(space, { after: page.prefix, limit: page.limit })
+      const pages = (await getBuckets(space)).map(({ store }) => store.listDue(space, page))
+      const all = (await Promise.all(pages)).flat()
+      return all.sort((a, b) => a.dueInMs - b.dueInMs).slice(0, page.limit)
+    },
     async list(space, page) {
       requirePage(space, page)
       return listAcrossBuckets(await getBuckets(space), page, (store, chunk) =>

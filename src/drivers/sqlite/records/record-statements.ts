@@ -224,6 +224,21 @@ export function listStatement(
   return statement(sql, ...clockParameters(reading), space, after, limit)
 }
 
+export function listDueStatement(
+  reading: ClockReading,
+  space: string,
+  prefix: string,
+  limit: number,
+): SqlStatement {
+  const sql = `
+    SELECT d.key, d.version, ${storedValue} AS value, d.due_ms - ${nowForReads} AS due_in
+    FROM holdfast_document d INDEXED BY holdfast_document_due ${joinLongValue}
+    WHERE d.space = ?4 AND d.due_ms IS NOT NULL AND instr(d.key, ?5) = 1
+      AND (d.expires_ms IS NULL OR d.expires_ms > ${nowForReads})
+    ORDER BY d.due_ms LIMIT ?6 + 0`
+  return statement(sql, ...clockParameters(reading), space, prefix, limit)
+}
+
 /** Reads what `holdfast move` has stored about the namespace. */
 export function moveMarkerStatement(namespace: string): SqlStatement {
   const sql = "SELECT value FROM holdfast_document WHERE space = ?1 AND key = 'move'"

@@ -29,6 +29,7 @@ import { sqliteEntries } from './entries.ts'
 import {
   addStatements,
   getStatement,
+  listDueStatement,
   listStatement,
   putStatements,
   sweepStatements,
@@ -151,6 +152,13 @@ export function sqliteRecords(file: SqlFile, options: SqliteRecordsOptions): Rec
       const statements = [listStatement(readClock(), scope(space), after, limit)]
       const { results } = await file.run({ statements, mode: 'read' })
       return (results[0]?.rows ?? []).map(parseRecord)
+    },
+    async listDue(space, { prefix, limit }) {
+      requirePage(space, { after: prefix, limit })
+      const statements = [listDueStatement(readClock(), scope(space), prefix, limit)]
+      const { results } = await file.run({ statements, mode: 'read' })
+      const rows = results[0]?.rows ?? []
+      return rows.map((row) => ({ ...parseRecord(row), dueInMs: Number(row.due_in) }))
     },
     watch(space, wake) {
       requireName('space', space, 100)

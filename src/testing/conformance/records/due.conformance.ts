@@ -131,6 +131,30 @@ export const dueCases: readonly RecordCase[] = [
     },
   },
   {
+    name: 'listDue gives the records of a prefix that have a due time, earliest first, and takes none',
+    shows: [],
+    skip: withoutDue,
+    async run({ store, passMs, unique }) {
+      if (store.listDue === undefined) return
+      const space = unique('records')
+      await mustPut(store, creation(space, 'a/later', { dueInMs: 3_600_000 }))
+      const version = await mustPut(store, creation(space, 'a/now', { dueInMs: 0 }))
+      await mustPut(store, creation(space, 'a/never'))
+      await mustPut(store, creation(space, 'A/other', { dueInMs: 0 }))
+      await mustPut(store, creation(space, 'ba/other', { dueInMs: 0 }))
+      await passMs(20)
+      const all = await store.listDue(space, { prefix: 'a/', limit: 10 })
+      const found = all.map(({ key, dueInMs }) => `${key} ${Math.sign(dueInMs)}`)
+      checkEqual(found, ['a/now -1', 'a/later 1'], 'the keys, and the signs of their due times')
+      const first = await store.listDue(space, { prefix: 'a/', limit: 1 })
+      checkEqual(
+        first.map((record) => record.version),
+        [version],
+        'the earliest, unchanged',
+      )
+    },
+  },
+  {
     name: 'a store without due times refuses them by name',
     shows: [],
     skip: ({ capabilities }) => (capabilities.due ? 'capabilities.due is true' : undefined),

@@ -144,7 +144,12 @@ it(
 
     // An operator's decision writes no index entry.
     await source.act('order', 'force', { ids: ['parked'], reason: 'by hand' })
-    expect((await source.names())[0]?.counts).toEqual({ parked: 0 })
+    expect((await source.names())[0]?.counts).toEqual({
+      parked: 0,
+      abandoned: 0,
+      failing: 0,
+      old: 0,
+    })
     expect(await idsOf(source, { status: 'mixed' })).toEqual(['parked'])
     await reader.stop()
   }),

@@ -23,7 +23,12 @@ it(
       await pass(100)
 
       const source = await openWebhookSource(another())
-      expect((await source.names())[0]?.counts).toEqual({ 'given-up': 2, waiting: 1, delivered: 0 })
+      expect((await source.names())[0]?.counts).toEqual({
+        abandoned: 0,
+        'given-up': 2,
+        waiting: 1,
+        delivered: 0,
+      })
       const { values, ...waits } = (await source.show('shipped', 'waits')) ?? {}
       const error = 'the receiver answered 503'
       expect(waits).toMatchObject({

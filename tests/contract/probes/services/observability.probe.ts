@@ -125,23 +125,18 @@ export const probes = [
       async 'visibility/stored transactions'(scene) {
         const peer = await startPeer(scene)
         await inspectable(peer).stop()
-        let failures = 0
         function run() {
-          failures += 1
           throw new Error('billing is down')
         }
-        await saga(peer, 'checkout', { version: 1 }).step('pay', { run }).begin({})
-        await eventually(() => failures > 1, 'the step was not retried')
+        const step = { run, attemptsMax: 1_000, retry: { baseMs: 50, capMs: 50 } }
+        await saga(peer, 'checkout', { version: 1 }).step('pay', step).begin({})
         const { feature } = await scene.start()
-        const { statuses, names } = (await readJson(feature, 'work/names&kind=saga')).output
-        const [{ counts, health }] = names
-        const isBad = statuses.some(({ status, tone }) => tone === 'bad' && counts[status] > 0)
-        check(isBad || health !== undefined, `the overview gets only ${JSON.stringify(counts)}`)
+        const read = async () => JSON.stringify(await readJson(feature, 'work/names&kind=saga'))
+        await eventually(
+          async () => /"failing":1.*billing is down/.test(await read()),
+          'the overview does not get the failing transaction',
+        )
       },
-    },
-    failing: {
-      'visibility/stored transactions':
-        'It says that nothing needs attention, without reading failing transactions from the store.',
     },
   }),
   probe({
