@@ -271,3 +271,24 @@ export async function requireStopped(
     current = await store.activity()
   }
 }
+
+/**
+ * A node on the user's pool or behind a pooler shows no activity. It reads the mark again within `validMs`, and what it writes
+ * until then is copied.
+ */
+export async function waitUntilMarkIsSeen(
+  { timers }: Runtime,
+  source: Store,
+  { validMs, waiting }: { readonly validMs: number; waiting(what: string): void },
+): Promise<void> {
+  if (validMs === 0) return
+  for (let waitedMs = 0; await source.hasOtherSessions?.(); waitedMs += pollMs) {
+    if (waitedMs >= closingMs) {
+      waiting(
+        `waiting ${validMs / 1_000} s until all processes on ${source.title} have seen the move`,
+      )
+      return sleep(timers, validMs)
+    }
+    await sleep(timers, pollMs)
+  }
+}

@@ -37,6 +37,7 @@ import {
   requireValuesFit,
   type Stores,
   unsupportedFeatures,
+  waitUntilMarkIsSeen,
 } from './checks.ts'
 import { type Claim, createClaim, waitForIdleMark } from './claim.ts'
 import { compareAll, type KindSummary } from './compare.ts'
@@ -67,6 +68,8 @@ export interface MoveOptions {
   readonly progress?: ((text: string) => void) | undefined
   /** How long the leases of a process that may have crashed are watched. Default: 15_000. */
   readonly watchMs?: number | undefined
+  /** How long nodes rely on a reading of the mark. Default: as the source says. */
+  readonly markValidMs?: number | undefined
   /** Another move counts as crashed after this long without a heartbeat. Default: 3_000. */
   readonly silenceMs?: number | undefined
 }
@@ -235,7 +238,11 @@ async function run(
     })
   }
   try {
-    if (claim.mark().run?.checkpoint === undefined) await markTarget(move, claim)
+    if (claim.mark().run?.checkpoint === undefined) {
+      const { runtime, markValidMs: validMs = source.markValidMs ?? 0 } = move.options
+      await waitUntilMarkIsSeen(runtime, source, { validMs, waiting: move.progress })
+      await markTarget(move, claim)
+    }
     return await transfer(move, claim)
   } catch (cause) {
     throw new OutcomeUnknownError(

@@ -29,6 +29,8 @@ export interface DatabaseStore {
    * @returns a function that stops listening.
    */
   listen(topic: string, wake: () => void): () => void
+  /** Whether the next statement first checks again that `holdfast move` has not moved the node's stores. */
+  mayHaveMoved?(): boolean
   /** Best effort, and never throws. Listeners also poll. */
   notify(topic: string): void
   /**

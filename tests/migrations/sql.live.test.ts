@@ -13,7 +13,9 @@ import { becomeLaterRelease, sampleNames } from './sample.ts'
 import { databasesOn, driverAt, holdfastCommand, sqlEngines } from './servers.ts'
 
 const outboxMigrations = (engine) =>
-  engine === 'postgres' ? ['outbox/baseline', 'outbox/commit-trigger'] : ['outbox/baseline']
+  ['baseline', ...(engine === 'postgres' ? ['commit-trigger'] : []), 'target-index'].map(
+    (name) => `outbox/${name}`,
+  )
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 

@@ -9,7 +9,7 @@ import pg from 'pg'
 import { test } from 'vitest'
 import { unlockSource } from '../../src/move/unlock.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
-import { expectProcessFound } from './processes.ts'
+import { expectOpenPoolStopped, expectProcessFound } from './processes.ts'
 import { addressIn, move, storeFactory, suiteOn, type TestStore, withNode } from './stores.ts'
 
 const newStore = storeFactory()
@@ -28,6 +28,20 @@ for (const kind of ['postgres', 'postgres-schema', 'mariadb', 'mysql'] as const)
   suiteOn([kind], `a process without workers on ${kind}`, () => {
     test('stops a move of its namespace only', async ({ expect }) => {
       await expectProcessFound(expect, await newStore(kind), await newStore('sqlite'))
+    })
+
+    test('cannot write after a move while its own pool stays open', async ({ expect }) => {
+      await expectOpenPoolStopped(expect, await newStore(kind), await newStore('sqlite'))
+    })
+
+    test('is not waited for if nobody else is connected', async ({ expect }) => {
+      const [from, steps] = [await newStore(kind), []]
+      await withNode(from, (node) => store(node, 'sessions').set('ann', 1))
+      await move(from, await newStore('sqlite'), {
+        markValidMs: 1,
+        progress: (text) => steps.push(text),
+      })
+      expect(steps.join()).not.toContain('have seen the move')
     })
 
     test('does not stop a move from another database', async ({ expect }) => {

@@ -7,7 +7,7 @@ import { queue } from 'holdfast/messaging'
 import { test } from 'vitest'
 import { freePorts } from '../../src/testing/engines/ports.ts'
 import { runSql } from '../golden/stores.mjs'
-import { expectProcessFound } from './processes.ts'
+import { expectOpenPoolStopped, expectProcessFound } from './processes.ts'
 import {
   addressIn,
   command,
@@ -103,6 +103,10 @@ suiteOn(['postgres', 'redis'], 'holdfast move refuses', () => {
 
   test('a process without workers, beside another namespace', async ({ expect }) => {
     await expectProcessFound(expect, await newStore('postgres'), await newStore('sqlite'))
+  })
+
+  test('the writes of a process with its own pool, after the move', async ({ expect }) => {
+    await expectOpenPoolStopped(expect, await newStore('postgres'), await newStore('sqlite'))
   })
 
   test('a worker on the target, beside another namespace', async ({ expect }) => {

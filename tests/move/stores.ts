@@ -87,7 +87,7 @@ export async function withNode(store: TestStore, work, options = {}) {
 /** In this process, and without waiting for the leases of a stopped node. */
 export async function move(from: TestStore, to: TestStore, options: Partial<MoveOptions> = {}) {
   const [source, target] = [await addressIn(from), await addressIn(to)]
-  const defaults = { runtime: nodeRuntime(), namespace: 'shop', watchMs: 0 }
+  const defaults = { runtime: nodeRuntime(), namespace: 'shop', watchMs: 0, markValidMs: 0 }
   return moveNamespace({ ...defaults, from: source, to: target, ...options })
 }
 

@@ -56,8 +56,8 @@ export const features = [
     'outbox-deletes-first',
     'outbox',
     `${outbox}/relay.ts`,
-    '      const results = await Promise.allSettled(',
-    '      if (rows.length > 0) await database.run(deleteRows(database.dialect, path, rows))\n      const results = await Promise.allSettled(',
+    '    const results = await Promise.allSettled(',
+    '    await database.run(deleteRows(dialect, path, rows))\n    const results = await Promise.allSettled(',
     'messages are deleted before their queue has them',
   ),
   mutant(

@@ -11,10 +11,6 @@
 import { createToolPart } from '../../coordination/ids/tool-part.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
-  type DatabaseIdentity,
-  loadDatabaseIdentity,
-} from '../../messaging/outbox/database-identity.ts'
-import {
   requireInteger,
   requireLength,
   requireNode,
@@ -28,6 +24,7 @@ import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode, Page, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { loadStoredId, type StoredId } from '../../primitives/database-identity/stored-id.ts'
 import { join } from '../../primitives/join/join.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
@@ -95,14 +92,14 @@ export function auditLog(node: HoldfastNode, name: string): AuditLog {
   requireNode(node)
   requireText('name of the audit log', name, 100)
   const path = `${node.namespace}/${name}`
-  let identity: DatabaseIdentity | undefined
+  let identity: StoredId | undefined
   async function start(): Promise<void> {
     const database = await node.port('database')
     await ensureSchema(node, database, auditLogSchema)
     // In MariaDB, writers that wait for a first insertion deadlock when it rolls back.
     const { head } = await readEnds(database, path)
     if (head.number === 0) await database.run(upsertHead(database.dialect, path))
-    identity = await loadDatabaseIdentity(node, database, node.signal, ensureIdentity)
+    identity = await loadStoredId(node, database, node.signal, ensureIdentity)
   }
   return node.part('audit-log', name, {}, () =>
     createToolPart(
@@ -118,7 +115,7 @@ function createAuditLog(
   name: string,
   path: string,
   requireOpen: () => void,
-  getIdentity: () => DatabaseIdentity | undefined,
+  getIdentity: () => StoredId | undefined,
 ): AuditLog {
   const chain = createHashChain(node.encryption, path)
   /** The lock on the head does not order the appends of one transaction. */

@@ -5,10 +5,6 @@
 
 import { ConfigurationError, outcomeOf } from '../../errors.ts'
 import {
-  type DatabaseIdentity,
-  loadDatabaseIdentity,
-} from '../../messaging/outbox/database-identity.ts'
-import {
   deleteRows,
   outboxSchema,
   parseRow,
@@ -22,6 +18,7 @@ import type {
   Transaction,
   TransactionPart,
 } from '../../ports/transaction.ts'
+import { loadStoredId, type StoredId } from '../../primitives/database-identity/stored-id.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
@@ -80,7 +77,7 @@ export function createInvalidations(
   const wakes = notifier(timers)
   const commits = commitWakes(timers, wakes.notify)
   const subject = `invalidate() of the cache "${name}"`
-  let opened: { readonly database: DatabaseStore; readonly identity: DatabaseIdentity } | undefined
+  let opened: { readonly database: DatabaseStore; readonly identity: StoredId } | undefined
   let startError: unknown
   let hasWritten = false
   const relaying = trackOutage(node, {
@@ -133,7 +130,7 @@ export function createInvalidations(
       try {
         const database = await node.port('database')
         await ensureSchema(node, database, outboxSchema)
-        opened = { database, identity: await loadDatabaseIdentity(node, database, stopped) }
+        opened = { database, identity: await loadStoredId(node, database, stopped) }
         void runRelay(database)
       } catch (error) {
         if (outcomeOf(error) !== 'invalid') throw error

@@ -34,7 +34,7 @@ import type { ServerKind } from './sql.ts'
 export { toMysqlError } from './server/errors.ts'
 export type { Mysql2Pool, Mysql2PoolConnection } from './server/mysql2.ts'
 
-export interface MysqlConnectionOptions extends Pick<CheckedConnectionsOptions, 'onFirstUse'> {
+export interface MysqlConnectionOptions extends Pick<CheckedConnectionsOptions, 'beforeStatement'> {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   /** Default: `'MariaDB'`. */
   readonly product?: Product
@@ -108,9 +108,9 @@ export function createMysqlConnection(
   options: MysqlConnectionOptions,
 ): MysqlConnection {
   const { runtime, product = 'MariaDB', prepare, tables = [], context } = options
-  const { responseTimeoutMs: withinMs = 5_000, outages = unreported, onFirstUse } = options
+  const { responseTimeoutMs: withinMs = 5_000, outages = unreported, beforeStatement } = options
   const driver = product.toLowerCase()
-  const connections = createCheckedConnections(pool, { runtime, product, outages, onFirstUse })
+  const connections = createCheckedConnections(pool, { runtime, product, outages, beforeStatement })
   /** A procedure takes its row locks before it commits, so this timeout is `not-applied`. MySQL has no such clause. */
   const rowLockTimeout = `set statement innodb_lock_wait_timeout = ${Math.max(1, Math.floor(withinMs / 1_000) - 1)} for `
   const reportReset = (lost: string): void =>

@@ -106,7 +106,7 @@ export function createMysql2Driver(
         outages,
         context,
         fallback: () => fallback,
-        onFirstUse: moveGuard.onFirstUse,
+        beforeStatement: moveGuard.beforeStatement,
         async prepare(kind) {
           await moveGuard.ensureChecked(database)
           const schema = kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema
@@ -114,7 +114,11 @@ export function createMysql2Driver(
           fallback = await ensureStoreSchema(context, database, schema, { driver: name, query })
         },
       })
-      const database: DatabaseStore = { ...mysqlDatabase(connection.connections), migrate }
+      const database: DatabaseStore = {
+        ...mysqlDatabase(connection.connections),
+        migrate,
+        mayHaveMoved: moveGuard.mayHaveMoved,
+      }
       // A server that is down does not stop the node from starting. The first call reads the settings again, and fails.
       const pendingSettings = context.ports?.length ? connection.settings() : undefined
       const moveMark = await pendingSettings

@@ -84,8 +84,8 @@ export interface PostgresConnection extends PostgresStatements {
    * @param columns extra columns to select in the same statement.
    */
   adapt<Row = unknown>(columns?: readonly string[]): Promise<SessionDefaults & Row>
-  /** From now on, `check` must pass once on each connection before it runs a statement. */
-  onFirstUse(check: (connection: BorrowedConnection) => Promise<void>): void
+  /** From now on, `check` precedes each statement on its connection. */
+  beforeStatement(check: ConnectionCheck): void
   /** Opens connections whose session state lasts, unless they go through a pooler. */
   readonly sessions: SessionSource
   /** Reports failures of the stores' background work. */
@@ -93,6 +93,9 @@ export interface PostgresConnection extends PostgresStatements {
   /** Cancels the statements in flight. Never rejects. */
   close(): Promise<void>
 }
+
+/** @returns a promise if the statement must wait. */
+type ConnectionCheck = (connection: BorrowedConnection) => Promise<void> | undefined
 
 const deadlock = '40P01'
 /** Each deadlock costs the server's `deadlock_timeout`, a second by default. */
@@ -133,8 +136,7 @@ export function createPostgresConnection(
     outage,
   })
   const growth = watchTableGrowth({ timers, schema, query: run })
-  const checked = new WeakSet<object>()
-  let check: ((connection: BorrowedConnection) => Promise<void>) | undefined
+  let check: ConnectionCheck | undefined
   let isClosed = false
 
   function requireOpen(): void {
@@ -160,17 +162,13 @@ export function createPostgresConnection(
       requireOpen()
       notifications.onStatement()
       const statement = buildStatement(text, values)
-      const work = (connection: BorrowedConnection): Promise<readonly unknown[]> => {
-        if (check !== undefined && !checked.has(connection.identity)) {
-          return check(connection).then(() => {
-            checked.add(connection.identity)
-            return work(connection)
-          })
-        }
+      const sendOn = (connection: BorrowedConnection): Promise<readonly unknown[]> => {
         const discarding =
           statement.name === undefined ? undefined : growth.beforeStatement(connection)
         return discarding?.then(() => connection.send(statement)) ?? connection.send(statement)
       }
+      const work: typeof sendOn = (connection) =>
+        check?.(connection)?.then(() => sendOn(connection)) ?? sendOn(connection)
       return connections.run(work, { text, isUrgent })
     }
     let hasAdapted = false
@@ -207,7 +205,7 @@ export function createPostgresConnection(
     query: (text, values = []) => run(text, values),
     urgent: { query: (text, values = []) => run(text, values, true) },
     queryUnprepared: (text) => run(text, undefined),
-    onFirstUse(given) {
+    beforeStatement(given) {
       check = given
     },
     async migrate(script) {

@@ -5,13 +5,8 @@
 
 import { CapabilityMissingError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { JobStore, NewJob } from '../../ports/jobs/job-store.ts'
-import {
-  engineFamily,
-  type Joined,
-  type Transaction,
-  type TransactionPart,
-} from '../../ports/transaction.ts'
+import type { AddResult, JobStore, JoinedWrite, NewJob } from '../../ports/jobs/job-store.ts'
+import { engineFamily, type Joined, type Transaction } from '../../ports/transaction.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
@@ -21,6 +16,7 @@ import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
 import { findOutboxDatabase, isDatabaseOf, relayLeftovers } from './outbox/leftovers.ts'
 import type { OutboxSender } from './outbox/sender.ts'
+import { openOwnDatabase, type RequireOwn } from './own-database.ts'
 
 const loadOutbox = lazyModule(() => import('./outbox/sender.ts'))
 
@@ -51,6 +47,8 @@ interface Route {
   readonly sender: OutboxSender | undefined
   /** Also set if the outbox has jobs from before a move into its database. */
   readonly relay: OutboxSender | undefined
+  /** Set if the jobs are in a database. */
+  readonly requireOwn?: RequireOwn | undefined
 }
 
 export const isSynchronous = (tx: Transaction): boolean => statementRunner(tx).sync
@@ -77,7 +75,8 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
     }
     const database = await findOutboxDatabase(node, store)
     const relay = database && (await openSender(database, await isDatabaseOf(store, database)))
-    return { store, relay, sender: database === store.database ? undefined : relay }
+    const requireOwn = store.database && (await openOwnDatabase(node, store, store.database))
+    return { store, relay, requireOwn, sender: database === store.database ? undefined : relay }
   })
   // A node that is never started may call `beginIn` long after a deploy has replaced its files. `route` reports a failure.
   if (mayUseOutbox) loadOutbox().catch(() => {})
@@ -85,7 +84,7 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
   function write(
     tx: Transaction,
     job: NewJob,
-    { store, sender }: Route,
+    { store, sender, requireOwn }: Route,
     hasCustomId: boolean,
   ): unknown {
     const { dialect, sync } = statementRunner(tx)
@@ -101,17 +100,28 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       const waitFor = (sending: Promise<void>): void => {
         wakeUp = sending
       }
-      const added = join(
-        tx,
-        function* (): TransactionPart<BegunInTransaction> {
-          const begun = client.handleAddResult(job, yield* addIn(name, job, waitFor))
-          client.expectCommit(begun.id)
-          wakes.onWrite()
-          return begun
-        },
-        node.databaseSchema,
-      )
-      return sync ? added : Promise.resolve(added).finally(() => wakeUp)
+      let written: JoinedWrite | undefined
+      const onWritten = (given: JoinedWrite): void => {
+        written = given
+      }
+      const check = (): void | Promise<void> => written && requireOwn?.(tx, name, written)
+      function finish(result: AddResult): BegunInTransaction {
+        const begun = client.handleAddResult(job, result)
+        client.expectCommit(begun.id)
+        wakes.onWrite()
+        return begun
+      }
+      const added = join(tx, () => addIn(name, job, waitFor, onWritten), node.databaseSchema)
+      if (sync) {
+        check()
+        return finish(added as AddResult)
+      }
+      return Promise.resolve(added)
+        .then(async (result) => {
+          await check()
+          return finish(result)
+        })
+        .finally(() => wakeUp)
     }
     if (sender?.dialect !== dialect) {
       throw new CapabilityMissingError(

@@ -3,9 +3,8 @@
  * `PREPARE TRANSACTION`; the trigger sees which statement ends the transaction.
  *
  * Commits that notify run one at a time, so an advisory lock lets only one of each outbox do it. The relay finds concurrent ones in
- * its next round. For those and for prepared transactions, `commit-wakes.ts` also watches the transaction from outside.
+ * its next round. For those and for prepared transactions, `writer/commit-wakes.ts` also watches the transaction from outside.
  */
-import type { PartStatement } from '../../ports/transaction.ts'
 import type { SqlMigration } from '../../runtime/migrations/sql-schema.ts'
 import { statements as commitTrigger } from './migrations/002-commit-trigger.postgres.sql'
 
@@ -22,8 +21,5 @@ export const commitTriggerMigration: SqlMigration = {
   postgres: commitTrigger,
 }
 
-/** Makes an insert on Postgres enable the trigger, and return the id of its transaction. */
-export const withWakeUp = ({ text, values }: PartStatement): PartStatement => ({
-  text: `${text} RETURNING CAST(txid_current() AS text) AS transaction, set_config('${setting}', 'on', true) AS wakes`,
-  values,
-})
+/** In the `RETURNING` of an insert, these enable the trigger and give the id of the transaction. */
+export const wakeUpColumns: string = `CAST(txid_current() AS text) AS transaction, set_config('${setting}', 'on', true) AS wakes`

@@ -5,7 +5,12 @@
  * would skip late commits. Instead, each row is deleted by its number once it is sent.
  */
 
-import type { PartStatement, PartTables, SqlDialect } from '../../ports/transaction.ts'
+import type {
+  PartStatement,
+  PartTables,
+  SqlDialect,
+  TransactionPart,
+} from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { joinByKey } from '../../runtime/text/mysql-key-join.ts'
@@ -13,6 +18,7 @@ import { commitTriggerMigration } from './commit-trigger.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
+import { targetIndexMigration } from './target-index.ts'
 
 // `seq` grows in the order of sending wherever one transaction waits for the other. A failover that loses commits
 // reuses their numbers, so a row is changed only by its `RowKey`. `at` is the time of writing: see `insertRow`. Dead letters are rows of `NAME.dead`
@@ -27,7 +33,7 @@ export const outboxTables: PartTables = {
 export const outboxSchema: SqlSchema = {
   name: 'outbox',
   baseline: outboxTables,
-  migrations: [commitTriggerMigration],
+  migrations: [commitTriggerMigration, targetIndexMigration],
 }
 
 export interface OutboxRow {
@@ -39,6 +45,7 @@ export interface OutboxRow {
   readonly reason: string | null
 }
 
+export type NewRow = Omit<OutboxRow, 'seq' | 'reason'>
 export type RowKey = Pick<OutboxRow, 'seq' | 'id' | 'at'>
 
 /** Milliseconds since the epoch. SQLite has none, because its processes share the clock of their machine. */
@@ -47,55 +54,75 @@ export const serverClocks: Partial<Record<SqlDialect, string>> = {
   mysql: "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000",
 }
 
-/**
- * @param identity the id of the relay's database. In any other database, nothing is inserted.
- * @param dialect if given, the server's clock replaces `at`, so that a row's age does not depend on two machines' clocks.
- * Releases up to 0.4 always write `at`.
- */
+export interface InsertOptions {
+  /** The stored id of the relay's database. In any other database, nothing is inserted. */
+  readonly id?: string | undefined
+  /** Unless it holds, nothing is inserted. Only on MySQL. */
+  readonly condition?: PartStatement | undefined
+  /**
+   * If given, the server's clock replaces `at`, so that a row's age does not depend on two machines' clocks. Releases up to
+   * 0.4 always write `at`.
+   */
+  readonly dialect?: SqlDialect
+}
+
 export function insertRow(
   outbox: string,
-  { target, id, message, at }: Omit<OutboxRow, 'seq' | 'reason'>,
-  identity: string | undefined,
-  dialect?: SqlDialect,
+  { target, id, message, at }: NewRow,
+  { id: databaseId, condition, dialect }: InsertOptions = {},
 ): PartStatement {
   const insert = 'INSERT INTO holdfast_outbox (outbox, target, id, message, at)'
   const clock = dialect && serverClocks[dialect]
   const row = `?, ?, ?, ?, ${clock ?? '?'}`
   const values = [outbox, target, id, message, ...(clock === undefined ? [at] : [])]
-  if (identity === undefined) return { text: `${insert} VALUES (${row})`, values }
+  const conditions = condition === undefined ? [] : [condition]
+  if (databaseId !== undefined)
+    conditions.push({ text: 'one = 1 AND id = ?', values: [databaseId] })
+  if (conditions.length === 0) return { text: `${insert} VALUES (${row})`, values }
+  const from = databaseId === undefined ? 'DUAL' : 'holdfast_database'
   return {
-    text: `${insert} SELECT ${row} FROM holdfast_database WHERE one = 1 AND id = ?`,
-    values: [...values, identity],
+    text: `${insert} SELECT ${row} FROM ${from} WHERE ${conditions.map(({ text }) => text).join(' AND ')}`,
+    values: [...values, ...conditions.flatMap((one) => one.values)],
   }
 }
 
-/** Adds the column `now_ms`, on the clock that `insertRow` uses for this dialect. */
-export function withServerTime(dialect: SqlDialect, select: PartStatement): PartStatement {
-  const clock = serverClocks[dialect]
-  if (clock === undefined) return select
-  return { ...select, text: select.text.replace('SELECT ', `SELECT ${clock} AS now_ms, `) }
+/** Deletes a row that this transaction has inserted. It reads the number first, because on MySQL a search would lock other rows. */
+export function* deleteNewRow(
+  outbox: string,
+  { target, id, message }: NewRow,
+): TransactionPart<void> {
+  const { rows } = yield {
+    text: 'SELECT seq FROM holdfast_outbox WHERE outbox = ? AND id = ? AND target = ? AND message = ? ORDER BY seq DESC LIMIT 1',
+    values: [outbox, id, target, message],
+  }
+  for (const { seq } of rows)
+    yield {
+      text: `DELETE FROM holdfast_outbox WHERE outbox = ? AND seq = ${BigInt(String(seq))}`,
+      values: [outbox],
+    }
 }
 
-/** Selects the oldest rows, except those for `paused` targets. */
+const rowColumns = 'seq, target, id, message, at, reason'
+
+/** The columns of a row and, on a server, `now_ms`: the time on the clock that `insertRow` uses. */
+export function withServerTime(dialect: SqlDialect): string {
+  const clock = serverClocks[dialect]
+  return clock === undefined ? rowColumns : `${clock} AS now_ms, ${rowColumns}`
+}
+
+/** Selects the oldest rows, except those for `skipped` targets. */
 export function selectOldest(
   outbox: string,
-  paused: readonly string[],
-  { limit }: { readonly limit: number },
+  skipped: readonly string[],
+  { limit, columns = rowColumns }: { readonly limit: number; readonly columns?: string },
 ): PartStatement {
   // Only where dead letters can be: without statistics, this condition can turn the planner away from the index.
   const waiting = outbox.endsWith('.dead') ? ' AND reason IS NULL' : ''
-  const conditions = waiting + ' AND target <> ?'.repeat(paused.length)
+  const conditions = waiting + ' AND target <> ?'.repeat(skipped.length)
   return {
-    text: `SELECT seq, target, id, message, at, reason FROM holdfast_outbox
+    text: `SELECT ${columns} FROM holdfast_outbox
       WHERE outbox = ? AND seq > ?${conditions} ORDER BY seq LIMIT ${limit}`,
-    values: [outbox, 0, ...paused],
-  }
-}
-
-export function selectKeys(outbox: string, target: string, limit: number): PartStatement {
-  return {
-    text: `SELECT seq, id, at FROM holdfast_outbox WHERE outbox = ? AND target = ? ORDER BY seq LIMIT ${limit}`,
-    values: [outbox, target],
+    values: [outbox, 0, ...skipped],
   }
 }
 
@@ -107,10 +134,14 @@ export function selectDead(outbox: string, after: SqlValue, limit: number): Part
   }
 }
 
-export function selectBySeq(outbox: string, seqs: readonly SqlValue[]): PartStatement {
+export function selectBySeq(
+  outbox: string,
+  seqs: readonly SqlValue[],
+  columns: string = rowColumns,
+): PartStatement {
   const padded = padToPowerOfTwo(seqs)
   return {
-    text: `SELECT seq, target, id, message, at, reason FROM holdfast_outbox WHERE outbox = ? AND seq IN (${marks(padded)}) ORDER BY seq`,
+    text: `SELECT ${columns} FROM holdfast_outbox WHERE outbox = ? AND seq IN (${marks(padded)}) ORDER BY seq`,
     values: [outbox, ...padded],
   }
 }

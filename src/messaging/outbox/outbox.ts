@@ -30,8 +30,8 @@ import type { HoldfastNode, Page, Part } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
-import type { Joined, SqlDialect, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { join } from '../../primitives/join/join.ts'
+import type { Joined, Transaction } from '../../ports/transaction.ts'
+import type { StoredId } from '../../primitives/database-identity/stored-id.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
@@ -45,21 +45,21 @@ import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { toBatchStatement, toDatabaseStore } from './batch-database.ts'
-import { withWakeUp } from './commit-trigger.ts'
-import { installCommitTrigger, relayWakes } from './commit-wakes.ts'
-import { type DatabaseIdentity, loadDatabaseIdentity } from './database-identity.ts'
 import {
   addressOf,
   type Destination,
   type RemoteSendOptions,
   type SentLater,
 } from './destination.ts'
+import { applyOptionalMigrations } from './optional-migrations.ts'
 import { insertRow, moveRow, outboxSchema, parseRow, selectDead } from './outbox-table.ts'
 import { createRelayLeases, type RelayLeases, readDatabaseName } from './relay-lease.ts'
 import { type RemoteRoute, relayLoop } from './relay-loop.ts'
 import { remoteDestination } from './remote-destination.ts'
 import { startRemoteRelay } from './remote-relay.ts'
 import { checkDeferredSendOptions, prepareMessage } from './stored-message.ts'
+import { relayWakes } from './writer/commit-wakes.ts'
+import { createRowWriter } from './writer/row-writer.ts'
 
 export interface Outbox {
   /** Writes a message for the service in your transaction. `to` must be the outbox's option `to`. */
@@ -213,7 +213,16 @@ export function createOutbox(
   const openStore = (): Promise<DatabaseStore> =>
     batchStore ? Promise.resolve(batchStore) : node.port('database')
   const wakes = relayWakes(runtime.timers, openStore, path)
-  let identity: DatabaseIdentity | undefined
+  const writer = createRowWriter(node, {
+    name,
+    path,
+    open: openStore,
+    hasNamedDatabase: batches !== undefined || node.hasEngine('database'),
+    schema: batchStore ? undefined : node.databaseSchema,
+    notifies: stream === undefined,
+    signal: lifecycle.signal,
+  })
+  let identity: StoredId | undefined
   let leases: RelayLeases | undefined
   let relaying: Promise<void> | undefined
 
@@ -221,7 +230,7 @@ export function createOutbox(
     const database = await openStore()
     await node.nameClaims?.claim('outbox', name)
     await ensureSchema(node, database, outboxSchema)
-    identity = await loadDatabaseIdentity(node, database, lifecycle.signal)
+    identity = await writer.load(database)
     return database
   })
 
@@ -257,6 +266,16 @@ export function createOutbox(
     return { target, id, message, at, checking }
   }
 
+  async function requireValid(tx: Transaction, row: ReturnType<typeof buildRow>): Promise<void> {
+    try {
+      await row.checking
+    } catch (error) {
+      // If the transaction has ended, the relay validates the row again.
+      await Promise.allSettled([(async () => writer.undo(tx, row))()])
+      throw error
+    }
+  }
+
   async function close(reason: Error, drainMs: number): Promise<void> {
     wakes.stop()
     // Another relay resends unfinished messages under the same ids.
@@ -282,26 +301,21 @@ export function createOutbox(
         }
         throw error
       }
-      let wakeUp: Promise<void> | undefined
-      function* write(dialect: SqlDialect): TransactionPart<void> {
-        if (dialect === 'postgres' && row.id.includes('\0')) {
-          throw new InvalidArgumentError(`id of ${sendSubject} has a NUL character; expected none`)
-        }
-        const expected = identity
-        const insert = insertRow(path, row, expected?.id, dialect)
-        const notifies = dialect === 'postgres' && stream === undefined
-        const { changed, rows } = yield notifies ? withWakeUp(insert) : insert
-        if (expected !== undefined && changed === 0) {
-          throw expected.mismatch(`so the outbox "${name}" would never send this message`)
-        }
-        if (stream === undefined) wakeUp = wakes.onWrite(rows[0]?.transaction)
+      const { sync, dialect } = statementRunner(tx)
+      if (dialect === 'postgres' && row.id.includes('\0')) {
+        const error = new InvalidArgumentError(
+          `id of ${sendSubject} has a NUL character; expected none`,
+        )
+        return Promise.reject(error) as Joined<Tx, void>
       }
-      const { checking } = row
-      const schema = batchStore ? undefined : node.databaseSchema
-      if (!isAsync(tx)) return join(tx, write, schema)
+      let wakeUp: Promise<void> | undefined
       // The insert does not wait for the schema: it must not come after a commit or rollback that did not await it.
-      return Promise.resolve(join(tx, write, schema)).then(
-        async () => void (await Promise.all([checking, wakeUp])),
+      const writing = writer.write(tx, row, (transactionId) => {
+        if (stream === undefined) wakeUp = wakes.onWrite(transactionId)
+      })
+      if (sync) return undefined as Joined<Tx, void>
+      return Promise.resolve(writing).then(
+        async () => void (await Promise.all([requireValid(tx, row), wakeUp])),
       ) as Joined<Tx, void>
     },
     async sendWith(
@@ -319,7 +333,7 @@ export function createOutbox(
       }
       await row.checking
       await open()
-      const insert = toBatchStatement(insertRow(path, row, undefined))
+      const insert = toBatchStatement(insertRow(path, row))
       const outcome = await batches.run({ statements: [...statements, insert] })
       batchStore?.notify(path)
       return { ...outcome, results: outcome.results.slice(0, statements.length) }
@@ -353,7 +367,8 @@ export function createOutbox(
     ...lifecycle.running,
     async start() {
       const database = await open()
-      if (stream === undefined) await installCommitTrigger(node, database)
+      const hasIndex = await applyOptionalMigrations(node, database, stream === undefined)
+      await writer.registerRelay(database)
       await stream?.prepare(runtime, String(identity?.id), node.databaseSchema)
       const store = await node.port('leases')
       const databaseId = `${identity?.id}${await readDatabaseName(node, database)}`
@@ -366,6 +381,8 @@ export function createOutbox(
         stream,
         remote,
         everyMs,
+        hasIndex,
+        hasWaitQueue: store.capabilities.line !== 'none',
         leases,
         signal: lifecycle.signal,
       })

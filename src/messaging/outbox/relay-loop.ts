@@ -10,7 +10,7 @@ import { runWithLease } from '../../primitives/lease/leased-loop.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { settledWithin, sleep } from '../../runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
 import { batchMax, createRelay, type Relay } from './relay.ts'
 import type { RelayLeases } from './relay-lease.ts'
@@ -20,8 +20,12 @@ import { startStreamedRelay } from './streamed-relay.ts'
 
 /** The idle poll interval. Notifications can be lost, and some databases have none. */
 const idleMs = 5_000
-/** Leases are not fair, so a relay that gives way must not ask again at once. */
-const handoverMs = 1_000
+/** A relay that cannot send to some destination gives way after this long, because another process may define it. */
+const handoverBackoff = { baseMs: 4_000, capMs: 30_000 }
+/** How long a relay that gives way waits for its batches. A silent destination must not keep the others waiting. */
+const handoverDrainMs = 250
+/** Without a wait queue, a relay that gives way must not ask again at once. */
+const handoverPauseMs = 1_000
 /** A failure after this long is a new outage, whose backoff starts again. */
 const healthyMs = 30_000
 /** After the last message, the poll interval grows to `idleMs`. */
@@ -43,6 +47,9 @@ export interface RelayLoopOptions {
   readonly stream: CommitStream | undefined
   readonly remote: RemoteRoute | undefined
   readonly everyMs: number
+  readonly hasIndex: boolean
+  /** Whether the store of leases grants a released lease to a process that has been waiting. */
+  readonly hasWaitQueue: boolean
   readonly leases: RelayLeases
   readonly signal: AbortSignal
 }
@@ -56,14 +63,13 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const outageOptions = { task, fields: { outbox: name }, responseTimeoutMs, signal }
   const relayOutage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxRelayFailed' })
   const run: DatabaseStore['run'] = (statement) => relayOutage.watch(database.run(statement))
-  const relay = createRelay(
-    node,
-    name,
-    path,
-    { dialect: database.dialect, run },
-    signal,
-    remote?.target,
-  )
+  const relay = createRelay({
+    ...options,
+    database: { dialect: database.dialect, run },
+    remoteTarget: remote?.target,
+    wake: wakes.notify,
+  })
+  let handovers = 0
   const unlisten = database.listen(path, wakes.notify)
   await runWithLease(node.runtime, {
     leases: leases.holder,
@@ -78,9 +84,9 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       } finally {
         await shared?.release()
       }
-      if (!relay.hasUnknownDestination()) return
+      if (!relay.hasUnknownDestination() || options.hasWaitQueue) return
       await lease.release()
-      await pause(handoverMs)
+      await pause(handoverPauseMs)
     },
     onError: (error, retryMs) => relayOutage.failed(error, { retryMs }),
   })
@@ -96,26 +102,39 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     try {
       await relayWhile(isHeld, () => {
         remoteRelay?.poll()
-        return streamed ? streamed.send() : relay.send(isHeld)
+        return streamed ? streamed.send() : relay.send(isHeld).then(({ rowCount }) => rowCount)
       })
     } finally {
       if (clock.monotonicMs() - startMs > healthyMs) resetBackoff()
       streamed?.stop()
       await remoteRelay?.stop()
+      await (signal.aborted
+        ? relay.settled()
+        : settledWithin(timers, handoverDrainMs, relay.settled()))
     }
   }
 
   async function relayWhile(isHeld: () => boolean, send: () => Promise<number>): Promise<void> {
+    let handoverAtMs: number | undefined
     for (let emptyPolls = 0; isHeld(); ) {
       wakes.clear()
+      relay.throwFailure()
       const rowCount = await send()
+      relay.throwFailure()
       relayOutage.recovered()
       emptyPolls = rowCount > 0 ? 0 : emptyPolls + 1
       if (everyMs > 0 && rowCount > 0 && rowCount < batchMax) await pause(everyMs)
       if (rowCount > 0) continue
-      // Release the lease after the pause, because a process that defines the queue may be waiting for it.
-      if (relay.hasUnknownDestination()) return pause(idleMs - handoverMs)
-      await wakes.wait({ timeoutMs: nextPollMs(relay, emptyPolls), signal, background: true })
+      if (relay.hasUnknownDestination()) {
+        handoverAtMs ??= clock.monotonicMs() + exponentialMs(handoverBackoff, ++handovers)
+      } else {
+        handoverAtMs = undefined
+        handovers = 0
+      }
+      const leftMs = (handoverAtMs ?? Number.POSITIVE_INFINITY) - clock.monotonicMs()
+      if (leftMs <= 0) return
+      const timeoutMs = Math.min(nextPollMs(relay, emptyPolls), Math.ceil(leftMs))
+      await wakes.wait({ timeoutMs, signal, background: true })
     }
   }
 

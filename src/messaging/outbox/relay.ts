@@ -3,6 +3,9 @@
  *
  * A message is sent only after the previous one of its key has been stored. If an old relay overlaps with its successor, both
  * therefore send the same messages in the same order, and the queue deduplicates them by id.
+ *
+ * Each destination has at most one batch in flight, and the relay reads on without it. So a silent destination holds up no other,
+ * and the rest of its backlog stays in the table.
  */
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
@@ -11,6 +14,7 @@ import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { type Outage, trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { settledWithin } from '../../runtime/sleep.ts'
 import type { SqlValue } from '../../runtime/sql.ts'
 import { formatReason } from '../dispatch/failure-reason.ts'
 import { resolveDestination } from './destination.ts'
@@ -25,27 +29,44 @@ import {
 } from './outbox-table.ts'
 import { trackRowFaults } from './row-faults.ts'
 import { parseOrderKey, type StoredRow, sendStored } from './stored-message.ts'
+import { selectOtherTargets } from './target-index.ts'
 
 /** The maximum number of rows in one poll. */
 export const batchMax = 256
 export const retryBackoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 
+const jobsOutbox = 'holdfast-jobs'
 /** Jobs with one key can go to either of these targets, so the two share their order and their pauses. */
 const jobTargets = ['job-inlet/holdfast-jobs', 'job-inlet/holdfast-jobs-2']
 const orderedWith = (target: string): readonly string[] =>
   jobTargets.includes(target) ? jobTargets : [target]
+const laneOf = (target: string): string => orderedWith(target)[0] as string
+
+/**
+ * A round waits briefly for its batches, which saves reading the table beside a healthy destination: twice as long as the last
+ * batch has taken, unless that was slow.
+ */
+const grace = { minMs: 5, slowMs: 20 } as const
+
+export interface Round {
+  readonly rowCount: number
+  /** It has passed over a destination, or reached its limit. */
+  readonly hasLeftRows: boolean
+}
 
 export interface Relay {
-  /**
-   * Sends the oldest rows, or those with these sequence numbers.
-   * @returns how many rows it found.
-   */
-  send(isHeld: () => boolean, seqs?: readonly SqlValue[]): Promise<number>
+  /** Starts to send the oldest rows, or those with these sequence numbers. */
+  send(isHeld: () => boolean, seqs?: readonly SqlValue[]): Promise<Round>
+  /** Throws the database's error if a batch has failed since the last call. */
+  throwFailure(): void
+  /** Resolves when the batches that are in flight have ended. */
+  settled(): Promise<unknown>
   deadLetter(row: OutboxRow, error: unknown): Promise<void>
   /** This process has become the relay, so the oldest rows may have been sent by the last one. */
   onTakeover(): void
   /** Returns the time until the first paused destination is retried, or `Infinity` if none is paused. */
   pausedMs(): number
+  hasPauses(): boolean
   /** Whether a row has a destination that this process cannot send to, although another might. */
   hasUnknownDestination(): boolean
 }
@@ -54,8 +75,8 @@ interface ReadableRow extends OutboxRow {
   readonly key: string | undefined
 }
 
-/** The rows that one statement has read. */
-interface Round {
+/** The rows of one destination that one statement has read. */
+interface Batch {
   isHeld(): boolean
   readonly sent: OutboxRow[]
   readonly mayRepeat: boolean
@@ -69,22 +90,34 @@ interface Pause {
   readonly isUnknown: boolean
 }
 
-/** @param remoteTarget its rows are left to the remote relay. */
-export function createRelay(
-  node: HoldfastNode,
-  name: string,
-  path: string,
-  database: Pick<DatabaseStore, 'dialect' | 'run'>,
-  signal: AbortSignal,
-  remoteTarget?: string,
-): Relay {
-  const { clock, random } = node.runtime
+export interface RelayOptions {
+  readonly node: HoldfastNode
+  readonly name: string
+  readonly path: string
+  readonly database: Pick<DatabaseStore, 'dialect' | 'run'>
+  readonly signal: AbortSignal
+  /** Its rows are left to the remote relay. */
+  readonly remoteTarget: string | undefined
+  /** See `target-index.ts`. */
+  readonly hasIndex: boolean
+  /** Called when a batch has ended. */
+  wake(): void
+}
+
+export function createRelay(options: RelayOptions): Relay {
+  const { node, name, path, database, signal, remoteTarget, hasIndex, wake } = options
+  const { dialect } = database
+  const { clock, random, timers } = node.runtime
   const { observer, encryption } = node
   const pauses = new Map<string, Pause>()
   const outages = new Map<string, Outage>()
   const faults = trackRowFaults()
-  /** The next round may find rows that were sent and not deleted. */
-  let mayHaveSentRows = true
+  /** By `laneOf`. They never reject. */
+  const inFlight = new Map<string, Promise<void>>()
+  const lastBatchMs = new Map<string, number>()
+  let failure: { readonly error: unknown } | undefined
+  /** The lanes in which the last relay cannot have left rows that it has sent. */
+  let swept: Set<string> | 'all' = new Set()
 
   function getOutage(to: string): Outage {
     const task = `the relay of outbox "${name}" to ${to}`
@@ -163,7 +196,7 @@ export function createRelay(
 
   async function sendInOrder(
     rows: readonly OutboxRow[],
-    { isHeld, sent, mayRepeat, offsetMs }: Round,
+    { isHeld, sent, mayRepeat, offsetMs }: Batch,
   ): Promise<void> {
     const group = {}
     for (const row of rows) {
@@ -175,62 +208,130 @@ export function createRelay(
     }
   }
 
+  /** Ends the pauses that had expired when these targets were tried. Another relay may have sent what a pause was for. */
+  function resume(targets: Iterable<string>, triedAtMs: number): void {
+    for (const target of targets) {
+      if ((pauses.get(target)?.untilMs ?? 0) > triedAtMs) continue
+      pauses.delete(target)
+      outages.get(target)?.recovered()
+    }
+  }
+
+  async function sendBatch(rows: readonly OutboxRow[], batch: Batch): Promise<void> {
+    const { sent } = batch
+    const groups = [...groupByKey(await decryptRows(rows)).values()]
+    const results = await Promise.allSettled(groups.map((group) => sendInOrder(group, batch)))
+    // If this fails they are sent again, under the same ids.
+    if (sent.length > 0) await database.run(deleteRows(dialect, path, sent))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    observer.count('outboxSent', { outbox: name }, sent.length)
+  }
+
+  /** @returns how long the round may wait for it. */
+  function startBatch(
+    lane: string,
+    rows: readonly OutboxRow[],
+    round: Pick<Batch, 'isHeld' | 'offsetMs'>,
+  ): number {
+    const startMs = clock.monotonicMs()
+    const sweeping = swept
+    const mayRepeat = sweeping !== 'all' && !sweeping.has(lane)
+    const isRetry = orderedWith(lane).some((target) => pauses.has(target))
+    function onSent(): void {
+      if (sweeping !== 'all') sweeping.add(lane)
+      resume(orderedWith(lane), startMs)
+    }
+    function onFailed(error: unknown): void {
+      failure ??= { error }
+    }
+    function onEnded(): void {
+      inFlight.delete(lane)
+      lastBatchMs.set(lane, clock.monotonicMs() - startMs)
+      wake()
+    }
+    const sending = sendBatch(rows, { ...round, mayRepeat, sent: [] })
+    inFlight.set(lane, sending.then(onSent, onFailed).then(onEnded))
+    const lastMs = lastBatchMs.get(lane) ?? 0
+    return isRetry || lastMs > grace.slowMs ? 0 : Math.max(grace.minMs, 2 * lastMs)
+  }
+
+  function throwFailure(): void {
+    if (failure === undefined) return
+    const { error } = failure
+    failure = undefined
+    throw error
+  }
+
+  function selectRows(skipped: readonly string[], seqs: readonly SqlValue[] | undefined) {
+    const columns = withServerTime(dialect)
+    if (seqs !== undefined) return selectBySeq(path, seqs, columns)
+    // The index does not order the rows of the two job targets together.
+    const hasJobs = name === jobsOutbox && !jobTargets.some((target) => skipped.includes(target))
+    return hasIndex && skipped.length > 0 && !hasJobs
+      ? selectOtherTargets(dialect, path, skipped, { columns, limit: batchMax })
+      : selectOldest(path, skipped, { columns, limit: batchMax })
+  }
+
   return {
     async send(isHeld, seqs) {
       const nowMs = clock.monotonicMs()
       const paused = [...pauses].filter(([, { untilMs }]) => untilMs > nowMs)
-      const targets = paused.flatMap(([target]) => orderedWith(target))
-      if (remoteTarget !== undefined) targets.push(remoteTarget)
-      const select = seqs
-        ? selectBySeq(path, seqs)
-        : selectOldest(path, targets, { limit: batchMax })
-      const { rows: rawRows } = await database.run(withServerTime(database.dialect, select))
+      const held = [...paused.map(([target]) => target), ...inFlight.keys()].flatMap(orderedWith)
+      const skipped = remoteTarget === undefined ? held : [...held, remoteTarget]
+      const { rows: rawRows } = await database.run(selectRows(skipped, seqs))
+      const readMs = clock.monotonicMs() - nowMs
       const serverMs = rawRows[0]?.now_ms
       // It includes the time of the response, so a row can only seem younger than it is.
       const offsetMs = serverMs === undefined ? 0 : clock.wallMs() - Number(serverMs)
-      const mayRepeat = mayHaveSentRows
-      mayHaveSentRows = true
-      const rows = rawRows.map(parseRow).filter(({ target }) => target !== remoteTarget)
-      const sent: OutboxRow[] = []
-      const groups = [...groupByKey(await decryptRows(rows)).values()]
-      const results = await Promise.allSettled(
-        groups.map((group) => sendInOrder(group, { isHeld, sent, mayRepeat, offsetMs })),
-      )
-      // If this fails they are sent again, under the same ids.
-      if (sent.length > 0) await database.run(deleteRows(database.dialect, path, sent))
-      for (const result of results) if (result.status === 'rejected') throw result.reason
-      mayHaveSentRows = false
-      observer.count('outboxSent', { outbox: name }, sent.length)
-      // Another relay may have sent what a pause was for.
-      const tried = rows.length < batchMax ? [...pauses.keys()] : rows.map(({ target }) => target)
-      for (const target of tried) {
-        const current = pauses.get(target)
-        if (current !== undefined && current.untilMs <= nowMs) pauses.delete(target)
+      const found = rawRows.map(parseRow).sort((one, other) => Number(one.seq) - Number(other.seq))
+      const rows = found.filter(({ target }) => !skipped.includes(target))
+      const lanes = groupBy(rows, ({ target }) => laneOf(target))
+      const waitsMs = [...lanes].map(([lane, own]) => startBatch(lane, own, { isHeld, offsetMs }))
+      const isFull = seqs === undefined && found.length >= batchMax
+      if (seqs === undefined && !isFull) {
+        const isEmpty = (target: string): boolean =>
+          !held.includes(target) && !lanes.has(laneOf(target))
+        resume([...pauses.keys()].filter(isEmpty), nowMs)
+        if (held.length === 0) swept = 'all'
       }
-      for (const [target, targetOutage] of outages)
-        if (!pauses.has(target)) targetOutage.recovered()
-      return rows.length
+      // Without the index, each read beside a batch scans the backlog of that destination.
+      const waitMs = hasIndex && isFull ? 0 : Math.max(...waitsMs, hasIndex ? 0 : 4 * readMs)
+      if (lanes.size > 0 && waitMs > 0) {
+        const batches = [...lanes.keys()].map((lane) => inFlight.get(lane))
+        await settledWithin(timers, Math.ceil(waitMs), Promise.all(batches))
+      }
+      const passesOver = seqs ? found.some(({ target }) => held.includes(target)) : held.length > 0
+      return { rowCount: rows.length, hasLeftRows: isFull || passesOver }
     },
+    settled: () => Promise.all(inFlight.values()),
+    throwFailure,
     deadLetter,
     onTakeover() {
-      mayHaveSentRows = true
+      swept = new Set()
     },
     pausedMs() {
-      const endTimes = [...pauses.values()].map(({ untilMs }) => untilMs)
+      const waiting = [...pauses].filter(([target]) => !inFlight.has(laneOf(target)))
+      const endTimes = waiting.map(([, { untilMs }]) => untilMs)
       return Math.max(0, Math.min(...endTimes) - clock.monotonicMs())
     },
+    hasPauses: () => pauses.size > 0,
     hasUnknownDestination: () => [...pauses.values()].some(({ isUnknown }) => isUnknown),
   }
 }
 
 /** Groups the rows that must be sent sequentially: those with the same target and key. A row without a key is its own group. */
 function groupByKey(rows: readonly ReadableRow[]): ReadonlyMap<string, readonly OutboxRow[]> {
-  const groups = new Map<string, OutboxRow[]>()
+  return groupBy(rows, ({ seq, target, key }) =>
+    key === undefined ? `#${seq}` : JSON.stringify([laneOf(target), key]),
+  )
+}
+
+function groupBy<Row>(rows: readonly Row[], keyOf: (row: Row) => string): Map<string, Row[]> {
+  const groups = new Map<string, Row[]>()
   for (const row of rows) {
-    const group =
-      row.key === undefined ? `#${row.seq}` : JSON.stringify([orderedWith(row.target), row.key])
-    const existing = groups.get(group)
-    if (existing === undefined) groups.set(group, [row])
+    const key = keyOf(row)
+    const existing = groups.get(key)
+    if (existing === undefined) groups.set(key, [row])
     else existing.push(row)
   }
   return groups

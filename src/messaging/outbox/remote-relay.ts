@@ -20,10 +20,10 @@ import {
   parseRow,
   type RowKey,
   selectBySeq,
-  selectKeys,
 } from './outbox-table.ts'
 import { batchMax, type Relay, retryBackoff } from './relay.ts'
 import { parseOrderKey, sendStored } from './stored-message.ts'
+import { selectKeys } from './target-index.ts'
 
 /** The waiting rows of one key, or one row without a key. */
 interface Lane {
@@ -182,7 +182,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     while (isActive()) {
       const limit = Math.min(trackedMax, windowSize * (1 + Math.round(checkStuck() / windowSize)))
       // One statement, so that no row is seen without the earlier ones of its key.
-      const { rows } = await database.run(selectKeys(path, target, limit))
+      const { rows } = await database.run(selectKeys(database.dialect, path, target, limit))
       const unseen = rows.map(parseKey).filter((row) => !known.has(keyText(row)))
       while (unseen.length > 0 && isActive()) {
         for (const { seq, id, at, key } of await load(unseen.splice(0, batchMax))) {

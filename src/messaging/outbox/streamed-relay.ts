@@ -96,17 +96,19 @@ export function startStreamedRelay(options: StreamedRelayOptions): StreamedRelay
     async send() {
       const nowMs = runtime.clock.monotonicMs()
       // A pause means that rows were left behind.
-      if (isComplete && nowMs < scanAtMs && relay.pausedMs() === Number.POSITIVE_INFINITY) {
+      if (isComplete && nowMs < scanAtMs && !relay.hasPauses()) {
         const batch = pendingSeqs.splice(0, batchMax)
-        if (batch.length > 0)
-          observer.count('outboxStreamed', labels, await relay.send(isHeld, batch))
+        if (batch.length === 0) return 0
+        const { rowCount, hasLeftRows } = await relay.send(isHeld, batch)
+        if (hasLeftRows) isComplete = false
+        observer.count('outboxStreamed', labels, rowCount)
         return batch.length
       }
       pendingSeqs = []
       isComplete = isReady
       scanAtMs = nowMs + scanEveryMs
-      const rowCount = await relay.send(isHeld)
-      if (rowCount === batchMax) isComplete = false
+      const { rowCount, hasLeftRows } = await relay.send(isHeld)
+      if (hasLeftRows) isComplete = false
       return rowCount
     },
     stop() {

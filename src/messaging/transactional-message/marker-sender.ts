@@ -5,10 +5,10 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { afterPossibleEffect, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { DeadlineExceededError, InvalidArgumentError } from '../../errors.ts'
 import type { Joined, Transaction, TransactionPart } from '../../ports/transaction.ts'
+import { loadStoredId } from '../../primitives/database-identity/stored-id.ts'
 import { join } from '../../primitives/join/join.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
-import { loadDatabaseIdentity } from '../outbox/database-identity.ts'
 import {
   awaitBriefly,
   type HalfSender,
@@ -46,7 +46,7 @@ export async function createMarkerSender(
   const database = await node.port('database')
   await node.nameClaims?.claim('transactional-message', name)
   await ensureSchema(node, database, halfMessageSchema)
-  const identity = await loadDatabaseIdentity(node, database, stopping)
+  const identity = await loadStoredId(node, database, stopping)
   const nowMs = (): number => Math.round(runtime.clock.wallMs())
 
   /** @throws the database's error, after which the outcome is still undecided. */

@@ -73,6 +73,9 @@ export const outboxes: Section = {
   outboxStreamLost: warn(
     'outbox {outbox}: the commit stream is unavailable[: {error}][; {next}]; the relay polls the table',
   ),
+  databaseUnverified: warn(
+    '{subject} accepted a transaction, and cannot tell whether any process reads its database[: {error}]',
+  ),
   outboxBlocked: warn(
     'outbox {outbox}: {to} did not accept a message[: {error}][; {next}]; other destinations continue',
   ),

@@ -44,12 +44,16 @@ export interface JobStore extends HoldsValues {
   /**
    * `add` within a transaction on `database`, of a job without `entry` or parent.
    * @param waitFor may get a promise that never rejects. Once it has settled, the commit wakes workers even if this process stops.
+   * @param onWritten is told where the job was written, so that the caller can refuse another database.
    */
   readonly addIn?: (
     name: string,
     job: NewJob,
     waitFor?: (wakeUp: Promise<void>) => void,
+    onWritten?: (write: JoinedWrite) => void,
   ) => TransactionPart<AddResult>
+  /** The location of `database`, if the store has read it along with a declaration. */
+  lastLocation?(): string | undefined
   /** Sends the notification `ready`, for stores whose `addIn` cannot send it on commit. */
   notify?(name: string): void
 
@@ -236,3 +240,11 @@ export interface JobCounts {
 
 /** @deprecated Use `AddResult`. */
 export type Added = AddResult
+
+/** What `addIn` has written. */
+export interface JoinedWrite {
+  /** As the server describes the database of the transaction. */
+  readonly location: string
+  /** Deletes the job in the same transaction, if it was new. */
+  undo(): TransactionPart<void>
+}

@@ -31,6 +31,10 @@ export interface Transfer {
   foreignTest?(): Promise<ForeignTest>
   /** Lists signs of running processes in the namespace. Those of a crashed process remain until they expire. */
   activity(): Promise<readonly Activity[]>
+  /** On a SQL server: whether anybody else may be connected to the database, and so be a process that `activity` misses. */
+  hasOtherSessions?(): Promise<boolean>
+  /** How long such a process can go on writing after the store has been marked. */
+  readonly markValidMs?: number
   /** The store's clock. Fencing tokens, record versions and incarnations are at least `numbersPerMs` times this. */
   nowMs(): Promise<number>
   /** The highest stored fencing token, record version or incarnation, or 0. */

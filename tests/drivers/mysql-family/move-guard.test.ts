@@ -4,7 +4,8 @@ import { createMoveGuard } from '../../../src/drivers/mysql-family/server/move-m
 
 function firstUse(errno: number) {
   const connection = { query: () => Promise.reject(Object.assign(new Error('refused'), { errno })) }
-  return createMoveGuard({ namespace: 'shop', ports: ['jobs'] }, true).onFirstUse(connection, true)
+  const context = { namespace: 'shop', ports: ['jobs'], runtime: { clock: { wallMs: () => 0 } } }
+  return createMoveGuard(context, true).beforeStatement(connection, true)
 }
 
 test.each([1235, 1105])('a connection is used without its lock after error %i', (errno) =>

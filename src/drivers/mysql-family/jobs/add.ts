@@ -2,10 +2,17 @@
  * Adding jobs: a batch, and one job in the user's transaction.
  */
 import { UnavailableError } from '../../../errors.ts'
-import type { AddResult, JobBatchStore, Locked, NewJob } from '../../../ports/jobs/job-store.ts'
+import type {
+  AddResult,
+  JobBatchStore,
+  JoinedWrite,
+  Locked,
+  NewJob,
+} from '../../../ports/jobs/job-store.ts'
 import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
 import type { TransactionPart } from '../../../ports/transaction.ts'
-import { deleteJob, type Undo } from '../../shared/jobs/own-database.ts'
+import { locationSql } from '../../../runtime/text/database-location.ts'
+import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import type { MysqlStatements } from '../client.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
 import { outcomesVariable } from './sql.ts'
@@ -70,15 +77,10 @@ export interface TransactionalAdd {
   readonly digestsOf: TagDigests
   /** Letters and digits, unique to this call. */
   readonly token: string
-  /** Fails unless the value of `locationColumn` is that of the jobs' database. */
-  requireOwn(location: unknown, undo: Undo | undefined): TransactionPart<void>
+  readonly onWritten: ((write: JoinedWrite) => void) | undefined
   /** Reads the committed job with that id, on another connection. */
   readCommitted(id: string): Promise<StoredJob | undefined>
 }
-
-/** See `OwnDatabase`. */
-export const locationColumn =
-  "convert(concat_ws(' ', @@hostname, @@port, database()) using utf8mb4) as location"
 
 /** Matches the ids that `random.id()` generates. Such an id is new, so checking for it is pointless. */
 const generatedId = /^[0-9a-f]{32}$/
@@ -148,7 +150,7 @@ const fromHex = (hex: string): string => Buffer.from(hex, 'hex').toString()
 
 /** No value is empty or needs escaping, so the session's `sql_mode` changes none. */
 function* callAddIn(
-  { scope, job, digestsOf, token, requireOwn }: TransactionalAdd,
+  { scope, job, digestsOf, token, onWritten }: TransactionalAdd,
   checksSnapshot: boolean,
   holder: Holder | undefined,
 ): TransactionPart<string[]> {
@@ -159,28 +161,36 @@ function* callAddIn(
     text: 'call holdfast_job_add_in(?, ?, ?)',
     values: [base64, Number(checksSnapshot), path],
   }
-  // Some clients return a text with a binary collation as bytes.
+  // Some clients return a text with a binary collation as bytes. The table makes a pool of shards send it where the call went.
   const { rows } = yield {
-    text: `select convert(json_unquote(json_extract(${outcomes}, ?)) using utf8mb4) as outcome, ${locationColumn}`,
+    text: `select convert(json_unquote(json_extract(${outcomes}, ?)) using utf8mb4) as outcome, ${locationSql('mysql')} as location,
+      (select 1 from holdfast_job where false) as unused`,
     values: [path],
+    readsLatest: false,
   }
   const outcome = rows[0]?.outcome
   if (outcome != null)
     yield { text: `set ${outcomesVariable} = json_remove(${outcomes}, ?)`, values: [path] }
   const result = String(outcome ?? 'added').split(' ')
-  const undo = result[0] === 'added' ? () => undoAdd(scope, job) : undefined
-  yield* requireOwn(rows[0]?.location, undo)
+  onWritten?.({
+    location: String(rows[0]?.location),
+    undo: () => undoWithTags(result[0], scope, job),
+  })
   return result
 }
 
 /** The row of a unique or debounce key may outlive its job. */
-function* undoAdd(scope: string, { id, tags }: NewJob): TransactionPart<void> {
-  if (tags !== undefined) {
+function* undoWithTags(
+  outcome: unknown,
+  scope: string,
+  { id, tags }: NewJob,
+): TransactionPart<void> {
+  if (outcome === 'added' && tags !== undefined) {
     const text = `delete tag from holdfast_job as job straight_join holdfast_job_tag as tag force index (primary)
       on tag.job = job.seq where job.scope = ? and job.id = ?`
     yield { text, values: [scope, id] }
   }
-  yield* deleteJob(scope, id)
+  yield* undoAdd(outcome, scope, id)
 }
 
 /**

@@ -7,11 +7,9 @@ import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { JobBatchStore, JobHint, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
 import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { toJobCounts, toJobName, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
-import { createOwnDatabase } from '../../shared/jobs/own-database.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
@@ -19,7 +17,7 @@ import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { isReset } from '../sql.ts'
-import { addInTransaction, createBatchAdd, locationColumn } from './add.ts'
+import { addInTransaction, createBatchAdd } from './add.ts'
 import { mysqlJobAdmin } from './admin.ts'
 import { callProcedure } from './call-procedure.ts'
 import { countStatuses } from './counts.ts'
@@ -73,17 +71,9 @@ export function mysqlJobs(
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
   const notify = (name: string, kind: JobHint): void => watchers.notify(`${kind}:${name}`)
-  const ownDatabase = createOwnDatabase(context, (name) =>
-    declare(name, kinds.get(name) ?? 'job', null),
-  )
-  const locate = openOnce(async () => {
-    const [row] = await connection.query<Row>(`select ${locationColumn}`, [])
-    ownDatabase.remember(row?.location)
-  })
 
   async function declare(name: string, kind: JobKind, paused: number | null): Promise<JobKind> {
     await ensureTables()
-    await locate()
     const values = [scope(name), namespace, name, kind, paused]
     const [[row]] = (await connection.call('holdfast_job_declare', values)) as [[{ kind: JobKind }]]
     kinds.set(name, row.kind)
@@ -175,13 +165,13 @@ export function mysqlJobs(
     },
     ...withSingleName(batch),
     database,
-    addIn: (name, job) =>
+    addIn: (name, job, _, onWritten) =>
       addInTransaction({
         scope: scope(name),
         job,
         digestsOf,
         token: runtime.random.id('job-mark'),
-        requireOwn: (location, undo) => ownDatabase.require(location, name, undo),
+        onWritten,
         readCommitted: async (id) => (await get(name, [id]))[0],
       }),
     notify: (name) => notify(name, 'ready'),

@@ -37,9 +37,9 @@ export interface CheckedConnectionsOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>
   readonly product: Product
   readonly outages: Outages
-  /** Must pass once on each connection before `use` runs a statement on it. `isDirect` is `false` behind a proxy. */
-  readonly onFirstUse?:
-    | ((connection: Mysql2PoolConnection, isDirect: boolean) => Promise<void>)
+  /** Precedes each statement of `use`, and returns a promise if that must wait. `isDirect` is `false` behind a proxy. */
+  readonly beforeStatement?:
+    | ((connection: Mysql2PoolConnection, isDirect: boolean) => Promise<void> | undefined)
     | undefined
 }
 
@@ -95,14 +95,14 @@ const probeStatement = `select concat(@@read_only) as read_only, concat(@@innodb
 
 export function createCheckedConnections(
   pool: Mysql2Pool,
-  { runtime: { clock, timers }, product, outages, onFirstUse }: CheckedConnectionsOptions,
+  { runtime: { clock, timers }, product, outages, beforeStatement }: CheckedConnectionsOptions,
 ): CheckedConnections {
   const outage = () => outages(`opening a spare connection to ${product}`)
   const source = withSpareConnections(pool, { clock, timers, outage })
   const killQuery = createQueryKiller(timers, source.takeExtra)
   const inFlight = trackStatements(timers)
   const probes = new WeakMap<object, Probe>()
-  const withFirstUse = firstUseCheck(onFirstUse)
+  const withCheck = checkFirst(beforeStatement)
   let failures = 0
   let hasConnected = false
   /** A pool for a replica never sees a writable server, and keeps its connections. */
@@ -232,7 +232,7 @@ export function createCheckedConnections(
     const discard = (): void => {
       isReusable = false
     }
-    const run = withFirstUse(work, connection, thread !== undefined)
+    const run = withCheck(work, connection, thread !== undefined)
     const working = session
       ? withSessionSettings(connection, session, run, discard)
       : callAsync(run, connection)
@@ -292,22 +292,15 @@ export function createCheckedConnections(
   }
 }
 
-/** @returns a function that puts `check` before the work, until it has passed on that connection. */
-function firstUseCheck(check: CheckedConnectionsOptions['onFirstUse']) {
-  const checked = new WeakSet<object>()
+/** @returns a function that puts `check` before the work. */
+function checkFirst(check: CheckedConnectionsOptions['beforeStatement']) {
   return <Value>(
     work: (connection: Mysql2PoolConnection) => Promise<Value>,
     connection: Mysql2PoolConnection,
     isDirect: boolean,
-  ): typeof work => {
-    const key = coreConnection(connection)
-    if (check === undefined || checked.has(key)) return work
-    return async () => {
-      await check(connection, isDirect)
-      checked.add(key)
-      return work(connection)
-    }
-  }
+  ): typeof work =>
+    () =>
+      check?.(connection, isDirect)?.then(() => work(connection)) ?? work(connection)
 }
 
 /** Turns the synchronous exceptions that mysql2 throws for some arguments into rejections. */

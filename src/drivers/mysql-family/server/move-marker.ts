@@ -3,10 +3,14 @@
  */
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
-import { requireNotMoved, servesMovablePorts } from '../../shared/connection/move-guard.ts'
+import {
+  requireNotMoved,
+  servesMovablePorts,
+  trackMarkReadings,
+} from '../../shared/connection/move-guard.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { errnoOf } from './errors.ts'
-import { type Mysql2PoolConnection, queryRows, type Rows } from './mysql2.ts'
+import { coreConnection, type Mysql2PoolConnection, queryRows, type Rows } from './mysql2.ts'
 
 /** The table is missing, or not yet readable. The first call of a store creates it, or reports what is missing. */
 const unreadableCodes: readonly unknown[] = [1146, 1142, 1046]
@@ -26,12 +30,14 @@ export interface MoveGuard {
   /** Checks the mark if `open` could not read it, because the server was down. @throws {ConfigurationError} */
   ensureChecked(database: DatabaseStore): Promise<void>
   /** @throws {ConfigurationError} */
-  onFirstUse(connection: Mysql2PoolConnection, isDirect: boolean): Promise<void>
+  beforeStatement(connection: Mysql2PoolConnection, isDirect: boolean): Promise<void> | undefined
+  mayHaveMoved(): boolean
 }
 
 export function createMoveGuard(context: DriverContext, ownsPool: boolean): MoveGuard {
   const { namespace } = context
   const isNeeded = servesMovablePorts(context)
+  const readings = trackMarkReadings(context.runtime.clock)
   let known: { readonly mark: string | undefined } | undefined
 
   async function readMark(query: (text: string, values: string[]) => Promise<Rows>) {
@@ -48,6 +54,17 @@ export function createMoveGuard(context: DriverContext, ownsPool: boolean): Move
   const readMarkIn = (database: DatabaseStore) =>
     readMark(async (text, values) => (await database.run({ text, values })).rows)
 
+  async function lockAndRead(connection: Mysql2PoolConnection, isDirect: boolean): Promise<void> {
+    const query = (text: string, values: string[]) => queryRows(connection, text, values)
+    if (isNeeded && ownsPool && isDirect) {
+      const text = `do get_lock(${presenceLock('connection_id()')}, 0)`
+      await query(text, [namespace]).catch((error: unknown) => {
+        if (!unsupportedCodes.includes(errnoOf(error))) throw error
+      })
+    }
+    if (known !== undefined) await requireNotMoved(context, known.mark, await readMark(query))
+  }
+
   return {
     async open(database) {
       known = { mark: await readMarkIn(database) }
@@ -58,15 +75,8 @@ export function createMoveGuard(context: DriverContext, ownsPool: boolean): Move
       await requireNotMoved(context, undefined, await readMarkIn(database))
       known = { mark: undefined }
     },
-    async onFirstUse(connection, isDirect) {
-      const query = (text: string, values: string[]) => queryRows(connection, text, values)
-      if (isNeeded && ownsPool && isDirect) {
-        const text = `do get_lock(${presenceLock('connection_id()')}, 0)`
-        await query(text, [namespace]).catch((error: unknown) => {
-          if (!unsupportedCodes.includes(errnoOf(error))) throw error
-        })
-      }
-      if (known !== undefined) await requireNotMoved(context, known.mark, await readMark(query))
-    },
+    beforeStatement: (connection, isDirect) =>
+      readings.renew(coreConnection(connection), () => lockAndRead(connection, isDirect)),
+    mayHaveMoved: () => isNeeded && readings.isOld(),
   }
 }

@@ -5,6 +5,8 @@
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import { locationSql } from '../../../runtime/text/database-location.ts'
+import { markValidMs } from '../../shared/connection/move-guard.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
 import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
@@ -19,6 +21,7 @@ import { mysqlJobSchemas } from '../jobs/schema.ts'
 import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
 import type { Product } from '../server/errors.ts'
 import { presenceLock } from '../server/move-marker.ts'
+import { coreConnection } from '../server/mysql2.ts'
 import { serverKindOf } from '../server/preflight.ts'
 import { nowUs } from '../sql.ts'
 import { mysqlCollections } from './index.ts'
@@ -101,7 +104,10 @@ const searches: readonly ActivitySearch[] = [
 
 /** Without the privilege `PROCESS`, the list has only the connections of the same account. */
 const LOCK_HOLDERS = `select id as id, host as host from information_schema.processlist where is_used_lock(${presenceLock('id')}) = id`
-const SERVER = `select concat_ws(' ', @@hostname, @@port, @@datadir, database()) as server`
+const SERVER = `select ${locationSql('mysql')} as server`
+const SESSIONS = 'select id as id from information_schema.processlist where db = database()'
+/** Fails without the privilege `PROCESS`. */
+const SEES_ALL = 'select 1 as allowed from information_schema.innodb_metrics limit 1'
 /** With the default packet, every value of every engine fits. */
 const packetBytesDefault = 16 * 2 ** 20
 const statementBytes = 16_384
@@ -112,7 +118,14 @@ export async function mysqlTransfer(
   { product, migrate }: { readonly product: Product; readonly migrate: boolean },
 ): Promise<Transfer> {
   const { runtime, namespace } = context
-  const connection = createMysqlConnection(pool, { runtime, product, responseTimeoutMs: 120_000 })
+  const ownIds = new Set<number | undefined>()
+  const connection = createMysqlConnection(pool, {
+    runtime,
+    product,
+    responseTimeoutMs: 120_000,
+    beforeStatement: (used, isDirect) =>
+      void (isDirect && ownIds.add(coreConnection(used).threadId)),
+  })
   const close = (): Promise<void> => connection.close().finally(release)
   const database = { ...mysqlDatabase(connection.connections), migrate }
   const query: SqlStore['query'] = connection.query
@@ -148,6 +161,14 @@ export async function mysqlTransfer(
         id: `session ${id}`,
       }))
       return [...(await sqlActivity(store, searches, await nowMs())), ...holders]
+    },
+    markValidMs,
+    async hasOtherSessions() {
+      const sessions = await query(SEES_ALL).then(
+        () => query(SESSIONS),
+        () => undefined,
+      )
+      return sessions?.some(({ id }) => !ownIds.has(Number(id))) ?? true
     },
     async highestNumber() {
       const highest = (table: string, number: string, name: string) =>

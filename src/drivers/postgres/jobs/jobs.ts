@@ -17,6 +17,7 @@ import type {
 } from '../../../ports/jobs/job-store.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
+import { locationSql } from '../../../runtime/text/database-location.ts'
 import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
 import { createByteLimits } from '../../shared/connection/byte-limits.ts'
 import { reportSweep } from '../../shared/connection/outages.ts'
@@ -27,10 +28,10 @@ import {
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
-import { createOwnDatabase, deleteJob } from '../../shared/jobs/own-database.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
+import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { createScanPositions, watchHorizon } from '../positions/scan-positions.ts'
@@ -53,9 +54,7 @@ import { APPEND, extendPauseSql, nowMs, pausedUntil, toJobScope, typedJobColumns
 
 type Row = Readonly<Record<string, unknown>>
 
-/** See `OwnDatabase`. */
-const LOCATION = `
-  concat(extract(epoch from pg_postmaster_start_time()), ' ', current_database(), current_schemas(false)) as location`
+const LOCATION = `${locationSql('postgres', 'holdfast_job')} as location`
 const DECLARE = `
   with declared as (
     insert into holdfast_job_name as n (scope, namespace, name, kind)
@@ -186,7 +185,7 @@ export function postgresJobs(
 
   const { clock } = context.runtime
   const beginScan = createScanPositions(watchHorizon(connection, clock, 'holdfast_job'), clock)
-  const ownDatabase = createOwnDatabase(context, (name) => declare(name))
+  let location: string | undefined
   const countJobs = createJobCounter(query, clock)
   const kindOf = (name: string): JobKind => kinds.get(name) ?? 'job'
   /** Declarations are batched, so that a node with many names does not open its whole pool at startup. */
@@ -197,7 +196,7 @@ export function postgresJobs(
     keyOf: (name) => name,
     send: splitOnRefusal(async (names) => {
       const rows = await query(DECLARE, [namespace, names.map(getScope), names, names.map(kindOf)])
-      ownDatabase.remember(rows[0]?.location)
+      location = String(rows[0]?.location)
       if (rows[0]?.is_behind === true) await advanceSequence()
       const stored = new Map(rows.map(({ name, kind }) => [name, kind as JobKind]))
       return names.map((name) => stored.get(name) as JobKind)
@@ -291,7 +290,8 @@ export function postgresJobs(
       await query(extendPauseSql(`${nowMs} + $2::bigint`), [getScope(name), forMs])
     },
     ...withSingleName(batch),
-    *addIn(name, job, waitFor) {
+    lastLocation: () => location,
+    *addIn(name, job, waitFor, onWritten) {
       const jobs = [{ name, job }]
       const [jobsJson, payload] = [
         encodeJobs(getScope, jobs, true),
@@ -301,8 +301,8 @@ export function postgresJobs(
         ? { text: ADD_IN, values: [jobsJson] }
         : { text: ADD_IN_AND_NOTIFY, values: [jobsJson, payload] }
       const result = parseAddResults(jobs, rows[0]?.result)[0] as AddResult
-      const undo = result.outcome === 'added' ? () => deleteJob(getScope(name), job.id) : undefined
-      yield* ownDatabase.require(rows[0]?.location, name, undo)
+      const undo = () => undoAdd(result.outcome, getScope(name), job.id)
+      onWritten?.({ location: String(rows[0]?.location), undo })
       if (rows[0]?.notified != null) notifier.sender.recordCall()
       else {
         const sending = notifier.sender.ensureAfter(String(rows[0]?.transaction), payload)

@@ -4,7 +4,11 @@
 import { describeError } from '../../../errors/describe-error.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
-import { requireNotMoved, servesMovablePorts } from '../../shared/connection/move-guard.ts'
+import {
+  type MarkReadings,
+  requireNotMoved,
+  servesMovablePorts,
+} from '../../shared/connection/move-guard.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresConnection } from '../client.ts'
 import type { BorrowedConnection } from '../connection/dispatcher.ts'
@@ -27,12 +31,13 @@ const markQuery = `select value from holdfast_record where space = $1 and key = 
 const tableQuery = `select 1 from pg_class where relname = 'holdfast_record' and pg_table_is_visible(oid)
   and has_schema_privilege(relnamespace, 'USAGE') and has_table_privilege(oid, 'SELECT')`
 
-/** Reads the stored state, and from then on checks each connection before its first statement. */
+/** Reads the stored state, and from then on checks the mark when `readings` asks for it. */
 export async function readStateAndGuard(
   connection: PostgresConnection,
   context: DriverContext,
   facts: ServerFacts,
   { schema, ownsPool }: { readonly schema: string | undefined; readonly ownsPool: boolean },
+  readings: MarkReadings,
 ): Promise<StoredState> {
   const { namespace } = context
   const key = presenceKey(schemaOf(facts, schema), namespace)
@@ -45,7 +50,7 @@ export async function readStateAndGuard(
   let hasTable = facts.tables?.split(' ').includes('holdfast_record') ?? false
   let state: StoredState | undefined
 
-  async function onFirstUse({ send }: BorrowedConnection): Promise<void> {
+  async function readMark({ send }: BorrowedConnection): Promise<void> {
     // The statement that reads the state also takes the lock, which saves a short-lived process a round trip.
     if (state === undefined) return
     hasTable ||= (await send({ text: lock + inSchema(tableQuery, schema) })).length > 0
@@ -60,7 +65,8 @@ export async function readStateAndGuard(
     await requireNotMoved(context, state.moveMark, row?.value)
   }
 
-  if (isNeeded) connection.onFirstUse(onFirstUse)
+  if (isNeeded)
+    connection.beforeStatement((used) => readings.renew(used.identity, () => readMark(used)))
   state = await readStoredState(connection, facts, namespace, locks)
   return state
 }

@@ -11,6 +11,7 @@ import { isSlowPoll } from '../../../ports/options/slow-poll.ts'
 import type { SearchStore } from '../../../ports/search/search-store.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import { ensureSchema, sqlTarget } from '../../../runtime/migrations/sql-target.ts'
+import { servesMovablePorts, trackMarkReadings } from '../../shared/connection/move-guard.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'
 import { attachStoredValues } from '../../shared/stored-values/store-columns.ts'
@@ -100,10 +101,12 @@ export async function openStores(
   })
   const connection = withMissingTableErrors(rawConnection)
   const commitNotifier = createNotificationSender(rawConnection, runtime, databaseChannel)
+  const readings = trackMarkReadings(runtime.clock)
   const database = {
     ...postgresDatabase(rawConnection, timers, schema),
     migrate,
     notifyAfter: commitNotifier.ensureAfter,
+    mayHaveMoved: () => readings.isOld() && servesMovablePorts(context),
   }
   const ensure = (tables: SqlSchema) => ensureSchema(context, database, tables)
   let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
@@ -116,7 +119,7 @@ export async function openStores(
     const clientFindings = (await rawConnection.sessions.isDedicated()) ? [] : [sharedClientFinding]
     reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...clientFindings])
     if (direct !== undefined) await requireSameDatabase(rawConnection)
-    state = await readStateAndGuard(rawConnection, context, facts, { schema, ownsPool })
+    state = await readStateAndGuard(rawConnection, context, facts, { schema, ownsPool }, readings)
     if (ports?.some((port) => !lazyPorts.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema))
         pending = await ensureStoreTables(context, database)

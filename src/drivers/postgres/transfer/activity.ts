@@ -70,8 +70,8 @@ const LOCK_HOLDERS = `select pid from pg_locks where locktype = 'advisory' and o
   and (classid::bigint << 32 | objid::bigint) = ?::bigint`
 
 /**
- * Sessions whose last statement was a recent one of Holdfast, for those that take no lock. The age limits how long a pooler's idle
- * connection looks like a process. The pattern is a parameter, which the schema option does not rewrite.
+ * Sessions whose last statement was a recent one of Holdfast. Only releases up to 0.5 need it: they do not read the mark again on a
+ * connection that stays open. The age limits how long a pooler's idle connection looks like a process. The pattern is a parameter, which the schema option does not rewrite.
  */
 const SESSIONS = `select pid, coalesce(host(client_addr), 'this machine') as address from pg_stat_activity
   where datname = current_database() and backend_type = 'client backend' and state_change > now() - interval '30 s'

@@ -5,6 +5,8 @@
 import type { DriverContext } from '../../../ports/driver.ts'
 import type { Transfer } from '../../../ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import { locationSql } from '../../../runtime/text/database-location.ts'
+import { markValidMs } from '../../shared/connection/move-guard.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
@@ -38,7 +40,10 @@ const numberColumns = [
   ['holdfast_registry', 'incarnation', 'registry'],
 ] as const
 
-const SERVER = `select concat(extract(epoch from pg_postmaster_start_time()), ' ', current_database()) as server`
+const SERVER = `select ${locationSql('postgres')} as server`
+/** Autovacuum has no user. Every role can read these columns. */
+const SESSIONS =
+  'select pid from pg_stat_activity where datname = current_database() and usesysid is not null'
 
 export async function postgresTransfer(
   source: ClientSource,
@@ -54,6 +59,9 @@ export async function postgresTransfer(
     isPrepared: false,
     responseTimeoutMs: 120_000,
   })
+  // A pooler announces ids of its own, so its sessions count as those of others.
+  const ownPids = new Set<number | undefined>()
+  rawConnection.beforeStatement(({ announcedPid }) => void ownPids.add(announcedPid))
   const close = (): Promise<void> => rawConnection.close().finally(release)
   const query: PostgresConnection['query'] = (text, values) =>
     rawConnection.query(`${moveComment} ${text}`, values)
@@ -92,6 +100,9 @@ export async function postgresTransfer(
     namespaces: () => listNamespaces(store),
     foreignTest: () => loadForeignTest(store),
     activity: async () => postgresActivity(store, { schema, key }, await nowMs()),
+    markValidMs,
+    hasOtherSessions: async () =>
+      (await queryRows(SESSIONS)).some(({ pid }) => !ownPids.has(Number(pid))),
     async highestNumber() {
       const range = prefixRange(scopeOf(namespace, ''))
       const requests = numberColumns.map(([table, number, name]) => {

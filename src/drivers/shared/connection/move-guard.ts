@@ -3,14 +3,43 @@
  * takes a session lock of the namespace, and then reads the move mark. A move writes the mark, and then looks for these locks. So
  * one of the two sees the other, even if the node has no connection during the move.
  *
- * Only the connections of a pool that the driver has opened take the lock. On the user's pool it would outlast the node.
+ * Only the connections of a pool that the driver has opened take the lock. On the user's pool it would outlast the node. A move cannot
+ * see the others, so every node reads the mark again when its last reading is old, and a move waits for that long.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { DriverContext } from '../../../ports/driver.ts'
+import type { Clock } from '../../../runtime/clock.ts'
 
 /** The other ports stay usable during and after a move. */
 export const servesMovablePorts = ({ ports }: DriverContext): boolean =>
   ports?.some((port) => !['database', 'cache', 'search'].includes(port)) ?? false
+
+/** How long a node relies on a reading of the mark. A move of any later release waits for at least this long. */
+export const markValidMs: number = 30_000
+
+export interface MarkReadings {
+  isOld(): boolean
+  /** Calls `read` if this connection is new, or the last reading is old. */
+  renew(connection: object, read: () => Promise<void>): Promise<void> | undefined
+}
+
+/** Uses the wall clock, which also runs while the machine sleeps. */
+export function trackMarkReadings(clock: Clock): MarkReadings {
+  const checked = new WeakSet<object>()
+  let readAtMs = clock.wallMs()
+  const isOld = (): boolean => Math.abs(clock.wallMs() - readAtMs) > markValidMs
+  return {
+    isOld,
+    renew(connection, read) {
+      if (checked.has(connection) && !isOld()) return undefined
+      const startMs = clock.wallMs()
+      return read().then(() => {
+        checked.add(connection)
+        readAtMs = startMs
+      })
+    },
+  }
+}
 
 /**
  * @param known the mark with which the node has opened its stores.

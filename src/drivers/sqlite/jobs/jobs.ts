@@ -14,6 +14,7 @@ import type {
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
 import type { SqlFile, SqlRow, SqlValue } from '../../../runtime/sql.ts'
+import { locationSql } from '../../../runtime/text/database-location.ts'
 import {
   pageStart,
   toJobCounts,
@@ -22,10 +23,10 @@ import {
   toJournalEntry,
   toStoredJob,
 } from '../../shared/jobs/job-rows.ts'
-import { createOwnDatabase, deleteJob } from '../../shared/jobs/own-database.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { listByTags, type TagIndex } from '../../shared/jobs/tagged-list.ts'
 import { withPause } from '../../shared/jobs/timed-pause.ts'
+import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { advanceCounter, clockParameters, createDueClock, now, nowForReads } from '../due-clock.ts'
@@ -46,8 +47,7 @@ import { planWrite } from './write.ts'
 const DECLARE = `
   INSERT INTO holdfast_job_name (scope, namespace, name, kind) VALUES (?1, ?2, ?3, ?4)
   ON CONFLICT DO UPDATE SET kind = kind RETURNING kind`
-/** See `OwnDatabase`. */
-const LOCATION = "SELECT file FROM pragma_database_list WHERE name = 'main'"
+const LOCATION = `SELECT ${locationSql('sqlite')} AS location`
 const PAUSE = 'UPDATE holdfast_job_name SET paused = ?2 WHERE scope = ?1'
 
 // Reads take the clock as ?1 to ?3, and the scope as ?4.
@@ -109,11 +109,6 @@ export function sqliteJobs(
     return true
   }
 
-  const ownDatabase = createOwnDatabase({ namespace })
-  const locate = openOnce(async () => {
-    const { results } = await file.run({ statements: [{ sql: LOCATION }], mode: 'read' })
-    ownDatabase.remember(results[0]?.rows[0]?.file)
-  })
   const advanceCounts = createCountAdvancer({ read, write }, options.outages)
 
   // The file has a single write lock, so no item can have the outcome `locked`.
@@ -145,7 +140,6 @@ export function sqliteJobs(
     pollMs: 5_000,
     async declare(name, kind) {
       await ensureTables()
-      await locate()
       const parameters = [scope(name), namespace, name, kind]
       return (await write(planSingle(DECLARE, parameters), []))?.kind as JobKind
     },
@@ -165,11 +159,11 @@ export function sqliteJobs(
     },
     ...withSingleName(batch),
     database,
-    *addIn(name, job) {
+    *addIn(name, job, _, onWritten) {
       const result = yield* addInTransaction(scope(name), job, readClock().wallMs)
       const { rows } = yield { text: LOCATION, values: [] }
-      const undo = result.outcome === 'added' ? () => deleteJob(scope(name), job.id) : undefined
-      yield* ownDatabase.require(rows[0]?.file, name, undo)
+      const undo = () => undoAdd(result.outcome, scope(name), job.id)
+      onWritten?.({ location: String(rows[0]?.location), undo })
       return result
     },
     notify(name) {

@@ -7,12 +7,12 @@ import { outcomeOf } from '../../../errors.ts'
 import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { JobStore } from '../../../ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import type { SqlDialect } from '../../../ports/transaction.ts'
 import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { hasTable } from '../../../runtime/migrations/sql-target.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 import { sleep } from '../../../runtime/sleep.ts'
+import { locationSql } from '../../../runtime/text/database-location.ts'
 import { hasOutboxRows, outboxName } from './pending-rows.ts'
 
 const pollEveryMs = 10_000
@@ -43,17 +43,12 @@ export async function findOutboxDatabase(
   return (await check()) ? database : undefined
 }
 
-const locations: Partial<Record<SqlDialect, string>> = {
-  postgres: "concat(date_part('epoch', pg_postmaster_start_time()), ' ', current_database())",
-  mysql: "concat_ws(' ', @@hostname, @@port, @@datadir, database())",
-}
-
 /** Whether another driver reaches the database of the jobs. */
 export async function isDatabaseOf(store: JobStore, database: DatabaseStore): Promise<boolean> {
-  const location = locations[database.dialect]
-  if (location === undefined || store.database?.dialect !== database.dialect) return false
+  const { dialect } = database
+  if (dialect === 'sqlite' || store.database?.dialect !== dialect) return false
   if (store.database.schema !== database.schema) return false
-  const select = { text: `SELECT ${location} AS location`, values: [] }
+  const select = { text: `SELECT ${locationSql(dialect)} AS location`, values: [] }
   const [one, other] = await Promise.all([database.run(select), store.database.run(select)])
   return String(one.rows[0]?.location) === String(other.rows[0]?.location)
 }

@@ -11,7 +11,7 @@ CREATE TABLE IF NOT EXISTS holdfast_outbox (
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 5000)
 ;
 
--- | One row that tells databases apart: see `messaging/outbox/database-identity.ts`.
+-- | One row that tells databases apart: see `primitives/database-identity/stored-id.ts`.
 CREATE TABLE IF NOT EXISTS holdfast_database (
   one SMALLINT PRIMARY KEY,
   id VARCHAR(100) NOT NULL

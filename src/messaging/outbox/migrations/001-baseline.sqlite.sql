@@ -12,7 +12,7 @@ CREATE TABLE IF NOT EXISTS holdfast_outbox (
 CREATE INDEX IF NOT EXISTS holdfast_outbox_order ON holdfast_outbox (outbox, seq)
 ;
 
--- | One row that tells databases apart: see `messaging/outbox/database-identity.ts`.
+-- | One row that tells databases apart: see `primitives/database-identity/stored-id.ts`.
 CREATE TABLE IF NOT EXISTS holdfast_database (
   one SMALLINT PRIMARY KEY,
   id VARCHAR(100) NOT NULL

@@ -1,5 +1,5 @@
 
--- | One row that tells databases apart: see `messaging/outbox/database-identity.ts`.
+-- | One row that tells databases apart: see `primitives/database-identity/stored-id.ts`.
 CREATE TABLE IF NOT EXISTS holdfast_database (
   one SMALLINT PRIMARY KEY,
   id VARCHAR(100) NOT NULL

@@ -79,7 +79,6 @@ export const probes = [
         check(failures.length === 0, 'a message waited until the broker had timed out')
       },
     },
-    failing: { 'isolation/silent broker': 'A silent broker delays the other destinations.' },
   }),
   probe({
     name: 'inbox',

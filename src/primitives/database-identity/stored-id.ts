@@ -1,12 +1,12 @@
 /**
- * Identifies a database by a random id in a table. Without this check, a message written to a different database from the one
- * that the relay reads would silently never be sent.
+ * The random id that a database stores. It survives restarts and failovers, and a copy has it too: see `database-identity.ts`.
  */
 import { ConfigurationError, CorruptDataError } from '../../errors.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import type { SqlDialect } from '../../ports/transaction.ts'
 
-export interface DatabaseIdentity {
+export interface StoredId {
   readonly id: string
   /**
    * The error for a transaction that did not find `id`. The node's own tables may have been emptied or replaced, so this
@@ -16,12 +16,12 @@ export interface DatabaseIdentity {
 }
 
 /** @param readOrCreate reads the id, and stores `fresh` if there is none. The default uses `holdfast_database`. */
-export async function loadDatabaseIdentity(
+export async function loadStoredId(
   { runtime, observer }: HoldfastNode,
   database: DatabaseStore,
   signal: AbortSignal,
   readOrCreate: (database: DatabaseStore, fresh: string) => Promise<string> = readOrCreateId,
-): Promise<DatabaseIdentity> {
+): Promise<StoredId> {
   // Never the previous id: a database that is still in use elsewhere may have it.
   const read = () => readOrCreate(database, runtime.random.id('database'))
   let id = await read()
@@ -45,12 +45,16 @@ export async function loadDatabaseIdentity(
     },
     mismatch(consequence) {
       if (!isReading && !signal.aborted) void readAgain()
-      return new ConfigurationError(
-        `tx belongs to another database than the node, ${consequence}; give the node your database: ` +
-          `holdfast({ database: ${driverCalls[database.dialect]} }). If its tables were just emptied or replaced, try again`,
-      )
+      return otherDatabaseError(database.dialect, consequence)
     },
   }
+}
+
+export function otherDatabaseError(dialect: SqlDialect, consequence: string): ConfigurationError {
+  return new ConfigurationError(
+    `tx belongs to another database than the node, ${consequence}; give the node your database: ` +
+      `holdfast({ database: ${driverCalls[dialect]} }). If its tables were just emptied or replaced, try again`,
+  )
 }
 
 const driverCalls = {

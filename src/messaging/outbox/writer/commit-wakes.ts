@@ -3,35 +3,10 @@
  * report it, the relay is woken a few times at growing intervals. Its regular poll finds later commits.
  */
 
-import { errorMessage } from '../../errors/describe-error.ts'
-import { reportFindings } from '../../ports/data/server-findings.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { commitWakes } from '../../primitives/join/commit-wakes.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { runMigrations } from '../../runtime/migrations/migrator.ts'
-import { sqlTarget } from '../../runtime/migrations/sql-target.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
-import { commitTriggerMigration } from './commit-trigger.ts'
-import { outboxSchema } from './outbox-table.ts'
-
-/** Tries once: neither missing DDL permissions nor an open transaction on the table may keep the relay from starting. */
-export async function installCommitTrigger(
-  { runtime, observer }: HoldfastNode,
-  database: DatabaseStore,
-): Promise<void> {
-  if (database.dialect !== 'postgres') return
-  const context = { runtime, observer, waitMs: 0 }
-  try {
-    await runMigrations(sqlTarget(context, database, outboxSchema), context, database.migrate)
-  } catch (error) {
-    const setting = `the migration outbox/${commitTriggerMigration.name}`
-    const breaks = 'the relay notices the commit of a long transaction late'
-    reportFindings(observer, 'postgres', [
-      { setting, found: 'pending', severity: 'warning', breaks, change: errorMessage(error) },
-    ])
-  }
-}
+import type { DatabaseStore } from '../../../ports/database-store.ts'
+import { commitWakes } from '../../../primitives/join/commit-wakes.ts'
+import type { Timers } from '../../../runtime/clock.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
 
 export interface RelayWakes {
   /** @returns what the sender must wait for before it commits. It never rejects. */
