@@ -150,15 +150,7 @@ export async function openStores(
     Object.assign(records, { capabilities: { ...records.capabilities, idlePollMs: pollMs } })
   }
   attachStoredValues({ queues, logs, jobs }, database, namespace)
-  const unpublishPool = publishPool(observer, 'postgres', () => {
-    const { totalCount, idleCount, waitingCount, options } = Object(client)
-    return {
-      open: totalCount,
-      idle: idleCount,
-      waiting: waitingCount,
-      connectionsMax: options?.max,
-    }
-  })
+  const unpublishPool = publishPool(observer, 'postgres', () => countConnections(client))
   return {
     leases: advisory ?? postgresLeases(connection, { runtime, namespace, pending }),
     registry: postgresRegistry(connection, { runtime, namespace }),
@@ -183,6 +175,11 @@ export async function openStores(
       await rawConnection.close()
     },
   }
+}
+
+function countConnections(client: PostgresClient) {
+  const { totalCount, idleCount, waitingCount, options } = Object(client)
+  return { open: totalCount, idle: idleCount, waiting: waitingCount, connectionsMax: options?.max }
 }
 
 /** Heartbeats that went to another database would renew nothing. */
