@@ -47,7 +47,7 @@ const needed = [
   /^drivers\/postgres\/(client|connection|database|driver|index|jobs|positions|server)\b/,
   /^drivers\/shared\/(batcher|connection|jobs|names|pool-snapshot|response-timeout|stored-values|subscribe-with-retry|transactions)\b/,
   /^(errors|codecs|node|ports|runtime(?!\/nodejs\/sqlite))\b/,
-  /^primitives\/(calls|canonical-json|encryption|join)\b/,
+  /^primitives\/(calls|canonical-json|database-identity|encryption|join)\b/,
   /^observability\/(events\/|tracing\/(conventions|propagation)|[^/]+$)/,
   /^resilience\/(backoff|limiter\/rate)\./,
   /^compat\/(dispatch|node\/(holdfast|stubs))\b/,
