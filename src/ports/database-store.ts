@@ -86,6 +86,8 @@ export interface BranchStore<Tx> extends BranchNotes {
    * @returns how it really ended: another process may have ended it the other way.
    */
   finish(id: BranchId, outcome: BranchOutcome): Promise<BranchOutcome>
+  /** Whether its connections go through a pooler, which may have none left for a commit. */
+  readonly isBehindPooler?: () => Promise<boolean>
   /** The branches of this database that are prepared now. */
   prepared(): Promise<readonly BranchId[]>
   /**
@@ -123,7 +125,7 @@ export interface Branch<Tx> {
   /** Closes the connection, unless it was returned: a prepared branch stays, any other is rolled back. */
   abandon(): void
   /** Returns the connection of a prepared branch to the pool. Absent if the branch stays tied to it. */
-  detach?(): void
+  detach?(): void | Promise<void>
 }
 
 /** A database that cannot prepare. It commits last, and its commit is the decision. */

@@ -25,6 +25,8 @@ export function mysqlBranches(
 ): BranchStore<Mysql2Transaction> {
   /** `XA RECOVER` lists the whole server, so the format of an xid names the database. `check` sets it. */
   let format = 0
+  /** The default of MySQL. MariaDB has no such setting, and frees a prepared branch only when its connection closes. */
+  let detaches = false
   const xid = ({ key, label }: BranchId): string => `'${key}', '${label}', ${format}`
   const inner = (pool as { pool?: { config?: { connectionLimit?: number } } }).pool
   return sqlBranches(runtime, {
@@ -42,7 +44,10 @@ export function mysqlBranches(
     error: (cause) => toMysqlError(cause, 'sent', product),
     async check(query) {
       format = await checkServerAndGetFormat(query)
+      const [setting] = await query(`SHOW VARIABLES LIKE 'xa_detach_on_prepare'`)
+      detaches = setting?.Value === 'ON'
     },
+    detaches: () => detaches,
     async locate(query) {
       // MariaDB has no `server_uuid`.
       const rows = await query(
@@ -52,7 +57,7 @@ export function mysqlBranches(
       return `${ids.get('server_uuid') ?? ids.get('server_id')}/${format}`
     },
     async begin(query, id) {
-      // No other session can end a branch while its connection is open. The named lock identifies that connection.
+      // No other session can end a branch while its connection has it. The named lock identifies that connection.
       await query('DO GET_LOCK(?, 0)', id.key)
       await query(`XA START ${xid(id)}`)
     },
@@ -71,10 +76,9 @@ export function mysqlBranches(
       await query(`XA ROLLBACK ${xid(id)}`)
       await query('DO RELEASE_LOCK(?)', id.key)
     },
-    async finish(query, id, outcome) {
-      await query(`XA ${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} ${xid(id)}`)
-      await query('DO RELEASE_LOCK(?)', id.key)
-    },
+    finish: (query, id, outcome) =>
+      query(`XA ${outcome === 'committed' ? 'COMMIT' : 'ROLLBACK'} ${xid(id)}`),
+    unlabel: (query, id) => query('DO RELEASE_LOCK(?)', id.key),
     isAbsent: (cause) => (cause as { errno?: number } | undefined)?.errno === unknownXid,
     async evict(query, { key }) {
       const [row] = await query('SELECT IS_USED_LOCK(?) AS holder', key)

@@ -4,11 +4,12 @@
  */
 import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { retryAfterMs } from '../../runtime/http/retry-after.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Batch } from '../batch-reader.ts'
 import { jsonTransport } from './json-transport.ts'
-import { type ExportResponse, parseExportResponse, retryAfterMs } from './responses.ts'
+import { type ExportResponse, parseExportResponse } from './responses.ts'
 import type { OtlpTarget } from './target.ts'
 import { createExportThrottle } from './throttle.ts'
 import { type OtlpTransport, toLogRecords } from './transport.ts'

@@ -14,8 +14,6 @@ export interface ExportResponse {
   readonly isPage: boolean
 }
 
-const retryAfterMaxMs = 3_600_000
-
 export function parseExportResponse({
   status,
   headers,
@@ -54,15 +52,4 @@ function parseJsonBody(text: string, isSuccess: boolean): readonly [unknown, unk
     partial.rejectedLogRecords ?? partial.rejected_log_records,
     partial.errorMessage ?? partial.error_message,
   ]
-}
-
-/** `Retry-After` in seconds or as a date, at most an hour. 0 without a readable one. */
-export function retryAfterMs({ headers }: HttpClientResponse, wallMs: number): number {
-  const header = headers['retry-after']?.trim() ?? ''
-  // The receiver's own clock, if it shows it, makes a date independent of clock skew.
-  const nowMs = Date.parse(headers.date ?? '') || wallMs
-  const delayMs = /^-?\d+(\.\d+)?$/.test(header)
-    ? Number(header) * 1_000
-    : Date.parse(header) - nowMs
-  return delayMs > 0 ? Math.min(delayMs, retryAfterMaxMs) : 0
 }

@@ -6,6 +6,7 @@ import { InvalidArgumentError, OutcomeUnknownError, refuse } from '../../errors.
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { busyMsOf } from '../../primitives/remote-branch/failures.ts'
 import { deriveGid, toBranchId } from '../../primitives/remote-branch/ids.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import { senders } from '../dispatch/senders.ts'
@@ -51,7 +52,9 @@ export function remoteDestination(
         signal: controller.signal,
       })
     } catch (cause) {
-      throw new OutcomeUnknownError(errorMessage(cause), { cause })
+      const retryAfterMs = busyMsOf(cause)
+      const details = retryAfterMs > 0 ? { retryAfterMs } : {}
+      throw new OutcomeUnknownError(errorMessage(cause), { cause, details })
     } finally {
       inFlight.delete(controller)
     }
@@ -64,7 +67,7 @@ export function remoteDestination(
         throw refuse('it was stored for a queue or topic with a version or codec')
       const response = await request(payload, id)
       if (response.status === 'done') return { id }
-      if (response.status === 'refused') throw refuse(response.reason)
+      if (response.status === 'refused') throw refuse(response.reason, response.details)
       throw new OutcomeUnknownError(`${address} has not finished message "${id}" yet`, {
         details: { retryAfterMs: ongoingRetryMs },
       })

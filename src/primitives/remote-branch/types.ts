@@ -26,15 +26,40 @@ export interface BranchRequest<Input = unknown> {
   readonly input: Input
   /** Where the callee registers further branches. It contains a secret. */
   readonly coordinatorUrl?: string | undefined
+  /** In a rollback: the caller saw the first phase succeed. A branch that has no trace of it fails, and reports no empty rollback. */
+  readonly isApplied?: boolean | undefined
+  /** In an XA rollback: the `databaseId` of the response to the first phase. */
+  readonly databaseId?: string | undefined
+  /** In a rollback: a `branch` only responds with its `state`, and changes nothing. Any other callee rolls back. */
+  readonly asksState?: boolean | undefined
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
 }
 
+/** `applied`: the first phase has taken effect, and no decision has arrived. */
+export type BranchProgress = 'not-applied' | 'applied' | 'committed'
+
 /** `ongoing`: repeat the request later, and count no failure. */
 export type BranchResponse<Result = unknown> =
-  | { readonly status: 'done'; readonly result: Result | undefined }
-  | { readonly status: 'refused'; readonly reason: string }
-  | { readonly status: 'ongoing' }
+  | {
+      readonly status: 'done'
+      readonly result: Result | undefined
+      /** Identifies the database in which an XA branch has prepared. */
+      readonly databaseId?: string
+    }
+  | {
+      readonly status: 'refused'
+      readonly reason: string
+      /** The `details` of the refusal. */
+      readonly details?: Readonly<Record<string, unknown>>
+      /** The callee has stored this refusal, so no request of this branch has taken effect or will. */
+      readonly isFinal?: boolean
+    }
+  | {
+      readonly status: 'ongoing'
+      /** The answer to `asksState`. */
+      readonly state?: BranchProgress
+    }
 
 export type BranchCaller = Pick<HoldfastNode, 'runtime' | 'observer'>
 
@@ -47,7 +72,11 @@ export interface RemoteBranch<Input = unknown, Result = unknown> {
   addressOf(protocol: BranchProtocol, operation: BranchOperation): string
   /** The same with its query, as a callee registers it. Only a branch over HTTP has it. */
   urlOf?(protocol: BranchProtocol, operation: BranchOperation): string
-  /** A hash that is equal for steps whose XA decisions reach the same target, or `undefined` if that cannot be known. */
+  /** Its URLs leave `compensate` out, so a saga has nothing to undo. */
+  readonly omitsCompensation?: boolean
+  /** Whether the callee understands `asksState`, or `undefined` until it has responded. */
+  reportsState?(): boolean | undefined
+  /** A hash that is equal for steps whose XA decisions reach the same target. */
   hashXaTarget?(step: string, salt: string): string | undefined
   /**
    * Sends one request, with the current trace context. It neither retries nor follows redirects.

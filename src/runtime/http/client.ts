@@ -65,5 +65,5 @@ export interface Sending {
   cancel(reason: unknown): void
 }
 
-/** Marks the `fetch` of an upstream. Unlike that of a user's function, the outcome of its error covers all that it did. */
-export const reportsOutcome: unique symbol = Symbol.for('holdfast.reportsOutcome')
+/** The property of an upstream's `fetch` that has its name. That `fetch` ignores the host of a URL, so only the name tells where it leads. */
+export const upstreamName: unique symbol = Symbol.for('holdfast.upstreamName')

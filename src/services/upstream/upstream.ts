@@ -6,7 +6,7 @@ import type { Fields } from '../../observability/observer.ts'
 import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running } from '../../ports/node.ts'
 import { checkCallOptions } from '../../ports/options/signal-option.ts'
-import { reportsOutcome } from '../../runtime/http/client.ts'
+import { upstreamName } from '../../runtime/http/client.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -233,6 +233,6 @@ function upstreamPart(
         })
       }),
   }
-  Object.defineProperty(part.fetch, reportsOutcome, { value: true })
+  Object.defineProperty(part.fetch, upstreamName, { value: service })
   return part
 }

@@ -2,13 +2,14 @@
  * Serves TCC, sagas and messages on a `sqliteDatabase`, where a handler returns the statements of one batch.
  */
 import { throwIfRefusal } from '../../errors/inner-outcome.ts'
-import { InvalidArgumentError, isRefusal, refuse } from '../../errors.ts'
+import { InvalidArgumentError, isRefusal, type Refusal, refuse } from '../../errors.ts'
 import { requireList } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
 import { effectMarker } from '../idempotency/idempotent-effect.ts'
 import { databaseParticipant, withTable } from '../participant/database-participant.ts'
 import type { Applied } from '../participant/participant.ts'
+import { refusedResponse, requireMarker, stateResponse } from './responses.ts'
 import type { BatchBranchOptions, BranchExecutor } from './types.ts'
 
 /** Stands for a handler that cannot run. It fails the request only if there is something to confirm or undo. */
@@ -18,13 +19,13 @@ export const isBatchDatabase = (
   database: { dialect?: unknown; run?: unknown } | undefined,
 ): boolean => typeof database?.dialect === 'string' && typeof database.run === 'function'
 
-function throwIfRefused(id: string, applied: Applied): void {
-  if (applied.status === 'applied') return
-  if (applied.status === 'undone') throw refuse(`"${id}" was undone`)
+function refusalOf(id: string, applied: Applied): Refusal | undefined {
+  if (applied.status === 'applied') return undefined
+  if (applied.status === 'undone') return refuse(`"${id}" was undone`)
   const { refusedAt } = applied
-  if (refusedAt === undefined) throw refuse(`"${id}" was refused at an earlier attempt`)
+  if (refusedAt === undefined) return refuse(`"${id}" was refused at an earlier attempt`)
   const reason = `statement ${refusedAt} did not affect the number of rows that its \`expect\` names`
-  throw refuse(`"${id}" was refused: ${reason}`, { refusedAt })
+  return refuse(`"${id}" was refused: ${reason}`, { refusedAt })
 }
 
 export function batchExecutor(
@@ -43,33 +44,54 @@ export function batchExecutor(
   const wallMs = (): number => node.runtime.clock.wallMs()
   const once = databaseParticipant(scope, { retainMs, appliedRetainMs, wallMs })
 
-  /** A handler runs before its marker is read, so a repeat can fail on the effect of the first request. */
-  async function requireApplied(id: string, error: unknown, isRemembered: boolean): Promise<void> {
-    const marker = effectMarker(database, { scope, id })
-    const state = isRemembered
-      ? await once.apply(database, id, unmet)
-      : (await withTable(database, () => marker.read()))?.state
-    if (state !== 'applied' && state !== 'confirmed') throw error
+  const readMarker = (id: string) =>
+    withTable(database, () => effectMarker(database, { scope, id }).read())
+
+  /**
+   * A handler runs before its marker is read, so a repeat can fail on the effect of the first request.
+   * @returns the refusal, if it is now stored.
+   */
+  async function afterFailure(
+    id: string,
+    error: unknown,
+    isMessage: boolean,
+  ): Promise<Refusal | undefined> {
+    const refusal = isRefusal(error) && !isMessage ? error : undefined
+    const state = refusal ? await once.apply(database, id, unmet) : (await readMarker(id))?.state
+    if (state === 'applied' || state === 'confirmed') return undefined
+    if (refusal === undefined) throw error
+    return refusal
   }
 
   return {
     start: async () => void (await node.nameClaims?.claim('participant', name)),
-    async execute({ call: { protocol, operation }, context, input }) {
+    async execute({ call, context, input }) {
+      const { protocol, operation } = call
       const { id } = context
+      const purpose = ['effect', scope, id]
       const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
       async function statements(): Promise<readonly SqlStatement[]> {
-        const list = handler ? throwIfRefusal(await handler(input(), context)) : []
+        const list = handler ? throwIfRefusal(await handler(input.read(), context)) : []
         if (Array.isArray(list) && list.length === 0) return []
         requireList(`result of ${operation} of branch "${name}"`, list, 10_000)
         return list as readonly SqlStatement[]
       }
       if (operation === 'try' || operation === 'action') {
-        await statements().then(
-          async (list) => throwIfRefused(id, await once.applyBatch(database, id, list)),
-          (error) => requireApplied(id, error, isRefusal(error) && protocol !== 'msg'),
+        // These handlers have no result, so the marker has room for the input.
+        const stored = input.stored && node.encryption.encrypt(input.stored, purpose)
+        const refusal = await statements().then(
+          async (list) => refusalOf(id, await once.applyBatch(database, id, list, stored)),
+          (error) => afterFailure(id, error, protocol === 'msg'),
         )
+        if (refusal !== undefined) return refusedResponse(refusal, true)
         if (protocol === 'msg') await once.confirm(database, id, [])
       } else {
+        if (call.asksState || call.isApplied || options.input !== undefined) {
+          const { state = 'new', result } = (await readMarker(id)) ?? {}
+          if (call.asksState) return stateResponse(state)
+          requireMarker(id, call.isApplied, state)
+          if (typeof result === 'string') input.restore(node.encryption.decrypt(result, purpose))
+        }
         const finish = operation === 'confirm' ? once.confirm : once.undo
         await statements().then(
           (list) => finish(database, id, list),

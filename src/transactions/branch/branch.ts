@@ -1,5 +1,5 @@
 /**
- * The callee of a remote branch. It validates requests, applies their deadlines, and maps outcomes to DTM's status codes.
+ * The callee of a remote branch. It validates its definition, and runs each request within its deadline.
  */
 
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
@@ -11,7 +11,6 @@ import {
   OutcomeUnknownError,
   SchemaMismatchError,
 } from '../../errors.ts'
-import type { SpanOptions } from '../../observability/observer.ts'
 import {
   requireFunction,
   requireHandler,
@@ -25,24 +24,25 @@ import {
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { requireCompensationName } from '../../ports/options/compensation-name.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { parseWith, requireSchema } from '../../ports/schema.ts'
+import { requireSchema } from '../../ports/schema.ts'
 import { isolations } from '../../ports/transaction.ts'
 import type { AsJson } from '../../ports/values/codec.ts'
 import { isShardView, shardAccess } from '../../primitives/join/shard-access.ts'
-import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type { BranchProtocol, BranchResponse } from '../../primitives/remote-branch/types.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { requireSynchronous } from '../../runtime/sqlite/synchronous-work.ts'
-import { problem, problemOf } from '../../services/http/problem.ts'
-import { type EndpointRequest, type EndpointResponse, httpEndpoint } from '../remote/endpoint.ts'
-import { type BranchCall, idHeader, parseHttpUrl, timeoutHeader } from '../remote/wire.ts'
+import { httpEndpoint } from '../remote/endpoint.ts'
+import type { BranchCall } from '../remote/wire.ts'
 import { undecided } from '../steps/step-context.ts'
+import { type BranchInput, readInput } from './accepted-input.ts'
 import { barrierExecutor } from './barrier.ts'
 import { batchExecutor, isBatchDatabase } from './batches.ts'
 import { isSynchronous } from './marker-databases.ts'
+import { isFirstPhase, isRejectedInput, requireCall, type Serve, serveHttp } from './requests.ts'
+import { refusedResponse } from './responses.ts'
 import type { AnyOptions, BatchBranchOptions, BranchOptions, LocalBranch } from './types.ts'
 import { xaExecutor } from './xa.ts'
 
@@ -85,8 +85,6 @@ interface Accepting<Sent> {
     }
   }
 }
-
-type Serve = (call: BranchCall, trace?: SpanOptions, ownUrl?: string) => Promise<BranchResponse>
 
 /**
  * Defines this service's part of a TCC, saga, message or two-phase commit that another service coordinates. Each handler
@@ -224,19 +222,11 @@ function createBranch(
     )
     const context = { id: `${gid}/${branchId}`, gid, branchId, signal: deadline.signal }
     if (isFirstPhase(call) && !options.run) Object.assign(context, { [undecided]: true })
-    let mismatch: unknown
+    let input: BranchInput | undefined
     deadlines.add(deadline)
     try {
-      const value = await parseWith(options.input, call.input, `input of ${subject}`).catch(
-        (error: unknown) => {
-          mismatch = error
-        },
-      )
-      const isInputValid = mismatch === undefined
-      const input = (): unknown => {
-        if (isInputValid) return value
-        throw mismatch
-      }
+      const isStored = isFirstPhase(call) && (call.protocol === 'tcc' || call.protocol === 'saga')
+      input = await readInput(options.input, call.input, `input of ${subject}`, isStored)
       if (start.current === undefined)
         await limitCall(
           node.runtime,
@@ -247,20 +237,20 @@ function createBranch(
         call: { ...call, timeoutMs },
         context,
         ownUrl,
-        isInputValid,
         input,
       })
     } catch (cause) {
       const isOutOfOrder =
         isHoldfastError(cause) && cause.details.id === context.id && 'state' in cause.details
-      if (isRefusal(cause) || isOutOfOrder) return { status: 'refused', reason: cause.message }
+      if (isRefusal(cause)) return refusedResponse(cause, false)
+      if (isOutOfOrder) return { status: 'refused', reason: cause.message }
       observer.event('branchRequestFailed', {
         name,
         operation,
         id: call.id || context.id,
         ...errorFields(cause),
       })
-      if (cause === mismatch && cause instanceof SchemaMismatchError) throw cause
+      if (cause === input?.mismatch && cause instanceof SchemaMismatchError) throw cause
       throw new OutcomeUnknownError(`${operation} of ${subject} failed: ${errorMessage(cause)}`, {
         cause,
       })
@@ -281,7 +271,7 @@ function createBranch(
 
   return {
     ...running,
-    ...httpEndpoint((request) => serveHttp(serve, request)),
+    ...httpEndpoint((request) => serveHttp(node, subject, serve, request)),
     name,
     start: async () => void (await start()),
     rpc: (call) =>
@@ -289,80 +279,5 @@ function createBranch(
         if (isRejectedInput(call, error)) return { status: 'refused', reason: errorMessage(error) }
         throw error
       }),
-  }
-}
-
-const isFirstPhase = ({ operation }: BranchCall): boolean =>
-  operation === 'try' || operation === 'action'
-
-/** No retry can help, so the caller gets a refusal. */
-const isRejectedInput = (call: BranchCall, error: unknown): boolean =>
-  error instanceof SchemaMismatchError && isFirstPhase(call)
-
-/** DTM's ids are not hex, and have up to 128 characters. */
-function requireCall(call: BranchCall, protocols: readonly BranchProtocol[]): void {
-  requireObject('the request', call)
-  requireOneOf('trans_type', call.protocol, protocols)
-  requireOneOf('op', call.operation, branchOperations[call.protocol])
-  for (const [name, id] of [
-    ['gid', call.gid],
-    ['branch_id', call.branchId],
-  ]) {
-    if (typeof id === 'string' && /^[\w.:-]{1,128}$/.test(id)) continue
-    throw new InvalidArgumentError(
-      `${name} is ${shownValue(id)}; expected 1 to 128 letters, digits, "_", ".", ":" or "-"`,
-    )
-  }
-  if (!(call.timeoutMs > 0))
-    throw new InvalidArgumentError(`${timeoutHeader} is not a positive number`)
-  if (call.coordinatorUrl !== undefined) parseHttpUrl('dtm', call.coordinatorUrl)
-}
-
-async function serveHttp(
-  serve: Serve,
-  { query, body, header }: EndpointRequest,
-): Promise<EndpointResponse> {
-  function parameter(name: string): string | undefined {
-    const [value, other] = new Set(query.getAll(name))
-    if (other !== undefined)
-      throw new InvalidArgumentError(`the parameter ${name} has several values`)
-    return value || undefined
-  }
-  const id = header(idHeader)
-  const call = {
-    protocol: parameter('trans_type'),
-    operation: parameter('op'),
-    gid: parameter('gid'),
-    branchId: parameter('branch_id'),
-    // Unlike `decodeURIComponent`, this never throws.
-    id: new URLSearchParams(`id=${id ?? ''}`).get('id')?.slice(0, 400),
-    input: body,
-    coordinatorUrl: parameter('dtm'),
-    timeoutMs: Number(header(timeoutHeader) ?? dayMs),
-  } as BranchCall
-  const trace = {
-    kind: 'server',
-    parent: header('traceparent'),
-    tracestate: header('tracestate'),
-  } as const
-  // Holdfast's coordinator knows each branch that Holdfast calls.
-  const ownUrl = id === undefined && call.coordinatorUrl ? parameter('phase2_url') : undefined
-  try {
-    const response = await serve(call, trace, ownUrl)
-    if (response.status === 'done') return { status: 200, body: response.result }
-    if (response.status === 'ongoing') return { status: 425, body: { dtm_result: 'ONGOING' } }
-    return { status: 409, body: { dtm_result: 'FAILURE', message: response.reason } }
-  } catch (error) {
-    if (error instanceof OutcomeUnknownError)
-      return problem(
-        500,
-        'internal',
-        'unknown',
-        'the branch failed; its service has logged the cause',
-      )
-    const response = problemOf(error)
-    return isRejectedInput(call, error)
-      ? { ...response, body: { ...response.body, dtm_result: 'FAILURE' } }
-      : response
   }
 }

@@ -3,10 +3,11 @@
  */
 import { InvalidArgumentError, refuse, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { busyMsOf, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { readResponse } from '../remote/http-transport.ts'
+import { readReply } from '../remote/reply.ts'
 import { bodyBytesMax, parseHttpUrl, toBody } from '../remote/wire.ts'
 import type { Join, ReceivedCall } from './types.ts'
 
@@ -47,11 +48,14 @@ export async function registerBranch(
     timeoutMs,
     signal,
   })
-  const response = readResponse(url.origin, received, () => [
-    url.search,
-    url.pathname,
-    coordinatorUrl,
-  ])
+  const response = readReply(received, {
+    address: url.origin,
+    isMessage: false,
+    inspectsBody: true,
+    wallMs: runtime.clock.wallMs(),
+    secrets: () => [url.search, url.pathname, coordinatorUrl],
+  })
+  if (response instanceof Error) throw response
   if (response.status === 'refused') throw refuse(response.reason)
   if (response.status === 'ongoing')
     throw new UnavailableError(`${url.origin} has not registered the branch`)
@@ -75,16 +79,28 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
     fields: Record<string, string>,
   ): Promise<unknown> {
     const branchId = call.branchId + String(count).padStart(2, '0')
-    await registerBranch(node, received, { ...fields, branch_id: branchId })
-    for (;;) {
+    const register = (more?: Record<string, string>) =>
+      registerBranch(node, received, { ...fields, branch_id: branchId, ...more })
+    await register()
+    for (let isFirst = true; ; isFirst = false) {
       const timeoutMs = Math.max(1, endMs - clock.monotonicMs())
-      const response = await remote.send(node, { ...call, branchId, input, timeoutMs, signal })
-      if (response.status === 'refused') throw refuse(response.reason)
-      if (response.status === 'done') {
-        succeeded += 1
-        return response.result
+      let pauseMs = ongoingMs
+      try {
+        const response = await remote.send(node, { ...call, branchId, input, timeoutMs, signal })
+        if (response.status === 'refused') throw refuse(response.reason, response.details)
+        if (response.status === 'done') {
+          succeeded += 1
+          return response.result
+        }
+      } catch (error) {
+        const status = rejectionOf(error)
+        // Its rollback will be rejected too, and only Holdfast's coordinator, which sends an `id`, can be told why.
+        if (status !== undefined && isFirst && call.id)
+          await register({ rejected_with: String(status) }).catch(() => {}) // the coordinator then reports the rollback's failure
+        pauseMs = busyMsOf(error)
+        if (pauseMs === 0 || clock.monotonicMs() + pauseMs >= endMs) throw error
       }
-      await sleep(timers, ongoingMs, { signal })
+      await sleep(timers, pauseMs, { signal })
     }
   }
 

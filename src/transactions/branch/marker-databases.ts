@@ -29,6 +29,8 @@ import {
 } from '../participant/node-participant.ts'
 import { runAsync, runSync } from '../participant/savepoints.ts'
 import { publishTriedMarkers } from '../participant/tried-markers.ts'
+import { fromSuffix } from './accepted-input.ts'
+import { missingBranchError } from './responses.ts'
 import type { AnyOptions, ReceivedCall } from './types.ts'
 
 export interface MarkerDatabases {
@@ -92,16 +94,29 @@ function shardedMarkers(
   shards: ShardAccess,
   openers: ReadonlyMap<Database<unknown>, Open>,
 ): MarkerDatabases {
+  const scope = `${node.namespace}/${name}`
+
   /** Other shards can have an older copy of a marker, so the latest state counts. */
-  async function isApplied(id: string): Promise<boolean> {
-    const text = 'SELECT state FROM holdfast_effects WHERE scope = ? AND id = ?'
+  async function findMarker(id: string): Promise<{ state: string; result: string } | undefined> {
+    const text = 'SELECT state, result FROM holdfast_effects WHERE scope = ? AND id = ?'
     const reads = shards.databases.map((one) =>
-      runAlone(one, inSchema(text, one.schema), `${node.namespace}/${name}`, id).catch((error) =>
+      runAlone(one, inSchema(text, one.schema), scope, id).catch((error) =>
         isMissingTable(error) ? [] : Promise.reject(error),
       ),
     )
-    const states = (await Promise.all(reads)).flat().map(({ state }) => textOf(state))
-    return !states.includes('undone') && states.some((state) => /applied|confirmed/.test(state))
+    const markers = (await Promise.all(reads))
+      .flat()
+      .map(({ state, result }) => ({ state: textOf(state), result: textOf(result) }))
+    return ['undone', 'confirmed', 'applied'].flatMap((latest) =>
+      markers.filter(({ state }) => state === latest),
+    )[0]
+  }
+
+  /** The key of a second phase is that of the accepted input, which the schema may now reject. */
+  async function restoreInput({ context: { id, signal }, input }: ReceivedCall): Promise<void> {
+    const { result = 'null' } = (await untilAborted(findMarker(id), signal)) ?? {}
+    if (result !== 'null')
+      input.restore(fromSuffix(node.encryption.decrypt(result, ['effect', scope, id])))
   }
 
   /** Records a refusal in each shard that has no marker. It waits for a first phase that is running. */
@@ -124,7 +139,9 @@ function shardedMarkers(
   /** Another replica, or this one before a deploy, can find a key in the input that has none here. */
   async function withoutShard({ call, context }: ReceivedCall, cause: unknown): Promise<[]> {
     async function requireNotApplied(): Promise<void> {
-      if (!(await untilAborted(isApplied(context.id), context.signal))) return
+      const marker = await untilAborted(findMarker(context.id), context.signal)
+      if (marker === undefined && call.isApplied) throw missingBranchError(context.id)
+      if (marker === undefined || marker.state === 'undone') return
       const message = `"${context.id}" was applied, but its input now has no valid shard key`
       throw new InvalidArgumentError(message, { cause })
     }
@@ -137,9 +154,10 @@ function shardedMarkers(
   }
 
   const transaction: MarkerDatabases['transaction'] = async (received, work, settings) => {
+    if (!received.input.isValid) await restoreInput(received)
     let key: unknown
     try {
-      key = options.shardKey?.(received.input())
+      key = options.shardKey?.(received.input.read())
     } catch (cause) {
       return withoutShard(received, cause)
     }

@@ -13,6 +13,7 @@ import type { ParticipantOptions } from '../participant/node-participant.ts'
 import type { HttpEndpoint } from '../remote/endpoint.ts'
 import type { BranchCall } from '../remote/wire.ts'
 import type { Answer, StoredResult } from '../steps/step.ts'
+import type { BranchInput } from './accepted-input.ts'
 
 export interface BranchContext<Tx> {
   /** The open transaction. Do not commit or keep it. */
@@ -51,7 +52,7 @@ export interface BranchOptions<Input, Result, Tx> extends Omit<ParticipantOption
   readonly database: Database<Tx> | ShardedDatabase<Tx>
   /** With `shards(…)`: the shard key of the rows that the handlers write. It must never change for an input. */
   readonly shardKey?: (input: Input) => ShardKey
-  /** A Standard Schema, which validates the input before each handler. */
+  /** A Standard Schema, which validates the input of the first phase. The second phase gets the same output. */
   readonly input?: Schema<Input>
   /** For TCC: reserves. The result is stored as JSON, at most 65_536 characters. */
   readonly try?: FirstPhase<Input, Result, BranchContext<Tx> & { readonly join: Join }>
@@ -111,13 +112,11 @@ export interface ReceivedCall {
   readonly context: Omit<BranchContext<unknown>, 'tx'>
   /** Set if the caller expects an XA branch to register itself under this URL, as DTM's SDKs do. */
   readonly ownUrl: string | undefined
-  readonly isInputValid: boolean
-  /** Throws if the schema has rejected it. Requests that run no handler, such as the cancel of a rejected try, still succeed. */
-  input(): unknown
+  readonly input: BranchInput
 }
 
 export interface BranchExecutor {
   start(): Promise<void>
-  /** A refusal is thrown. */
+  /** A refusal that is not known to be final may be thrown. */
   execute(received: ReceivedCall): Promise<BranchResponse>
 }

@@ -18,16 +18,21 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { deriveGid, toBranchId } from '../../primitives/remote-branch/ids.ts'
+import { reportPooler } from '../../primitives/remote-branch/pooler.ts'
 import type { BranchResponse } from '../../primitives/remote-branch/types.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../runtime/sleep.ts'
+import { withoutBigInts } from '../remote/wire.ts'
+import { databaseIdOf } from '../two-phase-commit/resources.ts'
+import { hasMoved } from '../two-phase-commit/termination.ts'
 import { createJoins, registerBranch } from './joins.ts'
+import { missingBranchError, stateResponse } from './responses.ts'
 import type { AnyOptions, BranchExecutor, ReceivedCall } from './types.ts'
 
 const done = { status: 'done', result: undefined } as const
-/** MySQL and MariaDB free a prepared branch only by closing its connection, so the connection waits this long for the decision. */
+/** MariaDB frees a prepared branch only by closing its connection, so the connection waits this long for the decision. */
 const holdMs = 250
 /** For the server to close a connection. */
 const closeMs = 50
@@ -48,6 +53,7 @@ export function xaExecutor(
   const prefix = `hb-${deriveGid(node.namespace, name).slice(0, 16)}-`
   /** By key. `null`: its connection is closing. */
   const held = new Map<string, Branch<unknown> | null>()
+  let databaseId: string | undefined
   stopped.addEventListener('abort', () => {
     for (const branch of held.values()) branch?.abandon()
   })
@@ -65,12 +71,15 @@ export function xaExecutor(
       await registerBranch(node, received, { url: ownUrl, branch_id: call.branchId })
     const joins = createJoins(node, received)
     const result = throwIfRefusal(
-      await options.prepare?.(input(), { ...context, tx: branch.tx, join: joins.begin() }),
+      await options.prepare?.(input.read(), { ...context, tx: branch.tx, join: joins.begin() }),
     )
     checkResponse(result)
     joins.end()
     await joins.done()
-    return JSON.parse(canonicalJson(`result of branch "${name}"`, result, 65_536)) ?? undefined
+    return (
+      JSON.parse(canonicalJson(`result of branch "${name}"`, withoutBigInts(result), 65_536)) ??
+      undefined
+    )
   }
 
   async function prepare(id: BranchId, received: ReceivedCall): Promise<BranchResponse> {
@@ -81,7 +90,7 @@ export function xaExecutor(
     const state = await store.read?.(id.key)
     if (state === 'committed') return done
     if (state !== undefined) throw refuse(`"${received.context.id}" is ${state}`)
-    received.input()
+    received.input.read()
     const branch = await store
       .begin(id, mayBlockOthers(received, prepared))
       .catch((error: unknown) => {
@@ -97,7 +106,7 @@ export function xaExecutor(
       const result = await work(branch, received)
       await branch.prepare()
       if (branch.detach === undefined) hold(id, branch)
-      else branch.detach()
+      else await branch.detach()
       return { status: 'done', result }
     } catch (error) {
       if (!isRefusal(error)) {
@@ -137,27 +146,52 @@ export function xaExecutor(
     })
   }
 
+  async function readState({ key }: BranchId): Promise<BranchResponse> {
+    // In this order, because a branch that ends meanwhile leaves its marker.
+    if ((await store.prepared()).some((id) => id.key === key)) return stateResponse('applied')
+    return stateResponse((await store.read?.(key)) === 'committed' ? 'confirmed' : 'new')
+  }
+
+  async function respond(id: BranchId, received: ReceivedCall): Promise<BranchResponse> {
+    const { call, context } = received
+    if (call.operation === 'action') {
+      const response = await prepare(id, received)
+      return response.status === 'done' && databaseId ? { ...response, databaseId } : response
+    }
+    if (call.asksState) return readState(id)
+    // The lack of a marker alone proves nothing, because a rollback can crash before it has written one.
+    if (call.databaseId !== databaseId && (await hasMoved(call, store, id.key)))
+      throw missingBranchError(context.id)
+    const requested = call.operation === 'commit' ? 'committed' : 'rolled-back'
+    const outcome = await finish(id, requested)
+    if (outcome !== requested) throw refuse(`"${context.id}" is ${outcome}`)
+    return done
+  }
+
   return {
     async start() {
       await store.check()
+      await reportPooler(node, `branch "${name}"`, store)
+      databaseId = await databaseIdOf(store)
       const outage = trackOutage(node, { task: `scan of branch "${name}"`, signal: stopped })
       const backoff = { baseMs: 1_000, capMs: scanEveryMs }
       const loop = { outage, signal: stopped, backoff, stream: 'branch-scan', background: true }
       const scan = createScan(node, name, store, prefix, Math.max(retainMs, retainMinMs))
-      runtime.tasks.spawn('branch-scan', () => repeatUntilStopped(runtime, loop, scan))
+      async function scanAndIdentify(): Promise<number> {
+        const pauseMs = await scan()
+        databaseId = await databaseIdOf(store) // a failover can change it
+        return pauseMs
+      }
+      runtime.tasks.spawn('branch-scan', () => repeatUntilStopped(runtime, loop, scanAndIdentify))
     },
     async execute(received) {
-      const { call, context } = received
+      const { context } = received
       context.signal.throwIfAborted()
       const id = {
         key: prefix + deriveGid(context.id),
         label: toLabel(context.id),
       }
-      if (call.operation === 'action') return untilAborted(prepare(id, received), context.signal)
-      const requested = call.operation === 'commit' ? 'committed' : 'rolled-back'
-      const outcome = await untilAborted(finish(id, requested), context.signal)
-      if (outcome !== requested) throw refuse(`"${context.id}" is ${outcome}`)
-      return done
+      return untilAborted(respond(id, received), context.signal)
     },
   }
 }

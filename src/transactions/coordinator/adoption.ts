@@ -43,11 +43,14 @@ export function adoptedPlan(
 
 /** Another database would acknowledge the rollback of a branch that it never had. */
 function findStep(
-  { name, targetHash }: BranchState,
+  { name, address, targetHash }: BranchState,
   { gid = '' }: CommitState,
   known: readonly PlanStep[],
 ): PlanStep | undefined {
-  const same = targetHash ? known.filter((step) => hashTarget(step, gid) === targetHash) : []
+  // Release 0.5 stored no hash for a step with `fetch` or computed `headers`.
+  if (targetHash === undefined)
+    return known.find((step) => step.name === name && step.address === address)
+  const same = known.filter((step) => hashTarget(step, gid) === targetHash)
   return same.find((step) => step.name === name) ?? same[0]
 }
 

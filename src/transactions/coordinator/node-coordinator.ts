@@ -80,6 +80,7 @@ function createCoordinatorPart(node: HoldfastNode): NodeCoordinator {
         options.parkedRetryMs ?? parkedRetryMsDefault,
         (state) =>
           state.parked !== undefined &&
+          !state.parked.needsOperator &&
           !isRefusedByAll(state) &&
           (state.retryAtMs ?? 0) < runtime.clock.wallMs(),
       )

@@ -15,6 +15,7 @@ import {
   type CommitRequest,
   type CommitState,
   commitKey,
+  hasEnded,
   isBlocked,
   isUndecided,
   rollbackDecision,
@@ -37,7 +38,7 @@ export interface OperatorActions {
    */
   skip(id: string, step?: string): Promise<boolean>
   /**
-   * For operators: ends the transaction as `mixed`, without further calls. Returns `false` unless it is parked, or a remote
+   * For operators: ends the transaction as `mixed`. Only prepared XA branches still get the decision. Returns `false` unless it is parked, or a remote
    * call that must succeed has responded with 425.
    */
   force(id: string, reason: string): Promise<boolean>
@@ -77,7 +78,8 @@ export function commitOperator(
   ): Promise<boolean> {
     requireText('id', id, 200)
     const act = async (decision: StoredCommit | undefined) => {
-      if (decision === undefined || decision.status === 'settled') return false
+      if (decision === undefined || decision.status === 'settled' || hasEnded(decision.state))
+        return false
       const body = requestFor(decision)
       if (body === undefined) return false
       if (decision.owner !== undefined && decision.state?.isDeferred) return undefined

@@ -7,12 +7,14 @@
  * (1986).
  */
 import type { BranchOutcome } from '../../ports/database-store.ts'
+import { retainMsDefault } from '../../primitives/decision/decision.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { parkedRetryMsDefault } from '../steps/parking.ts'
 import { recordDatabaseIds } from './adoption.ts'
 import type { CommitProtocol, Participants } from './protocol.ts'
 import { finishRemotely } from './remote-calls.ts'
+import { findCommittedBranch } from './remote-states.ts'
 import type { Round } from './round.ts'
 import {
   type BranchState,
@@ -29,6 +31,8 @@ import { forEachInDoubt } from './step-branches.ts'
 const backoff = { baseMs: 100, capMs: 30_000, jitter: 'equal' } as const
 /** The number of failed rounds before the transaction is parked, which takes about eight minutes. */
 const failuresMax = 30
+/** The failed rounds for which recovery waits for a remote branch that may have committed: up to about a minute. */
+const askRoundsMax = 8
 const shortAttemptMs = 1_000
 const coordinatorLost = 'its coordinator was lost before the decision'
 
@@ -58,6 +62,7 @@ export async function coordinate(
   isNew: boolean,
 ): Promise<void> {
   const { ownership, state } = round
+  if (state.endedAtMs !== undefined) return finishForced(round, protocol)
   state.blocked = undefined
   const handledRequestIds = ['cancel', joinsRequestId, ...ownership.requests.map(({ id }) => id)]
   if (applyOperatorRequests(round) === 'forced') return settleByForce(round, protocol)
@@ -75,7 +80,10 @@ export async function coordinate(
     // The end of the vote is stored, so no further branch can register.
     state.steps = withRegistrations(state, ownership.requests).steps
     if (verdict === undefined) return await postpone(round, handledRequestIds)
-    if (round.onDecided?.() === 'no-slot' && state.steps.some(({ doubt }) => doubt)) {
+    const slot = round.onDecided?.()
+    if (state.parked?.needsOperator)
+      return await waitForOperator(round, state.parked, handledRequestIds)
+    if (slot === 'no-slot' && state.steps.some(({ doubt }) => doubt)) {
       if (state.way === 'TCC') return await handOver(round, handledRequestIds)
       // Prepared branches hold locks, so they get a short attempt before they wait for a slot.
       round.finishTimeoutMs = shortAttemptMs
@@ -95,6 +103,7 @@ export async function blockOnChangedDefinition(
   protocol: CommitProtocol<never>,
 ): Promise<void> {
   const { ownership, state, plan } = round
+  if (state.endedAtMs !== undefined) return releaseForced(round)
   const force = ownership.requests
     .map(({ body }) => body as CommitRequest)
     .find(({ kind }) => kind === 'force')
@@ -113,11 +122,59 @@ export async function blockOnChangedDefinition(
 /** Recovery applies the stored outcome to prepared branches, so it follows a decision that the databases hold. */
 async function settleByForce(round: Round, protocol: CommitProtocol<never>): Promise<void> {
   const { ownership, state } = round
-  if (ownership.outcome !== undefined) return settle(round, ownership.outcome)
   const isCommitted =
+    ownership.outcome === undefined &&
     (state.arbiter !== undefined || state.isVoteOver) &&
     (await checkCommitted(round, protocol.participants(round), false))
-  return settle(round, isCommitted ? { status: 'committed' } : rollbackDecision('forced'))
+  const verdict: CommitDecision =
+    ownership.outcome ?? (isCommitted ? { status: 'committed' } : rollbackDecision('forced'))
+  if (!state.steps.some((step) => holdsRemoteLocks(state, step))) return settle(round, verdict)
+  if (ownership.outcome === undefined && !(await ownership.resolve(verdict, round.copyState())).won)
+    return
+  markEnded(round)
+  await releaseForced(round)
+  reportEnded(round, verdict)
+}
+
+/** The recovery scan finds only local branches. One that refuses the decision has been ended by hand. */
+function holdsRemoteLocks({ way, steps }: CommitState, step: BranchState): boolean {
+  const isRemote = (steps[step.parent ?? -1] ?? step).address !== undefined
+  const hasRefused = step.attempts > 0 && step.error?.code === 'refused'
+  return way !== 'TCC' && isRemote && step.doubt === true && !hasRefused
+}
+
+/** A forced transaction has ended for its callers, but its remote XA branches keep their locks until they get the decision. */
+async function finishForced(round: Round, protocol: CommitProtocol<never>): Promise<void> {
+  const { state, ownership } = round
+  const { status } = ownership.outcome as CommitDecision
+  const participants = protocol.participants(round)
+  await forEachInDoubt(state, async (step, index) => {
+    const isReachable = step.joined || round.definitionOf(index)?.remote
+    if (isReachable && holdsRemoteLocks(state, step))
+      await finishBranch(round, participants, status, index)
+  })
+  await releaseForced(round)
+}
+
+async function releaseForced(round: Round): Promise<void> {
+  const { state, ownership, node, plan } = round
+  const isExpired = node.runtime.clock.wallMs() - (state.endedAtMs ?? 0) > retainMsDefault
+  if (isExpired || !state.steps.some((step) => holdsRemoteLocks(state, step))) {
+    await ownership.settle(ownership.outcome as CommitDecision, round.copyState())
+    return
+  }
+  const { parkedRetryMs: dueInMs = parkedRetryMsDefault } = plan.options
+  const answered = ownership.requests.map(({ id }) => id)
+  await ownership.giveUp({ state: round.copyState(), answered, dueInMs })
+}
+
+async function waitForOperator(
+  round: Round,
+  parked: NonNullable<CommitState['parked']>,
+  answered: readonly string[],
+): Promise<void> {
+  await round.ownership.giveUp({ state: round.copyState(), answered })
+  reportParked(round, parked)
 }
 
 function reportParked(
@@ -146,7 +203,7 @@ async function decide(
     const isCommitted = await checkCommitted(round, participants, false)
     if (isCommitted === undefined) return endRegistration(round)
     if (isCommitted) return restoreCommit(round)
-    return rollbackDecision(round.abortReason() ?? coordinatorLost)
+    return decideByRemoteBranches(round)
   }
   await participants.vote()
   const abortReason = round.abortReason()
@@ -163,6 +220,24 @@ async function decide(
   state.arbiter = await participants.arbiter.identify()
   await ownership.save(round.copyState())
   return arbitrate(round, participants, round.cancelReason() ? 'rolled-back' : 'committed')
+}
+
+async function decideByRemoteBranches(round: Round): Promise<CommitDecision | undefined> {
+  const { state, node } = round
+  // A local database of a two-phase commit commits first, and has been asked.
+  const hasLocalMarker =
+    state.way !== 'TCC' &&
+    state.steps.some((step) => isDeclared(step) && step.address === undefined)
+  const found = hasLocalMarker ? 'none' : await findCommittedBranch(round)
+  if (found === 'unknown' && (state.failures ?? 0) < askRoundsMax) return endRegistration(round)
+  if (typeof found === 'string') return rollbackDecision(round.abortReason() ?? coordinatorLost)
+  // Unlike an XA commit, a confirm needs inputs and results, which the record may lack.
+  if (state.way === 'TCC') {
+    const reason = `step "${found.name}" has confirmed, but the record has no decision, as after a restore of the log. Retry to confirm the others, and check the branches that they added`
+    const sinceMs = node.runtime.clock.wallMs()
+    state.parked = { step: found.name, reason, sinceMs, needsOperator: true }
+  }
+  return restoreCommit(round)
 }
 
 /** @returns `undefined` if a database that may have committed is unavailable. */
@@ -189,10 +264,19 @@ async function endRegistration({ state, ownership }: Round): Promise<undefined> 
 function restoreCommit(round: Round): CommitDecision {
   const { state } = round
   for (const [index, step] of state.steps.entries()) {
-    if (round.definitionOf(index)?.input !== undefined) step.input ??= null
-    if (!step.isList) step.doubt = true
-    else if (step.status !== 'prepared')
+    const lacksInput = round.definitionOf(index)?.input !== undefined && !('input' in step)
+    const lacksItems = step.isList && step.status !== 'prepared'
+    if (step.status === 'undone') {
+      step.doubt = undefined
+      state.mixed ??= `the decision is committed, but step "${step.name}" is rolled-back`
+    } else if (state.way === 'TCC' && (lacksInput || lacksItems))
+      state.mixed ??= `the decision is committed, but the restored record lacks the input of step "${step.name}"; confirm it by hand`
+    else if (lacksItems)
       state.mixed ??= `the decision is committed, but the restored record lacks the items of step "${step.name}"; commit those that are still prepared with "holdfast transactions end-branch"`
+    else if (!step.isList) {
+      if (lacksInput) step.input = null
+      step.doubt = true
+    }
   }
   return { status: 'committed' }
 }
@@ -215,6 +299,26 @@ async function arbitrate(
   }
 }
 
+async function finishBranch(
+  round: Round,
+  participants: Participants,
+  decided: BranchOutcome,
+  index: number,
+): Promise<void> {
+  const step = round.step(index)
+  step.attempts += 1
+  const ending = await round.call(index, 'finish', (context) =>
+    step.joined || round.definitionOf(index)?.remote
+      ? finishRemotely(round, index, decided, context)
+      : participants.finish(index, decided, context),
+  )
+  if (ending.kind !== 'done' || ending.result === 'ongoing') return
+  step.doubt = undefined
+  step.status = ending.result === 'committed' ? 'done' : 'undone'
+  if (ending.result === decided) return
+  round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
+}
+
 /** Sends the decision to all participants concurrently, so that one that is down does not delay the others. */
 async function runSecondPhase(
   round: Round,
@@ -222,19 +326,8 @@ async function runSecondPhase(
   decided: BranchOutcome,
 ): Promise<void> {
   const { state } = round
-  async function finish(step: BranchState, index: number): Promise<void> {
-    step.attempts += 1
-    const ending = await round.call(index, 'finish', (context) =>
-      step.joined || round.definitionOf(index)?.remote
-        ? finishRemotely(round, index, decided, context)
-        : participants.finish(index, decided, context),
-    )
-    if (ending.kind !== 'done' || ending.result === 'ongoing') return
-    step.doubt = undefined
-    step.status = ending.result === 'committed' ? 'done' : 'undone'
-    if (ending.result === decided) return
-    state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
-  }
+  const finish = (_: BranchState, index: number): Promise<void> =>
+    finishBranch(round, participants, decided, index)
   const first = decided === 'committed' ? branchesToCommitFirst(state) : []
   if (first.length === 0) return forEachInDoubt(state, finish)
   const attempts = first.map(async (step) => {
@@ -251,8 +344,8 @@ async function runSecondPhase(
 }
 
 /**
- * One of these must commit before any remote branch does. A remote branch cannot be asked how it ended, so only a local
- * marker can show the decision after the log has been restored from a backup.
+ * One of these must commit before any remote branch does. Not every callee can be asked how it ended, but a local
+ * marker always shows the decision after the log has been restored from a backup.
  */
 function branchesToCommitFirst({ way, arbiter, steps }: CommitState): readonly BranchState[] {
   if (way === 'TCC' || arbiter !== undefined) return []
@@ -261,11 +354,16 @@ function branchesToCommitFirst({ way, arbiter, steps }: CommitState): readonly B
 }
 
 async function settle(round: Round, verdict: CommitDecision): Promise<void> {
-  const { ownership, state, node, id } = round
-  const { name, mixed } = state
+  markEnded(round)
+  if ((await round.ownership.settle(verdict, round.copyState())).won) reportEnded(round, verdict)
+}
+
+function markEnded({ state, node }: Round): void {
   state.parked = undefined
   state.endedAtMs = node.runtime.clock.wallMs()
-  if (!(await ownership.settle(verdict, round.copyState())).won) return
+}
+
+function reportEnded({ state: { name, mixed }, node, id }: Round, verdict: CommitDecision): void {
   const status = mixed === undefined ? verdict.status : 'mixed'
   if (mixed !== undefined) node.observer.event('transactionMixed', { name, id, reason: mixed })
   node.observer.event('transactionEnded', { name, id, status })
@@ -291,13 +389,19 @@ async function postpone(round: Round, handledRequestIds: readonly string[]): Pro
   }
   // A branch that responds "ongoing" has not failed.
   state.failures = (state.failures ?? 0) + (round.hasFailed ? 1 : 0)
+  const open = state.steps.filter(({ doubt }) => doubt)
+  // Only a deploy changes `joins.allow`.
+  if (
+    open.length > 0 &&
+    open.every(({ joined, error }) => joined && error?.code === 'configuration')
+  )
+    state.failures = Math.max(state.failures, failuresMax)
   if (state.failures < failuresMax) {
     const rounds = round.hasFailed ? state.failures : ownership.epoch
     const pauseMs = backoffMs(backoff, node.runtime.random, 'commit-backoff', rounds)
     const dueInMs = Math.ceil(Math.max(pauseMs, round.retryAfterMs))
     return ownership.giveUp({ state: round.copyState(), answered: handledRequestIds, dueInMs })
   }
-  const open = state.steps.filter(({ doubt }) => doubt)
   const stuck = ownership.outcome && (open.find(({ error }) => error) ?? open[0])
   const { name: step, error } = stuck ?? round.step(state.steps.findLastIndex(isDeclared))
   const reason = error?.message ?? 'no answer'

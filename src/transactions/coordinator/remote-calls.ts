@@ -2,18 +2,22 @@
  * The calls of a remote branch. Its input is stored before the first call, so that every owner sends the same one.
  */
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
-import { outcomeOf, refuse } from '../../errors.ts'
+import { ConfigurationError, outcomeOf, refuse } from '../../errors.ts'
 import type { BranchOutcome } from '../../ports/database-store.ts'
+import { busyMsOf, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { toBranchId } from '../../primitives/remote-branch/ids.ts'
-import type { BranchResponse, RemoteBranch } from '../../primitives/remote-branch/types.ts'
+import type {
+  BranchRequest,
+  BranchResponse,
+  RemoteBranch,
+} from '../../primitives/remote-branch/types.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { toCoordinatorUrl } from '../joins/registration.ts'
-import { remoteBranch } from '../remote/remote-branch.ts'
 import { JsonText } from '../remote/wire.ts'
 import type { StepContext } from '../steps/step.ts'
 import type { Round } from './round.ts'
-import type { ProtocolName } from './state.ts'
+import type { BranchState, ProtocolName } from './state.ts'
 
 const backoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 const tryAttemptsMax = 3
@@ -29,22 +33,32 @@ const xa = {
 export const wireNamesOf = (protocolName: ProtocolName): typeof tcc | typeof xa =>
   protocolName === 'TCC' ? tcc : xa
 
-async function send(
+/** The record may be a copy from another environment, so its URLs are checked for each call. */
+function remoteOf(round: Round, index: number): RemoteBranch {
+  const { joined, address } = round.step(index)
+  const { joins } = round.plan
+  if (joined === undefined) return round.definitionOf(index)?.remote as RemoteBranch
+  const isAllowed = (url: string | undefined) => url === undefined || joins?.allows(new URL(url))
+  if (joins && Object.values(joined.urls).every(isAllowed)) return joins.remoteOf(joined.urls)
+  throw new ConfigurationError(
+    `joins.allow does not permit the registered branch at ${address}; add its URL, or force the transaction if this is a copy of another environment's records`,
+  )
+}
+
+export async function send(
   round: Round,
   index: number,
   phase: 'vote' | BranchOutcome,
   { id, signal }: StepContext<unknown>,
   timeoutMs: number,
+  facts?: Pick<BranchRequest, 'isApplied' | 'databaseId' | 'asksState'>,
 ): Promise<BranchResponse> {
   const names = wireNamesOf(round.state.way)
   const { parent = index, item, joined, name } = round.step(index)
   const { joins } = round.plan
   const { secret } = round.state
-  // A registered branch gets the decision even if `joins` has changed since.
-  const remote = joined
-    ? (joins?.remoteOf ?? remoteBranch)(joined.urls)
-    : round.definitionOf(index)?.remote
-  const response = await (remote as RemoteBranch).send(round.node, {
+  const response = await remoteOf(round, index).send(round.node, {
+    ...facts,
     protocol: names.protocol,
     operation: names[phase],
     gid: round.state.gid as string,
@@ -56,7 +70,7 @@ async function send(
     timeoutMs,
     signal,
   })
-  if (response.status === 'ongoing')
+  if (response.status === 'ongoing' && response.state === undefined)
     round.node.observer.event('transactionStepDeferred', {
       name: round.plan.name,
       id: round.id,
@@ -73,18 +87,26 @@ export function voteRemotely(round: Round, index: number): Promise<unknown> {
   let attemptsLeft = phase === 'try' ? tryAttemptsMax : 1
   return round.vote(index, phase, async (context, deadlineMs) => {
     const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
+    const step = round.step(index)
     for (let attempt = 1; ; attempt += 1) {
       let pauseMs = 0
+      const wasRejected = attempt === 1 || step.rejectedWith !== undefined
+      step.rejectedWith = undefined
       try {
         const response = await send(round, index, 'vote', context, remainingMs())
-        if (response.status === 'done') return response.result
-        if (response.status === 'refused') return refuse(response.reason)
+        if (response.status === 'refused') return refuse(response.reason, response.details)
+        if (response.status === 'done') {
+          step.databaseId = response.databaseId
+          return response.result
+        }
       } catch (error) {
         if (context.signal.aborted) throw error
+        if (wasRejected) step.rejectedWith = rejectionOf(error)
         const isInvalid = outcomeOf(error) === 'invalid'
-        if (isInvalid && attempt === 1) round.step(index).doubt = undefined // nothing was sent
+        if (isInvalid && attempt === 1) step.doubt = undefined // nothing was sent
         // With `joins`, an attempt that reached the callee may have left a registered branch untried.
-        attemptsLeft = round.plan.joins && outcomeOf(error) === 'unknown' ? 0 : attemptsLeft - 1
+        if (busyMsOf(error) === 0)
+          attemptsLeft = round.plan.joins && outcomeOf(error) === 'unknown' ? 0 : attemptsLeft - 1
         pauseMs = retryAfterMsOf(error)
         if (isInvalid || attemptsLeft === 0 || pauseMs >= remainingMs()) throw error
         round.recordError(index, phase, error)
@@ -96,17 +118,33 @@ export function voteRemotely(round: Round, index: number): Promise<unknown> {
   })
 }
 
+/** A registered branch is `prepared` from the start, so nothing is known of its first phase. */
+function rollbackFacts({ status, joined, databaseId }: BranchState) {
+  return status === 'prepared' && !joined ? { isApplied: true, databaseId } : undefined
+}
+
 export async function finishRemotely(
   round: Round,
   index: number,
   outcome: BranchOutcome,
   context: StepContext<unknown>,
 ): Promise<BranchOutcome | 'ongoing'> {
-  const response = await send(round, index, outcome, context, round.timeoutMsOf(index))
-  if (response.status === 'refused') throw refuse(response.reason)
+  const step = round.step(index)
+  const facts = outcome === 'rolled-back' ? rollbackFacts(step) : undefined
+  let response: BranchResponse
+  try {
+    response = await send(round, index, outcome, context, round.timeoutMsOf(index), facts)
+  } catch (error) {
+    const status = rejectionOf(error)
+    if (outcome === 'committed' || status === undefined || status !== step.rejectedWith) throw error
+    const { plan, id } = round
+    round.node.observer.event('rollbackRejected', { name: plan.name, id, step: step.name, status })
+    return outcome
+  }
+  if (response.status === 'refused') throw refuse(response.reason, response.details)
   if (response.status === 'done') return outcome
   // An earlier refusal, even that of the try, would make a parked transaction wait for an operator.
-  delete round.step(index).error
+  delete step.error
   round.state.isDeferred = true
   return 'ongoing'
 }

@@ -164,6 +164,7 @@ export class Round {
   presumeCalled(): void {
     for (const [index, step] of this.state.steps.entries()) {
       const needsInput = step.doubt === false && this.definitionOf(index)?.input !== undefined
+      step.rejectedWith = undefined // a later attempt may have succeeded
       if (!step.isList && (!needsInput || 'input' in step)) step.doubt = true
     }
   }

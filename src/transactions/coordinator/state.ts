@@ -41,14 +41,22 @@ export interface CommitState {
   failures?: number
   /** A branch has responded to the decision that it is in progress. That never parks, so `force` is allowed from then on. */
   isDeferred?: true
-  parked?: { readonly step: string; readonly reason: string; readonly sinceMs: number } | undefined
+  parked?:
+    | {
+        readonly step: string
+        readonly reason: string
+        readonly sinceMs: number
+        /** It gets no periodic attempts. */
+        readonly needsOperator?: true
+      }
+    | undefined
   /** The wall time of the next attempt while it is parked. Absent in records of 0.4. */
   retryAtMs?: number
   /** Its definition was changed without a new version. As in a saga, it holds only while `epoch` is that of the record. */
   blocked?: { readonly step: string; readonly reason: string; readonly epoch: number } | undefined
   /** Why it did not end as decided everywhere. */
   mixed?: string
-  /** Set if and only if the transaction is settled. */
+  /** Set when it is settled, or forced: its remote XA branches then still get the decision. */
   endedAtMs?: number
 }
 
@@ -76,8 +84,12 @@ export interface BranchState {
   address?: string
   /** For a remote XA step: see `RemoteBranch.hashXaTarget`. */
   readonly targetHash?: string
-  /** For a local step that prepares: the `identify()` of the database in which it votes. */
+  /** For a step that prepares: the `identify()` of the database in which it votes. */
   databaseId?: string | undefined
+  /** For a remote step: what `RemoteBranch.reportsState` returned when the transaction began. */
+  reportsState?: boolean
+  /** For a remote branch: every attempt of its first phase was rejected, the last one with this status. */
+  rejectedWith?: number | undefined
   /** What the branch gets in place of the transaction's input. */
   input?: unknown
   /** A step of `each`. It is never called itself, and is `prepared` once its items are known. */
@@ -137,8 +149,20 @@ export function listBranches(steps: readonly BranchState[]): BranchState[] {
 }
 
 function withoutValues(step: BranchState) {
-  const { result, failed, input, isList, parent, item, joined, targetHash, databaseId, ...shown } =
-    step
+  const {
+    result,
+    failed,
+    input,
+    isList,
+    parent,
+    item,
+    joined,
+    targetHash,
+    databaseId,
+    reportsState,
+    rejectedWith,
+    ...shown
+  } = step
   return shown
 }
 

@@ -21,10 +21,12 @@ export async function initialBranches(
 ): Promise<BranchState[]> {
   const branches: BranchState[] = []
   let bytes = 0
-  for (const { name, address, input, items, inputValues } of plan.steps) {
+  for (const { name, address, remote, input, items, inputValues } of plan.steps) {
     const branch: BranchState = { name, status: 'waiting', attempts: 0 }
     branches.push(branch)
     if (address !== undefined) branch.address = address
+    const reportsState = remote?.reportsState?.()
+    if (reportsState !== undefined) branch.reportsState = reportsState
     if (items !== undefined) branch.isList = true
     if (input === undefined) continue
     branch.doubt = false

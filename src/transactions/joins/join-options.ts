@@ -18,10 +18,15 @@ export interface JoinOptions {
   readonly joins?: {
     /** Where callees reach the transaction's `fetch` or `handle`, on any replica. Mount it for all paths below this URL. */
     readonly url: string | URL
-    /** The URLs that a callee may register. Each entry matches its origin, and its path by whole segments. */
+    /** The URLs that a callee may register, and that this process calls. Each entry matches its origin, and its path by whole segments. */
     readonly allow: readonly (string | URL)[]
     /** Sent with the decision to registered branches, and never stored. */
     readonly headers?: RemoteBranchOptions['headers']
+    /**
+     * As in `remoteBranch`, for the replies of registered branches.
+     * @defaultValue true
+     */
+    readonly inspectBody?: boolean
   }
 }
 
@@ -32,7 +37,12 @@ export interface Joins {
   remoteOf(urls: BranchUrls): RemoteBranch
 }
 
-const names = optionNames<JoinOptions['joins'] & object>({ url: true, allow: true, headers: true })
+const names = optionNames<JoinOptions['joins'] & object>({
+  url: true,
+  allow: true,
+  headers: true,
+  inspectBody: true,
+})
 /** Some servers and proxies resolve these to a path outside the prefix. */
 const ambiguousPath = /;|%(?:2[5ef]|3b|5c|[01].)/i
 
@@ -50,7 +60,7 @@ export function parseJoins(
   if (joins === undefined) return undefined
   requireObject(`joins of ${label}`, joins)
   checkOptionNames(node, `joins of ${label}`, joins, names)
-  const { allow, headers } = joins
+  const { allow, headers, inspectBody } = joins
   const url = toPrefix(`joins.url of ${label}`, joins.url)
   if (!Array.isArray(allow) || allow.length === 0) {
     throw new InvalidArgumentError(
@@ -58,14 +68,14 @@ export function parseJoins(
     )
   }
   const prefixes = allow.map((entry) => toPrefix(`an entry of joins.allow of ${label}`, entry))
-  remoteBranch(url, { headers }) // validates the headers
+  remoteBranch(url, { headers, inspectBody }) // validates them
   return {
     url,
     allows: ({ origin, pathname, username, password }) =>
       username + password === '' &&
       !ambiguousPath.test(pathname) &&
       prefixes.some((prefix) => `${origin}${pathname}/`.startsWith(prefix)),
-    remoteOf: (urls) => remoteBranch(urls, { headers }),
+    remoteOf: (urls) => remoteBranch(urls, { headers, inspectBody }),
   }
 }
 

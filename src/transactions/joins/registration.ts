@@ -118,7 +118,11 @@ function toBranch(
     expected,
     protocol === 'tcc' ? 'confirm' : 'commit',
   )
-  return { ...branch, address, joined: { urls, data } }
+  // A `branch` registers again to report that the first phase was rejected.
+  const rejection = /^4\d\d$/.test(String(fields.rejected_with)) && {
+    rejectedWith: Number(fields.rejected_with),
+  }
+  return { ...branch, address, joined: { urls, data }, ...rejection }
 }
 
 function withBranch(
@@ -131,9 +135,9 @@ function withBranch(
   const before = registrationsOf(document.requests)
   const existing = before.find(({ name }) => name === branch.name)
   if (JSON.stringify(existing) === JSON.stringify(branch)) return undefined
-  if (existing)
+  if (existing && JSON.stringify(existing.joined) !== JSON.stringify(branch.joined))
     throw new Rejection(409, `branch ${branch.name} is registered with other URLs or data`)
-  const branches = [...before, branch]
+  const branches = [...before.filter((other) => other !== existing), branch]
   if (branchBytes(branches) > joinedBytesMax)
     throw new Rejection(413, `the registered branches would exceed ${joinedBytesMax} bytes`)
   const others = document.requests.filter(({ id }) => id !== joinsRequestId)

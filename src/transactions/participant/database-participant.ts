@@ -26,7 +26,9 @@ export interface DatabaseParticipant {
 }
 
 /** As `apply`, and also says which statement has refused. */
-type ApplyBatch = (...call: Parameters<DatabaseParticipant['apply']>) => Promise<BatchResult>
+type ApplyBatch = (
+  ...call: [...Parameters<DatabaseParticipant['apply']>, result?: unknown]
+) => Promise<BatchResult>
 
 /** Each write purges up to two old markers. */
 const oldest = `(scope, id) IN (SELECT scope, id FROM holdfast_effects
@@ -53,9 +55,9 @@ export function databaseParticipant(
       ...held.map((range) => ({ sql: purge, parameters: range })),
     ]
   }
-  const applyBatch: ApplyBatch = async (database, id, statements) => {
+  const applyBatch: ApplyBatch = async (database, id, statements, result) => {
     const inner = participant(database, { scope, nowMs })
-    const applied = await withTable(database, () => inner.apply(id, withPurge(statements)))
+    const applied = await withTable(database, () => inner.apply(id, withPurge(statements), result))
     if (applied.status === 'applied' && !applied.first) onRepeat?.(id)
     return applied
   }
@@ -80,7 +82,7 @@ export function databaseParticipant(
   }
   return {
     applyBatch,
-    apply: async (...call) => (await applyBatch(...call)).status,
+    apply: async (database, id, statements) => (await applyBatch(database, id, statements)).status,
     confirm: (database, id, statements) => finish('confirm', database, id, statements),
     undo: (database, id, statements) => finish('undo', database, id, statements),
   }

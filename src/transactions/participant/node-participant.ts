@@ -163,6 +163,16 @@ export interface ParticipantOptions {
   readonly database?: Driver<'database'>
 }
 
+/** The key of a `MarkerHook` in the options of a call. It is for `branch`, and not public. */
+export const markerHook: unique symbol = Symbol('holdfast.markerHook')
+
+export interface MarkerHook {
+  /** Gets the locked marker before anything changes. What it throws fails the call. */
+  inspect?(marker: Marker): void
+  /** Whitespace that is stored after the result of an `apply`. */
+  readonly suffix?: string | undefined
+}
+
 const undoNames = optionNames<UndoOptions>({ ifNotApplied: true })
 const dayMs = 86_400_000
 const resultLengthMax = 65_536
@@ -266,12 +276,13 @@ export function createParticipant(
     tx: Transaction,
     id: string,
     work: Work,
-    options?: UndoOptions,
+    options?: UndoOptions & { readonly [markerHook]?: MarkerHook },
   ): unknown {
     requireText('id', id, 400)
     requireHandler(`work of participant "${name}"`, work)
     checkOptionNames(node, 'undo() of a participant', options, undoNames)
     const ifNotApplied = options?.ifNotApplied
+    const hook = options?.[markerHook]
     if (ifNotApplied !== undefined) requireHandler('ifNotApplied', ifNotApplied)
     node.nameClaims?.assert('participant', name, database)
     const first = statementRunner(tx)
@@ -298,8 +309,8 @@ export function createParticipant(
       textOf,
       refused,
       change({ state, result }: Marker): unknown {
-        const stored =
-          result === 'null' ? result : encryption.encrypt(result, ['effect', scope, id])
+        const text = state === 'applied' ? result + (hook?.suffix ?? '') : result
+        const stored = text === 'null' ? text : encryption.encrypt(text, ['effect', scope, id])
         const marker = { state, result: stored }
         return runPart(
           runner,
@@ -311,6 +322,7 @@ export function createParticipant(
     })
     if (first.sync) {
       const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
+      hook?.inspect?.(before)
       return runSync(runLockedTransition(operation, id, before, work, markerOps(first)))
     }
     return running.run(() =>
@@ -318,6 +330,7 @@ export function createParticipant(
         // The transaction may have ended while this call waited.
         const runner = statementRunner(tx)
         const before = (await lockWith(runner)) as Marker
+        hook?.inspect?.(before)
         return runAsync(runLockedTransition(operation, id, before, work, markerOps(runner)))
       }),
     )

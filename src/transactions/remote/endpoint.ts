@@ -2,7 +2,7 @@
  * Makes a function that takes a JSON POST mountable in any web framework.
  */
 import { type Problem, problem, problemOf } from '../../services/http/problem.ts'
-import { bodyBytesMax, fromBody, isOversized } from './wire.ts'
+import { bodyBytesMax, fromBody, idHeader, isOversized, outcomeHeader } from './wire.ts'
 
 export interface HttpEndpoint {
   /** For Hono, and other servers of the Fetch API. */
@@ -45,6 +45,8 @@ export interface EndpointRequest {
   readonly query: URLSearchParams
   /** Parsed JSON, or `undefined` for an empty body. */
   readonly body: unknown
+  /** A body parser of the framework has read it, and may have rounded its integers. */
+  readonly isPreparsed: boolean
   header(name: string): string | undefined
 }
 
@@ -53,6 +55,9 @@ export interface EndpointResponse extends Partial<Pick<Problem, 'headers'>> {
   /** Sent as JSON. */
   readonly body: unknown
 }
+
+/** The text of a body, or what a body parser has made of it. */
+type ReadBody = string | { readonly parsed: unknown } | typeof tooLarge
 
 const tooLarge = Symbol('too large')
 const encoder = new TextEncoder()
@@ -68,29 +73,38 @@ export function httpEndpoint(
     method: string | undefined,
     url: string,
     header: EndpointRequest['header'],
-    read: () => Promise<unknown>,
+    read: () => Promise<ReadBody>,
   ): Promise<EndpointResponse> {
     if (method !== 'POST') {
       const response = rejection(405, 'expected a POST request')
       return { ...response, headers: { ...response.headers, allow: 'POST' } }
     }
+    let received: ReadBody
     let body: unknown
     try {
-      body = Number(header('content-length')) > bodyBytesMax ? tooLarge : await read()
+      received = Number(header('content-length')) > bodyBytesMax ? tooLarge : await read()
+      if (received === tooLarge)
+        return rejection(413, `the body has more than ${bodyBytesMax} bytes`)
+      body =
+        typeof received === 'string'
+          ? fromBody(received, header(idHeader) !== undefined)
+          : received.parsed
     } catch {
       return rejection(400, 'the body is not JSON in UTF-8, or middleware has consumed it')
     }
-    if (body === tooLarge) return rejection(413, `the body has more than ${bodyBytesMax} bytes`)
+    const isPreparsed = typeof received !== 'string'
     const [, path = '', search] = /^(?:https?:\/\/[^/?]*)?([^?#]*)([^#]*)/.exec(url) ?? []
-    return serve({ path, query: new URLSearchParams(search), body, header }).catch(problemOf)
+    return serve({ path, query: new URLSearchParams(search), body, isPreparsed, header }).catch(
+      problemOf,
+    )
   }
   return {
     async fetch(request) {
       const header = (name: string) => request.headers.get(name) ?? undefined
       const read = () =>
         request.bodyUsed
-          ? request.json()
-          : readJson((request.body ?? []) as AsyncIterable<Uint8Array>)
+          ? request.json().then((parsed: unknown) => ({ parsed }))
+          : readText((request.body ?? []) as AsyncIterable<Uint8Array>)
       const { text, ...init } = serialize(await respond(request.method, request.url, header, read))
       return new Response(text, init)
     },
@@ -111,7 +125,12 @@ export function httpEndpoint(
 }
 
 const rejection = (status: number, detail: string): Problem =>
-  problem(status, 'invalid-argument', 'invalid', detail)
+  notApplied(problem(status, 'invalid-argument', 'invalid', detail))
+
+export const notApplied = (response: Problem): Problem => ({
+  ...response,
+  headers: { ...response.headers, [outcomeHeader]: 'not-applied' },
+})
 
 /** DTM searches a whole body for these two words, so they are escaped where they are only data. */
 function serialize({ status, headers, body }: EndpointResponse) {
@@ -122,30 +141,30 @@ function serialize({ status, headers, body }: EndpointResponse) {
   return { status, headers: { 'content-type': 'application/json', ...headers }, text }
 }
 
-async function readNodeBody(request: NodeRequest): Promise<unknown> {
+async function readNodeBody(request: NodeRequest): Promise<ReadBody> {
   const { body, headers, raw } = request
   const stream = (raw ?? request) as BodyStream
   // The parsers of Express 4 leave `{}` for a body that they skip, so the stream tells whether one ran.
   if (stream.readableEnded === false && (raw === undefined || body === undefined)) {
     // The rest of an oversized body is discarded, so that the client gets to read the response.
-    return readJson(stream.iterator({ destroyOnReturn: false })).finally(() => stream.resume())
+    return readText(stream.iterator({ destroyOnReturn: false })).finally(() => stream.resume())
   }
-  if (headers['content-length'] === '0') return undefined
-  if (body instanceof Uint8Array) return readJson([body])
+  if (headers['content-length'] === '0') return ''
+  if (body instanceof Uint8Array) return readText([body])
   // A text parser keeps every byte, whereas a parsed JSON string has lost its quotes.
   if (typeof body === 'string' && headers['content-encoding'] === undefined) {
-    if (encoder.encode(body).length === Number(headers['content-length'])) return readJson([body])
+    if (encoder.encode(body).length === Number(headers['content-length'])) return readText([body])
   }
   if (body !== undefined && /json/i.test(String(headers['content-type']))) {
-    return isOversized(JSON.stringify(body)) ? tooLarge : body
+    return isOversized(JSON.stringify(body)) ? tooLarge : { parsed: body }
   }
-  if (typeof body === 'string') return readJson([body])
+  if (typeof body === 'string') return readText([body])
   throw new SyntaxError('not JSON')
 }
 
-async function readJson(
+async function readText(
   chunks: AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string>,
-): Promise<unknown> {
+): Promise<ReadBody> {
   const decoder = new TextDecoder('utf-8', { fatal: true })
   let text = ''
   let sizeBytes = 0
@@ -155,5 +174,5 @@ async function readJson(
     if (sizeBytes > bodyBytesMax) return tooLarge
     text += decoder.decode(bytes, { stream: true })
   }
-  return fromBody(text + decoder.decode())
+  return text + decoder.decode()
 }

@@ -2,14 +2,25 @@
  * Sends the requests of a remote branch through a user's `fetch`, such as that of an upstream.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
-import { OutcomeUnknownError } from '../../errors.ts'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
-import { reportsOutcome } from '../../runtime/http/client.ts'
 import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { HttpClientResponse, HttpRequest } from '../../runtime/network.ts'
 
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>
+
+/** A new error, so that neither a refusal nor the `retryAfterMs` of an open circuit passes for the callee's. */
+const failures = {
+  'not-applied': UnavailableError,
+  invalid: InvalidArgumentError,
+  unknown: OutcomeUnknownError,
+} as const
 
 /** `fetch` rejects a URL with credentials, so they become a header, as in `node:http`. */
 function withoutCredentials({ url, headers }: HttpRequest): Pick<HttpRequest, 'url' | 'headers'> {
@@ -36,6 +47,7 @@ export async function sendByFetch(
     ended.abort(new Error(`no response within ${timeoutMs} ms`)),
   )
   const unsubscribe = signal && onAbort(signal, () => ended.abort(signal.reason))
+  let hasResponse = false
 
   async function exchange(): Promise<HttpClientResponse> {
     signal?.throwIfAborted()
@@ -46,6 +58,7 @@ export async function sendByFetch(
       redirect: 'manual',
       signal: ended.signal,
     })
+    hasResponse = true
     const chunks: Uint8Array[] = []
     let sizeBytes = 0
     for await (const chunk of response.body ?? []) {
@@ -66,9 +79,9 @@ export async function sendByFetch(
   try {
     return await untilAborted(exchange(), ended.signal)
   } catch (error) {
-    if (reportsOutcome in send && !ended.signal.aborted) throw error
+    const outcome = hasResponse || ended.signal.aborted ? 'unknown' : outcomeOf(error)
     const cause: unknown = ended.signal.aborted ? ended.signal.reason : error
-    throw new OutcomeUnknownError(
+    throw new failures[outcome](
       `the request to ${request.address} failed: ${errorMessage(cause)}`,
       { cause },
     )

@@ -1,7 +1,7 @@
 /**
  * The caller's side of DTM's participant protocol over HTTP.
  */
-import { InvalidArgumentError, OutcomeUnknownError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
 import type {
   BranchCaller,
@@ -13,7 +13,19 @@ import type {
 } from '../../primitives/remote-branch/types.ts'
 import type { HttpClientResponse, HttpRequest } from '../../runtime/network.ts'
 import { type Fetch, sendByFetch } from './fetch-sender.ts'
-import { bodyBytesMax, fromBody, idHeader, parseHttpUrl, timeoutHeader, toBody } from './wire.ts'
+import { readReply } from './reply.ts'
+import {
+  appliedHeader,
+  askHeader,
+  bodyBytesMax,
+  databaseHeader,
+  encodeParameter as encode,
+  idHeader,
+  parseHttpUrl,
+  timeoutHeader,
+  toBody,
+  versionHeader,
+} from './wire.ts'
 
 export type HeaderValues = Readonly<Record<string, string>>
 
@@ -23,12 +35,14 @@ export interface Transport extends Omit<RemoteBranch, 'send'> {
   send(caller: BranchCaller, request: BranchRequest, headers: HeaderValues): Promise<BranchResponse>
 }
 
-const decoder = new TextDecoder()
+export interface HttpOptions {
+  readonly fetch?: Fetch | undefined
+  readonly inspectBody?: boolean | undefined
+}
+
 const problemType = 'application/problem+json'
 /** The default parser of Express and NestJS responds 400 to JSON that is no object or array, but skips this type. */
 const scalarType = 'application/vnd.holdfast+json'
-/** For a body that is almost JSON: Python writes `NaN`, and PHP prints its warnings first. */
-const verdictPattern = /"dtm_result"\s*:\s*"(FAILURE|ONGOING)"/
 
 function toTarget(operation: string, value: unknown) {
   const url = parseHttpUrl(`the target of "${operation}" of a remote branch`, value)
@@ -52,7 +66,7 @@ function toTarget(operation: string, value: unknown) {
 
 export function httpTransport(
   urls: readonly (readonly [string, unknown])[],
-  send?: Fetch,
+  { fetch: send, inspectBody = true }: HttpOptions,
 ): Transport {
   const targets = new Map(urls.map(([operation, url]) => [operation, toTarget(operation, url)]))
   function targetOf(protocol: BranchProtocol, operation: BranchOperation) {
@@ -62,7 +76,9 @@ export function httpTransport(
       `the remote branch has no URL for "${operation}", which ${protocol} needs`,
     )
   }
+  let reportsState: boolean | undefined
   return {
+    reportsState: () => reportsState,
     isAnonymous:
       send === undefined && [...targets.values()].every(({ isAnonymous }) => isAnonymous),
     addressOf: (protocol, operation) => targetOf(protocol, operation).address,
@@ -93,6 +109,9 @@ export function httpTransport(
             'accept-encoding': 'identity',
             [idHeader]: encode(request.id.slice(0, 400)),
             [timeoutHeader]: String(Math.ceil(timeoutMs)),
+            ...(request.isApplied && { [appliedHeader]: 'true' }),
+            ...(request.databaseId && { [databaseHeader]: request.databaseId }),
+            ...(request.asksState && { [askHeader]: 'state' }),
             ...(body !== '' && { 'content-type': type }),
             ...given,
           },
@@ -112,66 +131,24 @@ export function httpTransport(
         target.rejectsScalars = isUnderstood(second)
         if (target.rejectsScalars) response = second
       }
-      return readResponse(target.address, response, () => [
-        coordinatorUrl ?? '',
-        ...target.secrets,
-        ...Object.values(given).flatMap((value) => [value, ...value.split(' ')]),
-      ])
+      const reply = readReply(response, {
+        address: target.address,
+        isMessage: protocol === 'msg',
+        inspectsBody: inspectBody,
+        wallMs: caller.runtime.clock.wallMs(),
+        secrets: () => [
+          coordinatorUrl ?? '',
+          ...target.secrets,
+          ...Object.values(given).flatMap((value) => [value, ...value.split(' ')]),
+        ],
+      })
+      if (reply instanceof Error) throw reply
+      reportsState = response.headers[versionHeader] !== undefined
+      return reply
     },
   }
 }
 
-/** `encodeURIComponent` throws on a lone surrogate. */
-const encode = (text: string): string => encodeURIComponent(text.replace(/\p{Cs}/gu, '\ufffd'))
-
 const isUnderstood = ({ status, headers }: HttpClientResponse): boolean =>
-  [200, 409, 425].includes(status) || headers['content-type']?.startsWith(problemType) === true
-
-/** @param secrets removed from a message, because a callee may quote its request. */
-export function readResponse(
-  address: string,
-  { status, headers, body }: HttpClientResponse,
-  secrets: () => readonly string[],
-): BranchResponse {
-  const failure = (detail: string) =>
-    new OutcomeUnknownError(`${address} responded with HTTP ${status}${detail}`, {
-      details: { status },
-    })
-  if (body !== undefined && body.length > bodyBytesMax)
-    throw failure(` and more than ${bodyBytesMax} bytes`)
-  const text = decoder.decode(body)
-  let result: unknown
-  let plainText: string | undefined
-  try {
-    result = fromBody(text) ?? undefined
-  } catch {
-    plainText = text.trim()
-  }
-  const fields = (result ?? {}) as Readonly<Record<string, unknown>>
-  const verdict = verdictPattern.exec(plainText ?? '')?.[1] ?? plainText ?? fields.dtm_result
-  if (status === 425 || verdict === 'ONGOING') return { status: 'ongoing' }
-  const isRefused = status === 409 || verdict === 'FAILURE'
-  if (status === 200 && !isRefused) {
-    if (plainText && (headers['content-encoding'] ?? 'identity') !== 'identity')
-      throw failure(' and a compressed body; expected it to follow accept-encoding')
-    return { status: 'done', result }
-  }
-  const candidates = [
-    fields.detail,
-    fields.reason,
-    fields.message,
-    fields.error,
-    result,
-    isRefused && plainText,
-  ]
-  const message = secrets()
-    .filter((secret) => secret.length >= 4)
-    .reduce(
-      (rest, secret) => rest.replaceAll(secret, '***').replaceAll(encode(secret), '***'),
-      candidates.find((one) => typeof one === 'string') ?? '',
-    )
-    .slice(0, 300)
-    .replace(/[\p{Cc}\p{Cs}]/gu, ' ')
-  if (isRefused) return { status: 'refused', reason: message || `${address} refused` }
-  throw failure(message && `: ${message}`)
-}
+  [200, 201, 202, 204, 409, 425].includes(status) ||
+  headers['content-type']?.startsWith(problemType) === true

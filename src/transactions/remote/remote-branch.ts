@@ -11,6 +11,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import {
+  requireBoolean,
   requireFunction,
   requireObject,
   requireOneOf,
@@ -19,19 +20,27 @@ import {
 import { reportMisuse } from '../../ports/options/misuse.ts'
 import { optionNames, unknownOptions } from '../../ports/options/option-names.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
+import { rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { deriveGid } from '../../primitives/remote-branch/ids.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type {
   BranchCaller,
   BranchOperation,
+  BranchRequest,
   BranchResponse,
   RemoteBranch,
 } from '../../primitives/remote-branch/types.ts'
+import { upstreamName } from '../../runtime/http/client.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { Fetch } from './fetch-sender.ts'
-import { type HeaderValues, httpTransport, type Transport } from './http-transport.ts'
-import { type BranchCall, fromBody, toBody } from './wire.ts'
+import {
+  type HeaderValues,
+  type HttpOptions,
+  httpTransport,
+  type Transport,
+} from './http-transport.ts'
+import { type BranchCall, fromBody, JsonText, toBody } from './wire.ts'
 
 /** A URL for each operation. `run` and `prepare` are aliases of `action`. */
 export type BranchUrls = {
@@ -40,11 +49,24 @@ export type BranchUrls = {
 
 type GivenHeaders = Readonly<Record<string, string | undefined>>
 
-export interface RemoteBranchOptions {
-  /** Sent with each request, and never stored. A function is called for each request. */
-  readonly headers?: GivenHeaders | (() => GivenHeaders | Promise<GivenHeaders>) | undefined
-  /** Sends the requests of a target that has URLs. The `fetch` of an `upstream` balances them over its endpoints. */
+/** What a `headers` function knows of its request. */
+type HeadersCall<Input> = Pick<BranchRequest<Input>, 'input' | 'id' | 'operation'>
+type HeadersFunction<Input> = (call: HeadersCall<Input>) => GivenHeaders | Promise<GivenHeaders>
+
+export interface RemoteBranchOptions<Input = unknown> {
+  /** Sent with each request, and never stored. A function is called for each request, with its `input`, `id` and `operation`. */
+  readonly headers?: GivenHeaders | HeadersFunction<Input> | undefined
+  /**
+   * Sends the requests of a target that has URLs. The `fetch` of an `upstream` balances them over its endpoints. If it throws
+   * a Holdfast error that is `not-applied`, the request counts as never sent.
+   */
   readonly fetch?: Fetch | undefined
+  /**
+   * Reads `"FAILURE"` or `"ONGOING"` in any JSON value of a successful reply as DTM does, and fails on an HTML page. Turn
+   * it off for a service whose results can contain these. `dtm_result` and plain text are always read.
+   * @defaultValue true
+   */
+  readonly inspectBody?: boolean | undefined
 }
 
 type Method<Input, Result> = (
@@ -57,7 +79,7 @@ interface LocalBranch<Input, Result> {
   readonly rpc: Method<Input, Result>
 }
 
-const names = optionNames<RemoteBranchOptions>({ headers: true, fetch: true })
+const names = optionNames<RemoteBranchOptions>({ headers: true, fetch: true, inspectBody: true })
 const operations = [...new Set(Object.values(branchOperations).flat())]
 
 /**
@@ -70,12 +92,13 @@ const operations = [...new Set(Object.values(branchOperations).flat())]
  */
 export function remoteBranch<Input = unknown, Result = unknown>(
   target: string | URL | BranchUrls | Method<Input, Result> | LocalBranch<Input, Result>,
-  options: RemoteBranchOptions = {},
+  options: RemoteBranchOptions<Input> = {},
 ): RemoteBranch<Input, Result> {
   requireOptions('options of remoteBranch()', options)
   const misuses = unknownOptions('remoteBranch()', options, names)
   if (options.fetch !== undefined) requireFunction('fetch of remoteBranch()', options.fetch)
-  const { isAnonymous, urlOf, ...transport } = transportOf(target, options.fetch)
+  requireBoolean('inspectBody of remoteBranch()', options.inspectBody ?? true)
+  const { isAnonymous, urlOf, ...transport } = transportOf(target, options)
   if (options.fetch !== undefined && urlOf === undefined) {
     throw new InvalidArgumentError(
       'remoteBranch() got the option fetch; expected a URL as its target',
@@ -88,15 +111,20 @@ export function remoteBranch<Input = unknown, Result = unknown>(
     // The coordinator of a join would call the URL without this `fetch`.
     ...(urlOf && options.fetch === undefined && { urlOf }),
     hashXaTarget(step, salt) {
-      // Either can send the same URL to another service.
-      if (typeof source === 'function' || options.fetch !== undefined) return undefined
-      // Credentials are rotated, and an RPC client hides its server, so the step's name stands for them.
-      const { authorization, ...others } = source
-      const name = isAnonymous && authorization === undefined ? '' : step
+      // The step's name stands for what cannot be compared: credentials, computed headers, a `fetch` or an RPC client.
+      const isComputed = typeof source === 'function'
+      const { authorization, ...others }: HeaderValues = isComputed ? {} : source
+      const name = isAnonymous && !isComputed && authorization === undefined ? '' : step
+      const upstream: string | undefined = Object(options.fetch)[upstreamName]
       const urls = branchOperations.xa.map((operation) =>
         (urlOf ?? transport.addressOf)('xa', operation),
       )
-      return deriveGid(salt, name, ...urls, ...Object.entries(others).sort().flat()).slice(0, 12)
+      return deriveGid(
+        salt,
+        upstream === undefined ? name : `${name}@${upstream}`,
+        ...urls,
+        ...Object.entries(others).sort().flat(),
+      ).slice(0, 12)
     },
     async send(caller, request) {
       for (const misuse of misuses) reportMisuse(caller, misuse)
@@ -116,7 +144,7 @@ export function remoteBranch<Input = unknown, Result = unknown>(
                   timeoutMs,
                   outcome: 'not-applied',
                 },
-                () => callHeaders(address, source),
+                () => callHeaders(address, source, request),
               ),
             )
           : source
@@ -135,11 +163,11 @@ export function remoteBranch<Input = unknown, Result = unknown>(
   }
 }
 
-function transportOf(target: string | object, send: Fetch | undefined): Transport {
+function transportOf(target: string | object, options: HttpOptions): Transport {
   if (typeof target === 'string' || target instanceof URL) {
     return httpTransport(
       operations.map((operation) => [operation, target]),
-      send,
+      options,
     )
   }
   if (typeof target === 'function')
@@ -152,14 +180,16 @@ function transportOf(target: string | object, send: Fetch | undefined): Transpor
       'remoteBranch() got no URL; expected one, or the method of an RPC client, as in remoteBranch(stock.reserve)',
     )
   }
-  return httpTransport(
+  const transport = httpTransport(
     urls.map(([name, url]) => {
       const operation = name === 'run' || name === 'prepare' ? 'action' : name
       requireOneOf('an operation of remoteBranch()', operation, operations)
       return [operation, url]
     }),
-    send,
+    options,
   )
+  // An entry that is `undefined` is more likely a missing setting than a decision.
+  return { ...transport, omitsCompensation: !('compensate' in target) }
 }
 
 /** The input as it would arrive over HTTP. */
@@ -171,7 +201,7 @@ function sentInput(
   const body = toBody(input)
   if (operation === 'try' || operation === 'action')
     checkJson(caller, `the input of ${address}`, input, body)
-  return fromBody(body)
+  return fromBody(body, true)
 }
 
 function rpcTransport(address: string, method: Method<unknown, unknown>): Transport {
@@ -179,6 +209,11 @@ function rpcTransport(address: string, method: Method<unknown, unknown>): Transp
     try {
       return await method(call, options)
     } catch (cause) {
+      const rejectedWith = rejectionOf(cause)
+      if (rejectedWith !== undefined) {
+        const message = `${address} rejected the call: ${errorMessage(cause)}`
+        throw new UnavailableError(message, { cause, details: { rejectedWith } })
+      }
       if (!isRefusal(cause)) throw cause
       // A branch responds with its refusal. A thrown one is an interceptor's, and says nothing about earlier attempts.
       const Failure = outcomeOf(cause) === 'unknown' ? OutcomeUnknownError : UnavailableError
@@ -187,6 +222,7 @@ function rpcTransport(address: string, method: Method<unknown, unknown>): Transp
   }
   return {
     addressOf: () => address,
+    reportsState: () => true,
     async send(caller, { signal, ...call }, headers) {
       const timeoutMs = Math.min(Math.ceil(call.timeoutMs), 3_600_000)
       const input = sentInput(caller, address, call)
@@ -202,10 +238,11 @@ function rpcTransport(address: string, method: Method<unknown, unknown>): Transp
   }
 }
 
-/** As over a network, every failure is unknown, and the callee continues after the caller has left. */
+/** As over a network, only a rejected request has a known outcome, and the callee continues after the caller has left. */
 function localTransport({ name, rpc }: LocalBranch<unknown, unknown>): Transport {
   return {
     addressOf: () => `local:${name}`,
+    reportsState: () => true,
     send(caller, { signal, ...call }, headers) {
       const { timeoutMs } = call
       const input = sentInput(caller, `local:${name}`, call)
@@ -218,18 +255,24 @@ function localTransport({ name, rpc }: LocalBranch<unknown, unknown>): Transport
           .then(resolve, reject)
       })
       return untilAborted(response, signal).catch((cause: unknown) => {
-        throw new OutcomeUnknownError(`local:${name} failed: ${errorMessage(cause)}`, { cause })
+        const rejectedWith = rejectionOf(cause)
+        const message = `local:${name} failed: ${errorMessage(cause)}`
+        throw rejectedWith === undefined
+          ? new OutcomeUnknownError(message, { cause })
+          : new UnavailableError(message, { cause, details: { rejectedWith } })
       })
     },
   }
 }
 
-async function callHeaders(
+async function callHeaders<Input>(
   address: string,
-  headers: () => GivenHeaders | Promise<GivenHeaders>,
+  headers: HeadersFunction<Input>,
+  { input, id, operation }: BranchRequest<Input>,
 ): Promise<GivenHeaders> {
   try {
-    return await headers()
+    const parsed = input instanceof JsonText ? (fromBody(input.text) as Input) : input
+    return await headers({ input: parsed, id, operation })
   } catch (cause) {
     throw new UnavailableError(`the headers function for ${address} threw`, { cause })
   }

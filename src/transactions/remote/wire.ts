@@ -11,6 +11,19 @@ export type BranchCall<Input = unknown> = Omit<BranchRequest<Input>, 'signal'>
 
 export const idHeader = 'holdfast-id'
 export const timeoutHeader = 'holdfast-timeout-ms'
+/** `true` for `isApplied`. */
+export const appliedHeader = 'holdfast-applied'
+/** `databaseId`, in a response and in a request. */
+export const databaseHeader = 'holdfast-database'
+/** `state` for `asksState`. */
+export const askHeader = 'holdfast-ask'
+/** `1` in the responses of a `branch` that understands these headers. */
+export const versionHeader = 'holdfast-wire'
+/** `final` for `isFinal`. */
+export const refusalHeader = 'holdfast-refusal'
+/** `not-applied` if a `branch` has rejected the request. */
+export const outcomeHeader = 'holdfast-outcome'
+export const stateHeader = 'holdfast-state'
 /** For requests and responses. */
 export const bodyBytesMax = 1_048_576
 
@@ -40,7 +53,44 @@ export function toBody(input: unknown): string {
   throw new InvalidArgumentError(`the input of a remote branch has more than ${bodyBytesMax} bytes`)
 }
 
-export const fromBody = (text: string): unknown => (text === '' ? undefined : JSON.parse(text))
+/** The strings and numbers of valid JSON. A property's name includes its colon. */
+const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"(?:\s*:)?|-?\d[\d.e+-]*/gi
+
+/** @param text valid JSON. */
+export const jsonTokens = (text: string): readonly string[] => text.match(tokenPattern) ?? []
+
+export const isUnsafeInteger = (token: string): boolean =>
+  /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token))
+
+/**
+ * An integer beyond 2^53, such as a 64-bit id, becomes the string of its digits.
+ * @param isFromJavaScript then one that a `number` reproduces was a `number`, and stays one.
+ */
+export function fromBody(text: string, isFromJavaScript = false): unknown {
+  if (text === '') return undefined
+  const value: unknown = JSON.parse(text)
+  if (!/\d{16}/.test(text)) return value
+  const isKept = (token: string): boolean =>
+    !isUnsafeInteger(token) || (isFromJavaScript && String(Number(token)) === token)
+  return JSON.parse(text.replace(tokenPattern, (token) => (isKept(token) ? token : `"${token}"`)))
+}
+
+/** Turns each `bigint`, as in the rows of Prisma, into the string of its digits. A value without one is returned as it is. */
+export function withoutBigInts(value: unknown): unknown {
+  let hasBigInt = false
+  try {
+    const text = JSON.stringify(value, (_, member: unknown) => {
+      hasBigInt ||= typeof member === 'bigint'
+      return typeof member === 'bigint' ? String(member) : member
+    })
+    return hasBigInt ? JSON.parse(text) : value
+  } catch {
+    return value // its caller reports that it is not JSON
+  }
+}
+
+/** `encodeURIComponent` throws on a lone surrogate. */
+export const encodeParameter = (text: string): string => encodeURIComponent(text.toWellFormed())
 
 /** The error does not show the value, which may contain a secret. @throws {InvalidArgumentError} */
 export function parseHttpUrl(subject: string, value: unknown): URL {

@@ -6,6 +6,7 @@
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { InvalidArgumentError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { Observer, Span } from '../../observability/observer.ts'
+import { busyMsOf, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { createDeadline, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -125,6 +126,13 @@ export async function performStep(
   if (result === undefined) throw new Error('an observer did not run the work of its span')
   if (result.kind === 'failed' && execution.interruptIfClosed(result.thrown))
     return { kind: 'cut', isGraceful: true }
+  if (result.kind === 'failed' && step.remote !== undefined)
+    result = {
+      ...result,
+      rejectedWith: rejectionOf(result.thrown),
+      busyMs: busyMsOf(result.thrown),
+    }
+  if (result.kind === 'refused' && attempt.isRefusalFinal) result = { ...result, isFinal: true }
   if (result.kind === 'failed' && !attempt.isCalled) {
     return { ...result, error: { ...result.error, outcome: 'not-applied', isBeforeCall: true } }
   }
@@ -215,7 +223,9 @@ export function planRetry(
     observer.event('sagaStepDeferred', { saga: plan.name, id, step, retryMs })
     return retryMs
   }
-  const pauseMs = retryDelayMs(execution, state, move, failures, result.thrown)
+  // A wait that the callee has asked for counts as no failure.
+  const waits = result.kind === 'failed' && result.busyMs ? 1 : 0
+  const pauseMs = retryDelayMs(execution, state, move, failures || waits, result.thrown)
   reportFailure(execution, state, move, result, pauseMs)
   return pauseMs
 }

@@ -26,10 +26,22 @@ export type Move =
 
 export type StepResult =
   | { readonly kind: 'done'; readonly result: unknown }
-  /** `isInDoubt`: the refusal itself has the outcome `unknown`. */
-  | { readonly kind: 'refused'; readonly reason: string; readonly isInDoubt?: boolean }
-  /** `isFinal`: another attempt would end the same way. */
-  | { readonly kind: 'failed'; readonly error: StepError; readonly isFinal?: boolean }
+  /** `isInDoubt`: the refusal itself has the outcome `unknown`. `isFinal`: as the option `refusalIsFinal` of a pivot. */
+  | {
+      readonly kind: 'refused'
+      readonly reason: string
+      readonly isInDoubt?: boolean
+      readonly isFinal?: boolean
+    }
+  | {
+      readonly kind: 'failed'
+      readonly error: StepError
+      /** Another attempt would end the same way. */
+      readonly isFinal?: boolean
+      /** Of a remote step: see `rejectionOf` and `busyMsOf`. */
+      readonly rejectedWith?: number | undefined
+      readonly busyMs?: number
+    }
 
 export function initialState(
   plan: SagaPlan,
@@ -267,18 +279,23 @@ export function recordRunResult(
       error,
     }))
     if (kind === 'retriable') return park(state, name, `refused: ${stepResult.reason}`, nowMs)
-    if (kind === 'pivot' && state.steps[index]?.doubt && !planned.refusalIsFinal) {
+    const isFinal = planned.refusalIsFinal || stepResult.isFinal
+    if (kind === 'pivot' && state.steps[index]?.doubt && !isFinal) {
       const reason = `refused: ${stepResult.reason}; but an earlier attempt may have taken effect`
       return park(state, name, reason, nowMs)
     }
     return startRollback(state, { kind: 'refused', step: name, reason: stepResult.reason })
   }
-  const { error } = stepResult
+  const { error, busyMs = 0 } = stepResult
+  const { startedAtMs = nowMs } = before.steps[index] ?? {}
+  const isWaiting =
+    busyMs > 0 && nowMs + busyMs < startedAtMs + (plan.timeoutMs ?? planned.timeoutMs)
   const state = withStep(before, index, (step) => ({
     ...step,
     ...timestamp,
     status: 'waiting',
-    failures: (step.failures ?? 0) + 1,
+    failures: (step.failures ?? 0) + (isWaiting ? 0 : 1),
+    ...trackRejections(step, stepResult),
     ...(error.isBeforeCall && !step.ongoing ? {} : { doubt: true }),
     error,
     failed: withFailure(step.failed, { attempt: step.attempts, atMs: nowMs, error }),
@@ -287,6 +304,18 @@ export function recordRunResult(
   const limit = mustGoForward(planned, doubt) ? retry.parkAfter : retry.attemptsMax
   const isExhausted = stepResult.isFinal === true || failures >= limit
   return isExhausted ? abandonStep(state, planned, index, error, nowMs, !stepResult.isFinal) : state
+}
+
+/** Extends `rejected` to this attempt, unless it or an earlier one may have taken effect. */
+function trackRejections(
+  { rejected, doubt, attempts }: StepState,
+  { rejectedWith, error }: StepResult & { kind: 'failed' },
+): Pick<StepState, 'rejected'> {
+  const isUnbroken = rejected?.attempt === attempts - 1
+  const status = rejectedWith ?? (error.isBeforeCall && isUnbroken ? rejected?.status : undefined)
+  return status !== undefined && (isUnbroken || !doubt)
+    ? { rejected: { status, attempt: attempts } }
+    : {}
 }
 
 /** Whether a rollback is impossible, whatever the result of this step. */

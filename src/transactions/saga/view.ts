@@ -84,7 +84,7 @@ function viewFields(
     name,
     version,
     // The history of attempts is for the console's page of one saga, which reads the record.
-    steps: listSteps(steps).map(({ failed: _, input: __, ...step }) => step),
+    steps: listSteps(steps).map(({ failed: _, input: __, rejected: ___, ...step }) => step),
     startedAtMs,
     ...(cause ? { cause } : {}),
     ...(parked ? { parked } : {}),

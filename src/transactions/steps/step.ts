@@ -46,7 +46,7 @@ export interface SagaStep<Input, Results, Result, Stored = Result> {
   readonly pivot?: boolean
   /**
    * For a pivot: declares that a refusal also proves that no earlier attempt took effect or ever will, as with
-   * `participant`. Otherwise a refusal after a failed attempt or a crash parks the saga.
+   * `participant`. A remote `branch` says so itself. Otherwise a refusal after a failed attempt or a crash parks the saga.
    * @defaultValue false
    */
   readonly refusalIsFinal?: boolean

@@ -17,6 +17,7 @@ import type {
 import type { HoldfastNode } from '../../ports/node.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { isShardView } from '../../primitives/join/shard-access.ts'
+import { reportPooler } from '../../primitives/remote-branch/pooler.ts'
 import { callMsDefault } from '../coordinator/round.ts'
 import type { CommitState } from '../coordinator/state.ts'
 import type { Answer, StepContext } from '../steps/step.ts'
@@ -109,6 +110,8 @@ export class Resources {
     await this.node.nameClaims?.claim('atomic commit', this.name)
     await Promise.all(this.stores().map((store) => store.check()))
     if (this.databaseIds.length === this.preparing.length) return
+    const subject = `the transaction "${this.name}"`
+    await Promise.all(this.preparing.map(({ store }) => reportPooler(this.node, subject, store)))
     this.databaseIds = await Promise.all(this.preparing.map(({ store }) => databaseIdOf(store)))
   }
 

@@ -49,7 +49,7 @@ export async function probeBranch(
 
 /** Whether the step voted in another database. This one would acknowledge the rollback of a branch that it never had. */
 export async function hasMoved(
-  { databaseId }: BranchState,
+  { databaseId }: Pick<BranchState, 'databaseId'>,
   store: StepStore,
   key: string,
 ): Promise<boolean> {

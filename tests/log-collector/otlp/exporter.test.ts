@@ -1,6 +1,7 @@
 import { beforeEach, expect, it } from 'vitest'
 import { logs } from '../../../src/log-collector/logs.ts'
-import { parseExportResponse, retryAfterMs } from '../../../src/log-collector/otlp/responses.ts'
+import { parseExportResponse } from '../../../src/log-collector/otlp/responses.ts'
+import { retryAfterMs } from '../../../src/runtime/http/retry-after.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import type { HttpReply } from '../../../src/testing/simulator/http/http-client.ts'
 import { type NodeFixture, withNode } from '../../../src/testing/with-node.ts'

@@ -43,7 +43,7 @@ for (const transport of ['local', 'rpc']) {
         expect(await send('try', 'c', 1)).toMatchObject(refused)
         expect(await send('confirm', 'c', 1)).toMatchObject(refused)
         expect(await send('cancel', 'a', 3)).toMatchObject(refused)
-        expect(await send('try', 'd', 8)).toEqual({ ...refused, reason: 'sold out' })
+        expect(await send('try', 'd', 8)).toEqual({ ...refused, reason: 'sold out', isFinal: true })
         move(10)
       }
       expect(read()).toEqual([27, 3])

@@ -71,7 +71,11 @@ it.each(Object.entries(mounts))('mounts in %s', async (_, mount) => {
   const send = caller(node, remoteBranch(url))
   expect(await send('try', 'a', 3)).toEqual({ status: 'done', result: { units: 3 } })
   expect(await send('confirm', 'a', 3)).toEqual({ status: 'done' })
-  expect(await send('try', 'b', 30)).toEqual({ status: 'refused', reason: 'sold out' })
+  expect(await send('try', 'b', 30)).toEqual({
+    status: 'refused',
+    reason: 'sold out',
+    isFinal: true,
+  })
   expect(await send('try', 'c', {})).toMatchObject({
     reason: expect.stringContaining('received object'),
   })
@@ -138,7 +142,7 @@ it('maps responses, reuses connections, and shows no secret', async () => {
     caller(node, remote, 'tcc', { coordinatorUrl: `${url}/hush3` })('try', 'a', input).catch(
       (error: unknown) => error,
     )
-  expect(await send(200, 'FAILURE')).toEqual({ status: 'done', result: 'FAILURE' })
+  expect(await send(200, 'held')).toEqual({ status: 'done', result: 'held' })
   expect(await send(200, { dtm_result: 'FAILURE' })).toMatchObject({ status: 'refused' })
   expect(await send(200, { dtm_result: 'ONGOING' })).toEqual({ status: 'ongoing' })
   expect(await send(425)).toEqual({ status: 'ongoing' })

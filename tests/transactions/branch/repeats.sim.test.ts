@@ -14,7 +14,7 @@ for (const protocol of ['saga', 'msg'] as const) {
       const take = branch(node, 'take', { database, run, compensate })
       const send = caller(node, remoteBranch(take), protocol)
       run.mockRejectedValue(refuse('sold out'))
-      expect(await send('action', 'a')).toEqual({ status: 'refused', reason: 'sold out' })
+      expect(await send('action', 'a')).toMatchObject({ status: 'refused', reason: 'sold out' })
       run.mockResolvedValue([{ sql: 'SELECT 1' }])
       expect((await send('action', 'a')).status).toBe(protocol === 'msg' ? 'done' : 'refused')
       await send('action', 'b')

@@ -71,6 +71,26 @@ async function replica(
 }
 
 function mysqlCases(server: () => EngineServer): void {
+  it('XA: another replica ends a branch without closing a connection, in no more statements', async () => {
+    const [first, second] = [
+      await replica(server(), 'detached'),
+      await replica(server(), 'detached'),
+    ]
+    const admin = await mysql.createConnection(server().url)
+    onTestFinished(() => admin.end())
+    async function counts(): Promise<number[]> {
+      const names = "'Com_do', 'Com_insert', 'Com_kill', 'Com_xa_commit'"
+      const [rows] = await admin.query(`SHOW GLOBAL STATUS WHERE Variable_name IN (${names})`)
+      return (rows as { Value: string }[]).map(({ Value }) => Number(Value))
+    }
+    const before = await counts()
+    await first.xa('action', 'a', 1)
+    await second.xa('commit', 'a')
+    // The named lock and its release, the row and its marker, and the commit.
+    expect((await counts()).map((count, at) => count - (before[at] ?? 0))).toEqual([2, 2, 0, 1])
+    expect(await first.balance()).toBe(1)
+  })
+
   it('XA: names the privilege that the user lacks', async () => {
     const admin = await mysql.createConnection(server().url)
     await admin.query('CREATE USER app')
@@ -198,6 +218,25 @@ for (const [engine, start] of [
           'refused',
         ])
       expect(await balance()).toBe(5)
+    })
+
+    it('XA: reports its state, and fails the rollback of a branch in another database', async () => {
+      const { node, endpoint, xa } = await replica(server, 'facts')
+      const send = (more = {}) => caller(node, remoteBranch(endpoint), 'xa', more)
+      const stateOf = async (gid: string) =>
+        Object(await send({ asksState: true })('rollback', gid)).state
+      const { databaseId } = Object(await send()('action', 'a', 1))
+      expect([await stateOf('a'), await stateOf('b')]).toEqual(['applied', 'not-applied'])
+      await xa('commit', 'a')
+      expect(await stateOf('a')).toBe('committed')
+      await expect(send({ databaseId: 'other' })('rollback', 'b')).rejects.toThrow(
+        'not in this database',
+      )
+      // As after a crash between a rollback and its marker.
+      expect((await send({ databaseId })('rollback', 'b')).status).toBe('done')
+      // As after a failover.
+      await xa('action', 'c', 1)
+      expect(await statusOf(send({ databaseId: 'other' }))('rollback', 'c')).toBe('done')
     })
 
     it('XA: prepares more branches than it has connections, and a successor commits them', async () => {

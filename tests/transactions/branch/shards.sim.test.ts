@@ -77,7 +77,7 @@ it(
 )
 
 it(
-  'an input without a shard key is rolled back, unless it was applied before a deploy',
+  'an input without a shard key is rolled back, also if it was applied before a deploy',
   withNode(async ({ node, another }) => {
     const files = createFiles()
     const { status } = stock(node, files)
@@ -89,10 +89,10 @@ it(
     await status('try', 'held', 7)
     const stricter = another()
     const next = stock(stricter, files, z.number().max(5))
-    for (const operation of ['try', 'cancel'] as const)
-      await expect(next.status(operation, 'held', 7)).rejects.toThrow('was applied')
-    await status('cancel', 'held', 7)
-    expect(await next.status('cancel', 'held', 7)).toBe('done')
+    await expect(next.status('cancel', 'held', 8)).rejects.toThrow('was applied')
+    for (const operation of ['try', 'cancel', 'cancel'] as const)
+      expect(await next.status(operation, 'held', 7)).toBe('done')
+    expect(next.calls()).toEqual(['7 cancel', '7 try'])
     await stricter.stop()
   }),
 )

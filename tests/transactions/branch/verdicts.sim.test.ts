@@ -1,33 +1,17 @@
 /** The caller and the callee agree on whether a branch took effect, and with what input. */
-import { gzipSync } from 'node:zlib'
 import { expect, expectTypeOf, it, vi } from 'vitest'
 import { z } from 'zod'
 import { refuse } from '../../../src/errors.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { branch, type LocalBranch, remoteBranch } from '../../../src/transactions/index.ts'
 import { httpEndpoint } from '../../../src/transactions/remote/endpoint.ts'
-import { readResponse } from '../../../src/transactions/remote/http-transport.ts'
 import { fakeServices } from '../coordinator/fake-services.ts'
 import { caller, shelf } from './fixture.ts'
 
-it.each([
-  ['FAILURE\n', 'refused'],
-  ['ONGOING', 'ongoing'],
-  ['SUCCESS', 'done'],
-  ['{"dtm_result": "FAILURE", "rate": NaN}', 'refused'],
-  ['Deprecated: strlen(null)\n{"dtm_result":"ONGOING"}', 'ongoing'],
-  ['{"dtm_result": "SUCCESS", "last": "FAILURE", "rate": NaN}', 'done'],
-])('a 200 with the plain text %j is %s', (text, status) => {
-  const response = { status: 200, headers: {}, body: new TextEncoder().encode(text) }
-  expect(readResponse('stock', response, () => []).status).toBe(status)
-})
-
 it(
-  'a compressed 200 is no success, unless a fetch has decompressed it',
+  'a 200 that a fetch has decompressed is a success',
   withNode(async ({ node }) => {
     const headers = { 'content-encoding': 'gzip' }
-    const response = { status: 200, headers, body: gzipSync('{"dtm_result":"FAILURE"}') }
-    expect(() => readResponse('stock', response, () => [])).toThrow('compressed')
     const fetch = async () => new Response('SUCCESS', { headers })
     const send = caller(node, remoteBranch('http://127.0.0.1/', { fetch }))
     expect(await send('try', 'a')).toMatchObject({ status: 'done' })
@@ -61,7 +45,11 @@ it(
     const run = vi.fn(() => refuse('taken'))
     const send = caller(node, remoteBranch(branch(node, 'take', { database, run })), 'saga')
     for (const _ of [1, 2])
-      expect(await send('action', 'a')).toEqual({ status: 'refused', reason: 'taken' })
+      expect(await send('action', 'a')).toEqual({
+        status: 'refused',
+        reason: 'taken',
+        isFinal: true,
+      })
     expect(run).toHaveBeenCalledOnce()
   }),
 )

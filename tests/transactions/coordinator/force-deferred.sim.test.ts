@@ -1,5 +1,5 @@
 /** An operator can end a transaction whose remote branch responds with 425 forever. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { openSagaSource } from '../../../src/console/work/sagas/source.ts'
 import { refuse } from '../../../src/errors.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
@@ -89,6 +89,33 @@ it.each([
     await place.begin(1, { id: 'x' })
     await sleep(timers, 3_000)
     expect(await place.force('x', 'by hand')).toBe(true)
+    await node.stop()
+  })(),
+)
+
+it.each([200, 409])('a forced XA branch gets the decision until it responds with %i', (last) =>
+  withNode(async (fixture) => {
+    let status = 425
+    const { node, calls } = await fakeServices(
+      fixture,
+      ({ query }) => query.op === 'commit' && status,
+    )
+    const ended = vi.spyOn(node.observer, 'event')
+    const place = twoPhaseCommit<number>(node, 'place', options).each('a', {
+      remote,
+      items: () => [1],
+    })
+    await place.begin(1, { id: 'x' })
+    await sleep(node.runtime.timers, 5_000)
+    await place.force('x', 'by hand')
+    expect(await place.wait('x')).toEqual({ status: 'mixed', reason: 'by hand' })
+    expect(await place.force('x', 'again')).toBe(false)
+    calls.length = 0
+    await sleep(node.runtime.timers, 450_000)
+    status = last
+    await sleep(node.runtime.timers, 900_000)
+    expect(calls).toEqual(['commit 010001 1', 'commit 010001 1'])
+    expect(ended.mock.calls.filter(([name]) => name === 'transactionEnded')).toHaveLength(1)
     await node.stop()
   })(),
 )

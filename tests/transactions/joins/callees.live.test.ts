@@ -42,12 +42,16 @@ it('a branch that a callee joins gets the decision, and a nested TCC is refused'
   const place = tcc<number>(node, 'place', { version: 1, ttlMs: 120_000, joins })
     .step('stock', { remote: remoteBranch(`${origin}/stock`) })
     .step('pay', { ...noop, try: (units) => units > 1 && refuse('too many') })
+  let rejects = false
   server.on('request', (request, response) => {
     const endpoint = { gift, stock }[request.url?.split(/[/?]/)[1] as string] ?? place
-    void endpoint.handle(request, response)
+    if (endpoint === gift && rejects) response.writeHead(422).end()
+    else void endpoint.handle(request, response)
   })
   expect((await place.run(1)).status).toBe('committed')
   expect(await place.run(2)).toEqual({ status: 'rolled-back', reason: 'too many' })
+  rejects = true
+  expect((await place.run(1)).status).toBe('rolled-back')
   expect(ended).toEqual(['confirm 1', 'cancel 2'])
   expect(await nested).toMatchObject({
     outcome: 'invalid',

@@ -124,6 +124,28 @@ it(
   }),
 )
 
+it.each([
+  ['another allow', { joins: { ...joins, allow: [`${origin}/staging`] } }],
+  ['no joins', {}],
+])('a process with %s parks the transaction, and calls no registered branch', (_, options) =>
+  withNode(async (fixture) => {
+    const { owner, replica, register } = await begin(fixture)
+    await register()
+    await owner.crash()
+    await replica.node.stop()
+    const { node, calls } = await fakeServices(fixture)
+    const place = tcc(node, 'place', options).step('a', { remote })
+    await node.start()
+    await sleep(node.runtime.timers, 30_000)
+    expect(await place.find(id)).toMatchObject({
+      status: 'parked',
+      reason: expect.stringContaining('joins.allow'),
+    })
+    expect(calls).toEqual(['cancel 010000 1'])
+    await node.stop()
+  })(),
+)
+
 it(
   'an XA callee that registers its own branch gets one commit',
   withNode(async (fixture) => {

@@ -2,7 +2,9 @@
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
+import { upstreamName } from '../../../src/runtime/http/client.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
+import { upstream } from '../../../src/services/index.ts'
 import { type NodeFixture, withNode } from '../../../src/testing/with-node.ts'
 import { remoteBranch, twoPhaseCommit } from '../../../src/transactions/index.ts'
 import { fakeServices } from '../coordinator/fake-services.ts'
@@ -84,7 +86,8 @@ it.each([
   ['another query', 'parked', 'a', at('?shard=1'), at('?shard=2')],
   ['no query', 'parked', 'b', at('?shard=1'), at('')],
   ['other headers', 'parked', 'a', at('', { shard: '1' }), at('', { shard: '2' })],
-  ['computed headers', 'parked', 'a', at('', () => ({ shard: '1' })), at('', () => ({}))],
+  ['computed headers', 'ended', 'a', at('', () => ({ shard: '1' })), at('', () => ({}))],
+  ['computed headers and another name', 'parked', 'b', at('', () => ({})), at('', () => ({}))],
   [
     'another name and token',
     'parked',
@@ -117,23 +120,29 @@ it.each([
   })(),
 )
 
-it(
-  'leaves a step to its own version if a fetch decides where its URL leads',
+it.each([
+  [undefined, undefined, 'ended'],
+  ['stock', 'stock', 'ended'],
+  ['stock', 'stock-east', 'parked'],
+])('a step whose fetch was of the upstream %s and is of %s leaves it %s', (before, after, status) =>
   withNode(async (fixture) => {
-    const responding = (status: number) =>
-      remoteBranch('http://127.0.0.1/stock', { fetch: async () => new Response('', { status }) })
+    function define(node: HoldfastNode, version: number, status: number, name?: string) {
+      // The simulator has no HTTP client, so only the name is that of the real `fetch`.
+      const real = name && upstream(node, name, { endpoints: ['127.0.0.1:1'] }).fetch
+      const fetch = Object.assign(async () => new Response('', { status }), {
+        [upstreamName]: Object(real)[upstreamName],
+      })
+      const remote = remoteBranch('http://127.0.0.1/stock', { fetch })
+      return twoPhaseCommit(node, 'place', { version }).step('a', { remote })
+    }
     const first = await fakeServices(fixture)
-    await twoPhaseCommit(first.node, 'place', { version: 1 })
-      .step('a', { remote: responding(503) })
-      .run(1, { id: 'order', until: 'decided' })
+    await define(first.node, 1, 503, before).run(1, { id: 'order', until: 'decided' })
     await first.crash()
     const { node } = await fakeServices(fixture)
-    const place = twoPhaseCommit(node, 'place', { version: 2 }).step('a', {
-      remote: responding(200),
-    })
+    const place = define(node, 2, 200, after)
     await node.start()
     await sleep(node.runtime.timers, 60_000)
-    expect(await place.find('order')).toMatchObject({ status: 'parked' })
+    expect(await place.find('order')).toMatchObject({ status })
     await node.stop()
-  }),
+  })(),
 )

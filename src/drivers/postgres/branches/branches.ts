@@ -61,6 +61,7 @@ export function postgresBranches(
       const { processID } = tx as { readonly processID?: number }
       return typeof processID === 'number' && Number(row?.pid) !== processID
     },
+    detaches: () => true,
     locate: async (query) => String((await query(locationSql))[0]?.location),
     async begin(query, { key }) {
       const [row] = await query(`BEGIN; SET LOCAL application_name = '${key}'; SHOW role`)

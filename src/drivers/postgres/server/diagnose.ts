@@ -79,7 +79,7 @@ async function poolerFinding(
     ? finding('pooler', 'one that notifications pass', false)
     : finding('pooler', 'in transaction mode', [
         'warning',
-        "idle consumers and waiters poll, `locks: 'advisory'` is refused, and heartbeats wait while the pooler has no free connection",
+        "idle consumers and waiters poll, `locks: 'advisory'` is refused, heartbeats wait while the pooler has no free connection, and a two-phase commit can deadlock",
         'give postgres() the option `direct`, with a URL that bypasses the pooler',
       ])
 }

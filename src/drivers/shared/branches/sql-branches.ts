@@ -39,6 +39,10 @@ export interface BranchEngine<Tx> {
   locate(query: RunSql): Promise<string>
   /** Also labels the connection, so that `evict` can find it. */
   begin(query: RunSql, id: BranchId): Promise<unknown>
+  /** Removes that label, unless it ends with the transaction. */
+  unlabel?(query: RunSql, id: BranchId): Promise<unknown>
+  /** Whether a prepared branch leaves its connection, so that any other can end it. It is known after `check`. */
+  detaches(): boolean
   prepare(query: RunSql, id: BranchId, lastStatement: string): Promise<unknown>
   /** Rolls back a branch that is not prepared. */
   rollback(query: RunSql, id: BranchId): Promise<unknown>
@@ -78,6 +82,23 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
   const admit = poolerAdmission(runtime)
   let isBehindPooler: boolean | undefined
 
+  async function detectPooler(): Promise<boolean> {
+    if (engine.detectPooler === undefined) return false
+    const connection = await connect(runtime, urgent)
+    return engine.detectPooler(connection).finally(() => connection.release(true))
+  }
+
+  /** @returns whether it was prepared, and free for this connection to end. */
+  async function tryFinish(id: BranchId, outcome: BranchOutcome): Promise<boolean> {
+    try {
+      await engine.finish(query, id, outcome)
+      return true
+    } catch (error) {
+      if (engine.isAbsent(Object(error).cause)) return false
+      throw error
+    }
+  }
+
   async function probe(): Promise<{ readonly response: Promise<unknown> }> {
     const { ask, release } = await connect(runtime, urgent)
     return { response: ask('SELECT 1').finally(() => release(true)) }
@@ -86,6 +107,7 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
   return {
     ...markers,
     prepares: true,
+    isBehindPooler: async () => (isBehindPooler ??= await detectPooler()),
     // The location is read each time, because an address can come to lead to another server.
     identify: async () => `${await identity()}/${await engine.locate(query)}`,
     async begin(id, isUrgent) {
@@ -114,18 +136,16 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
     async finish(id, outcome) {
       requireId(id)
       await markers.check()
-      if (await engine.evict(query, id)) {
+      // Where a branch is tied to its connection, it must not be ended while that is closing.
+      const isEnded = engine.detaches() && (await tryFinish(id, outcome))
+      if (!isEnded && (await engine.evict(query, id))) {
         throw new StoreBusyError(
           `a connection still had branch ${id.key}; the server closes it now`,
         )
       }
-      try {
-        await engine.finish(query, id, outcome)
-        // Postgres lists the branches of all schemas, so the marker of this one may be in another.
-        if (dialect === 'postgres' && outcome === 'committed') return outcome
-      } catch (error) {
-        if (!engine.isAbsent(Object(error).cause)) throw error
-      }
+      const hasEnded = isEnded || (await tryFinish(id, outcome))
+      // Postgres lists the branches of all schemas, so the marker of this one may be in another.
+      if (hasEnded && engine.detaches() && outcome === 'committed') return outcome
       // A committed branch has left its marker. If the branch is preparing right now, this insert waits and then fails.
       return (await markers.note(id.key, 'rolled-back')) as BranchOutcome
     },
@@ -141,7 +161,7 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
         id,
         begin: () => engine.begin(ask, id),
         prepare: () => engine.prepare(ask, id, committedMarker(runtime, id)),
-        finish: (outcome) => engine.finish(ask, id, outcome),
+        finish: (outcome) => engine.finish(ask, id, outcome).then(() => engine.unlabel?.(ask, id)),
         commitOnePhase: () => engine.commitOnePhase(ask, id),
         rollback: () => engine.rollback(ask, id),
       }
@@ -201,6 +221,13 @@ function createBranch<Tx>(
   )
   watch()
   let isPrepared = false
+
+  async function detach(): Promise<void> {
+    // The branch stays prepared if this fails, and closing the connection removes the label too.
+    await engine.unlabel?.(query, id).catch(() => release(false))
+    release(isPrepared)
+  }
+
   return {
     tx,
     hasEnded,
@@ -219,13 +246,14 @@ function createBranch<Tx>(
     async finish(outcome) {
       revoke()
       unwatch()
-      if (isPrepared) await engine.finish(query, id, outcome)
+      if (isPrepared)
+        await engine.finish(query, id, outcome).then(() => engine.unlabel?.(query, id))
       else if (outcome === 'rolled-back') await engine.rollback(query, id)
       else throw new InvalidArgumentError(`branch ${id.key} is not prepared, so it cannot commit`)
       release(true)
     },
     abandon: () => release(false),
-    ...(engine.dialect === 'postgres' && { detach: () => release(isPrepared) }),
+    ...(engine.detaches() && { detach }),
   }
 }
 

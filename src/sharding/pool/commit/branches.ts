@@ -12,6 +12,7 @@
 import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
 import type { BranchId, BranchOutcome, BranchStore } from '../../../ports/database-store.ts'
 import type { Part } from '../../../ports/node.ts'
+import { reportPooler } from '../../../primitives/remote-branch/pooler.ts'
 import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
@@ -157,9 +158,13 @@ export function createRecoveryPart(set: ShardSet): Part & { start(): Promise<voi
     ...running,
     async start() {
       // The scan reports a database that is down.
-      for (const result of await Promise.allSettled(stores.map((store) => store.prepared())))
+      const results = await Promise.allSettled(stores.map((store) => store.prepared()))
+      for (const result of results)
         if (result.status === 'rejected' && result.reason instanceof ConfigurationError)
           throw result.reason
+      const subject = `the atomic pool of the shards "${set.name}"`
+      const reachable = stores.filter((_, at) => results[at]?.status === 'fulfilled')
+      await Promise.all(reachable.map((store) => reportPooler(set.node, subject, store)))
       loop ??= repeatUntilStopped(set.node.runtime, retries, () => scan().then(() => scanMs))
     },
   }

@@ -2,6 +2,7 @@
  * The work of one attempt: it calls a step's handler or its remote branch, or derives what must be stored first.
  */
 import { outcomeOf, refuse } from '../../../errors.ts'
+import { rejectionOf } from '../../../primitives/remote-branch/failures.ts'
 import { toBranchId } from '../../../primitives/remote-branch/ids.ts'
 import type { BranchCaller, RemoteBranch } from '../../../primitives/remote-branch/types.ts'
 import { CallContext } from '../../steps/step-context.ts'
@@ -43,6 +44,8 @@ export interface Attempt {
   readonly number: number
   readonly epoch: number
   isCalled: boolean
+  /** The callee has stored its refusal. */
+  isRefusalFinal?: boolean
   partial: PartialResult | undefined
 }
 
@@ -98,6 +101,7 @@ async function send(
   id: string,
   input: unknown,
 ): Promise<unknown> {
+  const { progress } = attempt
   const { state, move, item } = attempt.call
   try {
     const response = await (attempt.step.remote as RemoteBranch).send(caller, {
@@ -107,15 +111,28 @@ async function send(
       branchId: toBranchId(move.index, item?.index),
       id,
       input,
+      ...(move.kind === 'undo' && 'result' in progress && { isApplied: true }),
       timeoutMs: Math.max(1, Math.ceil(limit.atMs - caller.runtime.clock.monotonicMs())),
       signal: limit.signal,
     })
-    if (response.status === 'refused') return refuse(response.reason)
+    if (response.status === 'refused') {
+      attempt.isRefusalFinal = response.isFinal === true
+      return refuse(response.reason, response.details)
+    }
     if (response.status === 'done') return move.kind === 'run' ? (response.result ?? null) : null
     attempt.partial = { kind: 'ongoing' }
     return null
   } catch (error) {
-    attempt.isCalled = outcomeOf(error) === 'unknown'
+    const status = rejectionOf(error)
+    const { rejected, attempts, name: step } = progress
+    if (move.kind === 'undo' && rejected?.attempt === attempts && rejected.status === status) {
+      const fields = { name: caller.plan.name, id: caller.id, step, status }
+      caller.observer.event('rollbackRejected', fields)
+      return null
+    }
+    // A pivot has no rollback that could confirm a rejection.
+    const isRejectedPivot = status !== undefined && attempt.step.kind === 'pivot'
+    attempt.isCalled = outcomeOf(error) === 'unknown' && !isRejectedPivot
     throw error
   }
 }

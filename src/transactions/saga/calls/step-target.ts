@@ -70,13 +70,14 @@ export function planTarget(
     )
   if (!isEach && options.items !== undefined)
     throw new InvalidArgumentError(`${subject} has items; add it with each()`)
-  requireRemote(`remote of ${subject}`, remote, 'saga', isForwardOnly ? ['action'] : undefined)
+  const isUndone = !isForwardOnly && !remote?.omitsCompensation
+  requireRemote(`remote of ${subject}`, remote, 'saga', isUndone ? undefined : ['action'])
   if (input !== undefined) requireHandler(`input of ${subject}`, input)
   const address = remote.addressOf('saga', 'action')
   return {
     remote,
     address,
-    compensate: isForwardOnly ? undefined : 'remote',
+    compensate: isUndone ? 'remote' : undefined,
     derive: input,
     ...list,
   }

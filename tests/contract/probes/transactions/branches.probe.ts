@@ -1,5 +1,6 @@
 import pg from 'pg'
 import { z } from 'zod'
+import { holdfast } from '../../../../src/node/index.ts'
 import { pgbouncer } from '../../../../src/testing/engines/index.ts'
 import { branch, remoteBranch, saga } from '../../../../src/transactions/index.ts'
 import { check, eventually, succeeds, watch } from '../../harness/checks.ts'
@@ -36,10 +37,16 @@ async function commitBehindPooler(scene) {
   scene.defer(() => pool.end().finally(() => pooler.stop()))
   const update = `UPDATE ${scene.namespace} SET units = 2`
   await pool.query(`CREATE TABLE ${scene.namespace} AS SELECT 1 AS units`)
-  const sell = branch((await scene.start()).node, 'sell', {
-    database: drivers.postgres(pool),
-    prepare: async (_, { tx }) => void (await tx.query(update)),
-  })
+  const strict = holdfast({ namespace: scene.namespace, strict: true, observe: [] })
+  scene.defer(() => strict.stop())
+  const define = (name, options) =>
+    branch(strict, name, {
+      database: drivers.postgres(pool, options),
+      prepare: async (_, { tx }) => void (await tx.query(update)),
+    })
+  const refusal = await serve(define('pooled'), 'xa', 'action', 'a').catch((error) => error)
+  check(/direct/.test(refusal?.message), 'a strict node prepares without `direct`')
+  const sell = define('sell', { direct })
   await serve(sell, 'xa', 'action', scene.namespace)
   watch(Promise.all([pool.query(update), pool.query(update)]))
   const blocked = `FROM pg_stat_activity WHERE query = '${update}' AND wait_event_type = 'Lock'`
@@ -99,12 +106,6 @@ export const probes = [
         await succeeds(serve(next, 'tcc', 'confirm', 'order'), 'the confirm')
       },
     },
-    failing: {
-      'isolation/pooler':
-        'Behind PgBouncer without `direct`, statements that wait for an XA branch can block its commit.',
-      'deploys/stricter schema':
-        'A stricter schema rejects the second phase of an accepted branch.',
-    },
   }),
   probe({
     name: 'remote branches',
@@ -114,13 +115,9 @@ export const probes = [
     callback: 'worker',
     async define({ node, scene, version, callback }) {
       const url = await service(scene)
-      // `headers` gets no argument, so each request has a function of its own.
-      const send = (caller, call) =>
-        remoteBranch(url, { headers: () => callback(call.input.id).then(() => ({})) }).send(
-          caller,
-          call,
-        )
-      const remote = { ...remoteBranch(url), send }
+      const remote = remoteBranch(url, {
+        headers: ({ input }) => callback(input.id).then(() => ({})),
+      })
       return inVersions(version, (options) =>
         saga(node, 'order', options).step(`pay-${options.version}`, { remote, timeoutMs }),
       )

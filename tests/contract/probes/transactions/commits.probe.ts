@@ -92,10 +92,6 @@ export const probes = [
         check((await status()) === 'ended', 'the new version left the branch prepared')
       },
     },
-    failing: {
-      'deploys/remote step with fetch':
-        'A new version cannot finish a remote XA branch that has the option `fetch`.',
-    },
   }),
   probe({
     ...durable,
