@@ -33,7 +33,7 @@ beforeAll(async () => {
 
 async function setUp(engine: string, url: string) {
   const namespace = `wire_${++runs}`
-  await query(url, `CREATE TABLE ${namespace} (entry VARCHAR(100))`)
+  await query(url, `CREATE TABLE ${namespace} (id SERIAL PRIMARY KEY, entry VARCHAR(100))`)
   function start(name: string) {
     const { holdfast, [engine]: driver } = builds[name]
     const database = driver(url)
@@ -52,7 +52,7 @@ async function setUp(engine: string, url: string) {
         async ({ units }, { tx, result }) => {
           if (units > 5) throw refuse('sold out', { left: 5 })
           await tx.query(
-            `INSERT INTO ${namespace} VALUES ('${what} ${units + 1} ${result?.hold ?? '-'}')`,
+            `INSERT INTO ${namespace} (entry) VALUES ('${what} ${units + 1} ${result?.hold ?? '-'}')`,
           )
           return { hold: 'FAILURE' }
         }
