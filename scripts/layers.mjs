@@ -133,6 +133,11 @@ export const areas = {
       },
     ]),
   ),
+  'dynamic-rules': {
+    about: 'overrides at run time',
+    layer: 'features',
+    imports: [...underFeatures, 'coordination', 'services'],
+  },
   'observability/alerts': { about: 'thresholds', layer: 'mechanisms', imports: foundation },
   'observability/profiling': {
     about: 'profiles, inspector',
@@ -171,7 +176,7 @@ export const areas = {
   index: {
     about: 'main entry point',
     layer: 'entry',
-    imports: ['errors', 'node', 'ports'],
+    imports: ['errors', 'node', 'ports', 'dynamic-rules'],
   },
   move: {
     about: 'copies a namespace to another engine',
@@ -201,6 +206,7 @@ export const areas = {
       'node',
       'observability/profiling',
       'log-collector:types',
+      'dynamic-rules',
       'runtime/nodejs/package-files',
     ],
   },

@@ -1,6 +1,19 @@
 export { holdfast } from './compat/node/holdfast.ts'
 export type { ClientOptions, HoldfastNode, HoldfastOptions } from './compat/node/types.ts'
 export type { BoundSaga } from './compat/restored/saga/bound-saga.ts'
+export { dynamicRules } from './dynamic-rules/dynamic-rules.ts'
+export type {
+  DynamicRules,
+  RuleChange,
+  RuleOverride,
+  RuleProcess,
+  RuleSetting,
+  RuleTarget,
+  RuleValue,
+  RuleValues,
+  SetRuleOptions,
+  UnsetRuleOptions,
+} from './dynamic-rules/types.ts'
 export { HoldfastError } from './errors/application-errors.ts'
 export type { Outcome, Refusal } from './errors.ts'
 export { isHoldfastError, isRefusal, outcomeOf, refuse } from './errors.ts'

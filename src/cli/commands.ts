@@ -21,6 +21,7 @@ import { migrate } from './migrate/command-line.ts'
 import { move } from './move/command-line.ts'
 import { policy } from './policy/command-line.ts'
 import { reencrypt } from './reencrypt/command-line.ts'
+import { ruleCommands } from './rules/command-line.ts'
 import { simulate } from './simulate/command-line.ts'
 import { tables } from './tables/command-line.ts'
 import { transactionCommands } from './transactions/command-line.ts'
@@ -42,7 +43,14 @@ export const sections: readonly CommandSection[] = [
   { title: 'Get started', commands: [demo, example, lab, completion] },
   {
     title: 'Inspect and repair',
-    commands: [consoleCommand, ...workCommands, ...transactionCommands, ...lockCommands, logs],
+    commands: [
+      consoleCommand,
+      ...workCommands,
+      ...transactionCommands,
+      ...lockCommands,
+      ...ruleCommands,
+      logs,
+    ],
   },
   { title: 'Manage stores', commands: [doctor, migrate, tables, move, reencrypt] },
   { title: 'Run services', commands: [up, ...clusterCommands, agent, dns, policy] },

@@ -173,6 +173,11 @@ export function createPartRegistry(
       return part
     },
     async start() {
+      const first = [...entries.values()].filter(({ part }) => part.startsFirst)
+      if (first.length > 0) {
+        await Promise.all(first.map((entry) => entry.start()))
+        if (stopped) return
+      }
       starting = true
       const results = await Promise.allSettled(
         [...entries.values()].map((entry) => replacements?.waitForStart(entry) ?? entry.start()),

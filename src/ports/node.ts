@@ -46,6 +46,8 @@ export interface Part extends Running {
   readonly role?: 'source' | 'worker' | 'tool'
   /** It has grace periods of its own, so a `node.stop()` without `drainMs` sets it no deadline. */
   readonly hasOwnDrainMs?: boolean
+  /** `node.start()` starts the parts without this mark only when this one has started. */
+  readonly startsFirst?: boolean
   /** The node does not warn that this part has not been started. */
   readonly isStartOptional?: boolean
 }

@@ -19,6 +19,8 @@ export interface Admission<Permit> {
   acquire(attempt: AttemptScope): Permit | Promise<Permit>
   /** Called exactly once for each permit, however the call ended. It must not throw. */
   release(permit: Permit, outcome: CallOutcome): void
+  /** As `adjust` of an executor. */
+  adjust?(options: never): void
 }
 
 export function withAdmission<Permit>(admission: Admission<Permit>): Executor {
@@ -30,6 +32,10 @@ class AdmissionExecutor<Permit> implements Executor {
 
   constructor(admission: Admission<Permit>) {
     this.admission = admission
+  }
+
+  adjust(options: never): void {
+    this.admission.adjust?.(options)
   }
 
   execute<Result>(

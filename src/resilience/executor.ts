@@ -14,6 +14,11 @@ export interface Executor {
    * @throws whatever the work throws, and what the rule adds to it.
    */
   execute<T>(work: (context: Attempt) => Promise<T>, options?: ExecuteOptions): Promise<T>
+  /**
+   * Replaces the options for a dynamic rule, and keeps the state. Only the built-in rules have it.
+   * @param options the code's options with the overrides, which have been validated.
+   */
+  readonly adjust?: ((options: never) => void) | undefined
 }
 
 /** The context of one attempt. Its fields are getters, so destructure it instead of spreading it. */

@@ -37,12 +37,14 @@ export function hedge(options: HedgeOptions): Rule {
   return deferUnknownOptions('hedge()', options, names, rule)
 }
 
-function createExecutor(
-  context: RuleContext,
-  { delayMs, budgetShare = 0.1 }: HedgeOptions,
-): Executor {
-  const budget = retryBudget(context.runtime, { ratio: budgetShare })
+function createExecutor(context: RuleContext, options: HedgeOptions): Executor {
+  const budget = retryBudget(context.runtime, { ratio: options.budgetShare ?? 0.1 })
+  let { delayMs } = options
   return {
+    adjust(next: HedgeOptions) {
+      delayMs = next.delayMs
+      budget.setRatio(next.budgetShare ?? 0.1)
+    },
     execute(work, caller = {}) {
       budget.requested()
       return race(context, { work, caller, delayMs, budget })

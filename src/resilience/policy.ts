@@ -26,6 +26,7 @@ import { mergeAdmissions } from './admission.ts'
 import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Repeats, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
+import { offerPolicy } from './overrides/policy-overrides.ts'
 import { discard, isFailedResponse, responseError } from './responses.ts'
 
 const runNames = optionNames<RunOptions<unknown>>({
@@ -122,7 +123,16 @@ function policyPart(
   const executors = rules.map((rule) =>
     'execute' in rule ? foreignExecutor(rule) : rule.executor({ runtime, observer }, rule.options),
   )
-  const executor = compose(...mergeAdmissions(executors))
+  const composed = compose(...mergeAdmissions(executors))
+  let executor = composed
+  const withdrawTarget = offerPolicy(node, {
+    name,
+    rules,
+    executors,
+    replace(replacement) {
+      executor = replacement ?? composed
+    },
+  })
   const defaultCaller = new PolicyCaller(undefined, policyScope)
   const spanName = `policy ${name}`
   const withdraw = observer.snapshot(`policies/${name}`, () => ({
@@ -135,6 +145,7 @@ function policyPart(
     drain: running.drain,
     close(reason) {
       withdraw()
+      withdrawTarget()
       policyScope.abort(reason)
     },
   })

@@ -34,8 +34,9 @@ export interface RetryBudget {
 export function retryBudget(
   runtime: Pick<Runtime, 'clock'>,
   options: RetryBudgetOptions = {},
-): RetryBudget {
-  const { ratio = 0.1, minPerSecond = 1, burstMax = 10 } = options
+): RetryBudget & { setRatio(ratio: number): void } {
+  const { minPerSecond = 1, burstMax = 10 } = options
+  let { ratio = 0.1 } = options
   requireNumber('ratio', ratio, 0, 10)
   requireNumber('minPerSecond', minPerSecond, 0, 1_000)
   requireInteger('burstMax', burstMax, 1, 100_000)
@@ -61,5 +62,8 @@ export function retryBudget(
       return true
     },
     balance,
+    setRatio(next) {
+      ratio = next
+    },
   }
 }

@@ -97,13 +97,14 @@ const defaultBackoff = { baseMs: 50, capMs: 1_000, jitter: 'full' } as const
 function createExecutor({ runtime, observer }: RuleContext, options: RetryOptions): Executor {
   const budget = retryBudget(runtime, { ratio: options.budgetShare ?? 0.1 })
   const { attemptsMax, idempotent = false } = options
-  return retryExecutor(runtime, {
-    attemptsMax,
-    idempotent,
-    backoff: defaultBackoff,
-    budget,
-    observer,
-  })
+  const current = { attemptsMax, idempotent, backoff: defaultBackoff, budget, observer }
+  return {
+    ...retryExecutor(runtime, current),
+    adjust(next: RetryOptions) {
+      current.attemptsMax = next.attemptsMax
+      budget.setRatio(next.budgetShare ?? 0.1)
+    },
+  }
 }
 
 /** Why no further attempt was made. */
@@ -130,9 +131,9 @@ export function retryExecutor(
   runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>,
   options: RetryExecutorOptions,
 ): Executor {
-  const { attemptsMax, backoff, budget, retryRetries = false, observer = silentObserver } = options
+  const { backoff, budget, retryRetries = false, observer = silentObserver } = options
   const { attemptMinMs = 1, retryAfterMaxMs = 60_000 } = options
-  requireInteger('attemptsMax', attemptsMax, 1, 100)
+  requireInteger('attemptsMax', options.attemptsMax, 1, 100)
   requireInteger('attemptMinMs', attemptMinMs, 0, 86_400_000)
   requireInteger('retryAfterMaxMs', retryAfterMaxMs, 0, 86_400_000)
   requireBackoff(backoff)
@@ -147,7 +148,7 @@ export function retryExecutor(
     const error = failures.at(-1)
     if (isAborted(caller)) return 'cancelled'
     if (!isRetryable(error, options, caller)) return 'not-retryable'
-    if (failures.length >= attemptsMax) return 'attempts'
+    if (failures.length >= options.attemptsMax) return 'attempts'
     if ((caller.attempt ?? 1) > 1 && !retryRetries) return 'caller-retries'
     const retryAfterMs = retryAfterMsOf(error)
     if (retryAfterMs > retryAfterMaxMs) return 'retry-after'
@@ -168,7 +169,7 @@ export function retryExecutor(
   ): Promise<void> {
     observer.event('attemptFailed', {
       attempt: (caller.attempt ?? 1) + failures.length - 1,
-      attemptsMax,
+      attemptsMax: options.attemptsMax,
       retryMs: pauseMs,
       ...errorFields(failures.at(-1)),
     })

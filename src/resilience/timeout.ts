@@ -47,10 +47,13 @@ export function timeoutExecutor(
   options: TimeoutOptions,
 ): Executor {
   const { clock, timers } = runtime
-  const { timeoutMs } = options
+  let { timeoutMs } = options
   requireInteger('timeoutMs', timeoutMs, 1, 86_400_000)
   const pending = createDeadlines(clock, timers, { keepsAlive: true, areFixed: true })
   return {
+    adjust(next: TimeoutOptions) {
+      timeoutMs = next.timeoutMs
+    },
     execute(work, caller = {}) {
       if (isAborted(caller)) {
         const cause = caller.signal?.reason

@@ -10,7 +10,10 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { election, lock, semaphore } from '../../src/coordination/index.ts'
 import { cache, lru } from '../../src/data/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { dynamicRules } from '../../src/index.ts'
 import { job } from '../../src/jobs/index.ts'
+import { circuitBreaker, policy, timeout } from '../../src/resilience/index.ts'
+import { upstream } from '../../src/services/index.ts'
 import { flawsOnPhone, keepPicture, openBrowser, openPage } from './browser.ts'
 import { nodeOn, servedConsole } from './stored-work.ts'
 
@@ -182,6 +185,49 @@ it('keeps the keys of a cache and their removal from viewers', async () => {
     const response = await page.request.post(`${served.url}support?api=ask`, { data })
     expect(await response.json()).toMatchObject({ error: { code: 'forbidden' } })
   }
+})
+
+it('overrides a policy of a process that is not inspectable, and only for operators', async () => {
+  const target = `policy/${shownKey}`
+  const breaker = circuitBreaker({ failureShareMax: 0.5, openMs: 10_000 })
+  const prices = policy(app, oddKey, [timeout({ timeoutMs: 2_000 }), breaker])
+  upstream(app, 'stock', { endpoints: ['127.0.0.1:8081', '127.0.0.1:8082'] })
+  dynamicRules(app)
+  const price = () => prices.run(async () => 'ok').catch(({ code }) => code)
+  const rowOf = (name) => page.getByRole('table', { name }).locator('tr', { hasText: target })
+  const dialog = page.getByRole('dialog')
+  await go('rules')
+  await rowOf('Targets').getByText('closed').waitFor()
+  await rowOf('Targets').getByRole('button', { name: 'Override' }).click()
+  await dialog.getByLabel('circuit').selectOption('open')
+  await dialog.getByLabel('Expires after').selectOption('15 minutes')
+  await dialog.getByLabel('timeoutMs').fill('0')
+  await dialog.getByRole('button', { name: 'Apply' }).click()
+  await dialog.getByText(/timeoutMs is 0; expected .* Nothing was changed/).waitFor()
+  await keepPicture(page, 'rule-form')
+  await dialog.getByLabel('timeoutMs').fill('500')
+  await dialog.getByRole('button', { name: 'Apply' }).click()
+  await expect.poll(price, { timeout: 40_000 }).toBe('circuit-open')
+  await rowOf('Targets').getByText('open', { exact: true }).waitFor()
+  await rowOf('Overrides')
+    .filter({ hasText: /timeoutMs=500.*2000.*on-call.*in 1\d min/ })
+    .waitFor()
+  await picture('rules')
+
+  for (const route of ['set-rule', 'unset-rule']) {
+    const data = { target: `policy/${oddKey}`, values: { circuit: 'closed' } }
+    const response = await page.request.post(`${served.url}support?api=work/${route}`, { data })
+    expect(response.status()).toBe(403)
+  }
+  await rowOf('Overrides').filter({ hasText: 'circuit=open' }).getByRole('button').click()
+  await dialog.getByRole('button', { name: 'Remove' }).click()
+  await expect.poll(price, { timeout: 40_000 }).toBe('ok')
+  await go('actions')
+  await page
+    .locator('tr', { hasText: 'circuit=open timeoutMs=500 for 900 s' })
+    .getByText('on-call')
+    .waitFor()
+  expect(open.complaints).toEqual([expect.stringContaining('400')])
 })
 
 it('says so when the store cannot be read', async () => {

@@ -1,7 +1,8 @@
 /** A move beside work that it must not take, delete or overlook. */
-import { holdfast } from 'holdfast'
+import { dynamicRules, holdfast } from 'holdfast'
 import { job } from 'holdfast/jobs'
 import { queue, topic } from 'holdfast/messaging'
+import { limiter, tokenBucket } from 'holdfast/resilience'
 import { test } from 'vitest'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { runSql } from '../golden/stores.mjs'
@@ -52,6 +53,29 @@ suiteOn(['postgres', 'mariadb'], 'holdfast move', () => {
       ])
     })
   }
+
+  test('carries dynamic rules and their history', async ({ expect }) => {
+    const [from, to] = [await newStore('sqlite'), await newStore('mariadb')]
+    const rate = tokenBucket({ count: 100, everyMs: 1_000 })
+    const withRules = (store, work) =>
+      withNode(store, async (node) => {
+        const [rules, login] = [
+          dynamicRules(node),
+          limiter(node, 'login', { rate, outage: 'allow' }),
+        ]
+        await node.start()
+        return work(rules, login)
+      })
+    const change = await withRules(from, (rules) =>
+      rules.set('limiter/login', { count: 5 }, { forMs: 3_600_000 }),
+    )
+    await move(from, to)
+    const moved = await withRules(to, async (rules, login) => [
+      login.rate.rule.count,
+      await rules.history(),
+    ])
+    expect(moved).toEqual([5, [change]])
+  })
 
   test('refuses to delete or fill a queue that may be of a longer namespace', async ({
     expect,

@@ -3,6 +3,7 @@
  */
 import * as stores from '../../src/adapters/stores/index.ts'
 import { schedule } from '../../src/compute/index.ts'
+import { dynamicRules } from '../../src/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import * as resilience from '../../src/resilience/index.ts'
 import { only, optional, options, type Place, signal, text } from './places.ts'
@@ -15,7 +16,21 @@ export function ofLimits(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const rates = { count: only(5), everyMs: only(1_000) }
   const cost: Place = { good: 1, legal: ['undefined'] }
   const share = optional(only(0.5))
+  const rules = dynamicRules(node)
+  limiter(node, 'ruled', { rate, outage: 'allow' })
   const calls = {
+    dynamicRules: row(dynamicRules, () => [only(node)]),
+    'dynamicRules().set': row(rules.set, () => [
+      only('limiter/ruled'),
+      only({ count: 5 }),
+      options({ forMs: optional(only(5)), by: optional(text()) }),
+    ]),
+    'dynamicRules().unset': row(rules.unset, () => [
+      only('limiter/ruled'),
+      options({ names: optional(only(['count'])), by: optional(text()) }),
+    ]),
+    'dynamicRules().list': row(rules.list, () => []),
+    'dynamicRules().history': row(rules.history, () => []),
     limiter: row(limiter, () => [
       only(node),
       name(),
@@ -86,5 +101,5 @@ export function ofLimits(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
       }),
     ]),
   }
-  return { calls, objects: { 'limiter()': limit } }
+  return { calls, objects: { 'limiter()': limit, 'dynamicRules()': rules } }
 }

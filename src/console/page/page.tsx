@@ -23,6 +23,7 @@ import { QueuePage } from './queues/queue.tsx'
 import { Queues } from './queues/queues.tsx'
 import { Releases } from './releases/releases.tsx'
 import { Routes } from './routes/routes.tsx'
+import { Rules } from './rules/rules.tsx'
 import { ServicePage } from './services/service.tsx'
 import { Services } from './services/services.tsx'
 import { ConfigurationPage } from './settings/configurations.tsx'
@@ -55,6 +56,7 @@ const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
   actions: [ActionLog],
   services: [Services, ServicePage],
   routes: [Routes],
+  rules: [Rules],
   settings: [Settings, ConfigurationPage],
   logs: [Logs, Logs],
   queues: [Queues, QueuePage],

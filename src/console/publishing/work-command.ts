@@ -24,12 +24,16 @@ export interface WorkCall {
     | 'locks'
     | 'lock'
     | 'evict'
+    | 'rules'
+    | 'ruleHistory'
+    | 'setRule'
+    | 'unsetRule'
   readonly args: readonly unknown[]
 }
 
 /** @returns a function that unregisters the command. */
 export function offerWorkCommand(node: HoldfastNode): () => void {
-  const { names, list, find, show, history, workers, act, form, submit, log, locks } =
+  const { names, list, find, show, history, workers, act, form, submit, log, locks, rules } =
     createStoredWork(node)
   const record = async (intent: ActionIntent, result: ActionResult) =>
     (await log.begin(intent))(result)
@@ -48,6 +52,10 @@ export function offerWorkCommand(node: HoldfastNode): () => void {
     locks: locks.list,
     lock: locks.show,
     evict: locks.evict,
+    rules: rules.list,
+    ruleHistory: rules.history,
+    setRule: rules.set,
+    unsetRule: rules.unset,
   }
   return node.observer.command(workCommand, { access: 'act' }, (input) => {
     const { method, args }: WorkCall = Object(input)

@@ -21,6 +21,8 @@ import type { WorkWorker } from './health/types.ts'
 import type { HistoryQuery, WorkHistory } from './history.ts'
 import { createStoredLocks } from './locks/stored-locks.ts'
 import type { StoredLocks } from './locks/types.ts'
+import { createOperatorRules } from './rules/operator-rules.ts'
+import type { OperatorRules } from './rules/types.ts'
 import { patternLengthMax } from './search/error-pattern.ts'
 import { anyStatus } from './search/report.ts'
 import { searchPage } from './search/search.ts'
@@ -65,6 +67,7 @@ export interface StoredWork extends WorkForms {
   readonly kinds: readonly WorkKind[]
   readonly log: ActionLog
   readonly locks: StoredLocks
+  readonly rules: OperatorRules
   names(kind: WorkKind): Promise<KindNames>
   list(kind: WorkKind, name: string, query: WorkQuery): Promise<WorkPage>
   history(kind: WorkKind, query: HistoryQuery): Promise<readonly WorkHistory[]>
@@ -115,6 +118,7 @@ export function createStoredWork(
     kinds,
     log,
     locks: createStoredLocks(node, log),
+    rules: createOperatorRules(node, log),
     form: async (request) => (await loadForms()).form(request),
     submit: async (request, user) => (await loadForms()).submit(request, user),
     async names(kind) {

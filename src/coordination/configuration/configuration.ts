@@ -72,8 +72,7 @@ export interface Configuration<Value> extends Observed<Value> {
 }
 
 /** Bounds how stale a process is after a lost notification, and how late it notices an outage. */
-const pollMs = 4_000
-const backoff = { baseMs: 500, capMs: 10_000 }
+const defaultPollMs = 4_000
 /** The number of write conflicts after which an update gives up. Each means that another writer made progress. */
 const conflictsMax = 100
 const promiseMessage =
@@ -150,18 +149,31 @@ export function configuration<Value>(
   return node.part('configuration', name, options, () => createConfiguration(node, name, options))
 }
 
-function createConfiguration<Value>(
+/** For Holdfast's own features. */
+interface Internals {
+  /** It also bounds the pause after a failed read. */
+  readonly pollMs?: number
+  /** The console does not list it. */
+  readonly isInternal?: boolean
+}
+
+export function createConfiguration<Value>(
   node: HoldfastNode,
   name: string,
   options: ConfigurationOptions<Value>,
+  { pollMs, isInternal = false }: Internals = {},
 ): Configuration<Value> & Part {
   const { runtime, observer } = node
+  const backoff = { baseMs: 500, capMs: pollMs ?? 10_000 }
   const subject = `the configuration "${name}"`
   const values = versionedValues(node, subject, options)
   const inputs = versionedValues(node, subject, { ...options, schema: undefined as never })
   const calls = trackCalls(node, subject)
   const inOrder = orderByKey()
-  const lifecycle = createLifecycle(subject, { drain: calls.drain, close: () => removeSnapshot() })
+  const lifecycle = createLifecycle(subject, {
+    drain: calls.drain,
+    close: () => removeSnapshot?.(),
+  })
   const watchers = subscribers()
   const initial = deepCopy(options.initial)
   let current = initial
@@ -169,10 +181,9 @@ function createConfiguration<Value>(
   let seenVersion = 0n
   let hasRead = false
   const start = openOnce(load)
-  const removeSnapshot = observer.snapshot(`configurations/${name}`, () => ({
-    name,
-    version: `${seenVersion}`,
-  }))
+  const removeSnapshot = isInternal
+    ? undefined
+    : observer.snapshot(`configurations/${name}`, () => ({ name, version: `${seenVersion}` }))
 
   /** Reads may overlap: the newest counts. */
   async function adopt(record: ConfigurationRecord | undefined): Promise<void> {
@@ -208,7 +219,7 @@ function createConfiguration<Value>(
       )
       const pauseMs =
         failures === 0
-          ? withJitterMs(pollMs, 0.2, runtime.random, stream)
+          ? withJitterMs(pollMs ?? defaultPollMs, 0.2, runtime.random, stream)
           : backoffMs(backoff, runtime.random, stream, failures)
       await changes.wait({ timeoutMs: pauseMs, signal, background: true })
     }

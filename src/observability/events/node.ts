@@ -127,6 +127,14 @@ export const node: Section = {
   ratesFound: recovery(
     'the rate limit store has recovered; limits are counted across all processes again',
   ),
+  ruleApplied: info('{target}: a dynamic rule sets {values}'),
+  ruleRemoved: info("{target}: its dynamic rule has ended, and the code's values apply"),
+  ruleNotApplied: warn(
+    '{target}: this process cannot apply the dynamic rule for {name}[: {error}]; its other rules apply',
+  ),
+  drainIgnored: warn(
+    '{service}: dynamic rules drain every instance, so they are ignored until another one can take the calls',
+  ),
   configurationNotReady: warn('{message}'),
   configurationUnread: warn(
     '{name}: the configuration could not be read[: {error}]; keeping the last known value and retrying',

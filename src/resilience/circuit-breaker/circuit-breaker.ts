@@ -9,6 +9,7 @@ import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
+import type { CircuitState } from '../overrides/targets.ts'
 import { type CallWindow, CountWindow, TimeWindow } from './call-window.ts'
 
 const names = optionNames<CircuitBreakerOptions>(
@@ -91,8 +92,19 @@ export function circuitBreaker(options: CircuitBreakerOptions): Rule {
   return deferUnknownOptions('circuitBreaker()', options, names, rule)
 }
 
-function createExecutor(context: RuleContext, options: CircuitBreakerOptions): Executor {
-  return withAdmission(new Breaker(context, options))
+/** What dynamic rules need of a circuit breaker. */
+export interface Circuit {
+  readonly state: CircuitState
+  /** While it is held, it is closed and counts no call. */
+  holdClosed(isHeld: boolean): void
+}
+
+function createExecutor(
+  context: RuleContext,
+  options: CircuitBreakerOptions,
+): Executor & { readonly circuit: Circuit } {
+  const circuit = new Breaker(context, options)
+  return Object.assign(withAdmission(circuit), { circuit })
 }
 
 type State =
@@ -118,39 +130,72 @@ interface Recovery {
 /** Holds the state that admitted the call, so that a late result cannot affect a newer state. */
 interface Permit {
   readonly state: State
-  readonly startedMs: number
+  /** `undefined` if the options needed no clock. */
+  readonly startedMs: number | undefined
 }
 
 const backoffMax = 8
 
-class Breaker implements Admission<Permit> {
+class Breaker implements Admission<Permit>, Circuit {
   readonly #context: RuleContext
-  readonly #options: CircuitBreakerOptions
-  readonly #callsMin: number
-  readonly #slowMs: number
-  readonly #readsClock: boolean
+  #options: CircuitBreakerOptions
+  #callsMin = 0
+  #slowMs = Number.POSITIVE_INFINITY
+  #readsClock = false
+  #isHeldClosed = false
   #state: State
   /** The factor on `openMs`. It doubles with each failed round of probes. */
   #backoff = 1
   #recovery: Recovery = { succeeded: 0 }
 
   constructor(context: RuleContext, options: CircuitBreakerOptions) {
-    const { callsMin = 10, count = 100, slowMs = Number.POSITIVE_INFINITY, everyMs } = options
     this.#context = context
     this.#options = options
+    this.#readOptions()
+    this.#state = this.#closedState()
+  }
+
+  get state(): CircuitState {
+    const state = this.#state
+    // Only the next call would change it.
+    return state.kind === 'open' && this.#nowMs() >= state.untilMs ? 'half-open' : state.kind
+  }
+
+  holdClosed(isHeld: boolean): void {
+    if (isHeld === this.#isHeldClosed) return
+    this.#isHeldClosed = isHeld
+    if (this.#state.kind === 'closed') this.#state = this.#closedState()
+    else this.#close()
+  }
+
+  adjust(options: CircuitBreakerOptions): void {
+    const [before, state] = [this.#options, this.#state]
+    this.#options = options
+    this.#readOptions()
+    if (state.kind === 'closed') {
+      const isResized = options.count !== before.count || options.everyMs !== before.everyMs
+      if (isResized) this.#state = this.#closedState()
+    } else if (state.kind === 'open') {
+      const untilMs = state.untilMs + (options.openMs - before.openMs) * this.#backoff
+      this.#state = { kind: 'open', untilMs }
+    } else if (this.#recovery.succeeded >= (options.probes ?? 3)) this.#close()
+  }
+
+  #readOptions(): void {
+    const { callsMin = 10, count = 100, slowMs = Number.POSITIVE_INFINITY, everyMs } = this.#options
     // A minimum above the window's size could never be reached.
     this.#callsMin = everyMs === undefined ? Math.min(callsMin, count) : callsMin
     this.#slowMs = slowMs
     this.#readsClock = everyMs !== undefined || slowMs < Number.POSITIVE_INFINITY
-    this.#state = this.#closedState()
   }
 
   acquire(): Permit {
     if (this.#state.kind !== 'closed') this.#admitProbe(this.#state)
-    return { state: this.#state, startedMs: this.#readsClock ? this.#nowMs() : 0 }
+    return { state: this.#state, startedMs: this.#readsClock ? this.#nowMs() : undefined }
   }
 
   release({ state, startedMs }: Permit, outcome: CallOutcome): void {
+    if (this.#isHeldClosed) return
     if (state.kind === 'open') return
     if (state.kind === 'closed' ? state !== this.#state : state.recovery !== this.#recovery) return
     if (outcome === 'ignored') {
@@ -158,7 +203,7 @@ class Breaker implements Admission<Permit> {
       return
     }
     const nowMs = this.#readsClock ? this.#nowMs() : 0
-    const isSlow = nowMs - startedMs > this.#slowMs
+    const isSlow = nowMs - (startedMs ?? nowMs) > this.#slowMs
     if (state.kind === 'half-open') this.#recordProbe(state, outcome === 'failed' || isSlow)
     else this.#recordCall(state.window, outcome === 'failed', isSlow, nowMs)
   }
@@ -214,7 +259,10 @@ class Breaker implements Admission<Permit> {
     }
     state.succeeded += 1
     state.recovery.succeeded += 1
-    if (state.recovery.succeeded < (this.#options.probes ?? 3)) return
+    if (state.recovery.succeeded >= (this.#options.probes ?? 3)) this.#close()
+  }
+
+  #close(): void {
     this.#recovery = { succeeded: 0 }
     this.#backoff = 1
     this.#state = this.#closedState()

@@ -73,8 +73,8 @@ interface Permit {
 
 class AdaptiveLimit implements Admission<Permit> {
   readonly #context: RuleContext
-  readonly #min: number
-  readonly #max: number
+  #min: number
+  #max: number
   readonly #slots: Slots
   /** It can be fractional. */
   #limit: number
@@ -94,7 +94,7 @@ class AdaptiveLimit implements Admission<Permit> {
     this.#min = concurrencyMin
     this.#max = concurrencyMax
     this.#limit = Math.min(concurrencyMax, Math.max(concurrencyMin, initialLimit))
-    this.#slots = new Slots(context.runtime.timers, Math.floor(this.#limit), waitMs)
+    this.#slots = new Slots(context.runtime, Math.floor(this.#limit), waitMs)
     this.#sinceMs = this.#nowMs()
     this.#measureAtMs = this.#sinceMs + measureFirstMs
   }
@@ -115,6 +115,14 @@ class AdaptiveLimit implements Admission<Permit> {
       if (this.#samples >= samplesMin) this.#endSampleWindow(nowMs)
     }
     this.#slots.release()
+  }
+
+  adjust({ concurrencyMax = 200, concurrencyMin = 1, waitMs = 0 }: AdaptiveLimitOptions): void {
+    this.#min = concurrencyMin
+    this.#max = concurrencyMax
+    this.#limit = Math.min(concurrencyMax, Math.max(concurrencyMin, this.#limit))
+    this.#apply()
+    this.#slots.setWaitMs(waitMs)
   }
 
   #createPermit(): Permit {

@@ -42,9 +42,14 @@ function createExecutor(
   { runtime }: RuleContext,
   { concurrency, waitMs = 0 }: BulkheadOptions,
 ): Executor {
-  const slots = new Slots(runtime.timers, concurrency, waitMs)
+  const slots = new Slots(runtime, concurrency, waitMs)
   return withAdmission<undefined>({
     acquire: (attempt) => slots.acquire(attempt),
     release: () => slots.release(),
+    adjust(next: BulkheadOptions) {
+      slots.limit = next.concurrency
+      slots.admit()
+      slots.setWaitMs(next.waitMs ?? 0)
+    },
   })
 }

@@ -40,7 +40,7 @@ const freshMs = 1_000
 
 class LoadShedding implements Admission<number> {
   readonly #context: RuleContext
-  readonly #delayMsMax: number
+  #delayMsMax: number
   #delayMs = 0
   #measuredMs = Number.NEGATIVE_INFINITY
   #isSampling = false
@@ -74,6 +74,10 @@ class LoadShedding implements Admission<number> {
   release(startedMs: number, outcome: CallOutcome): void {
     if (outcome !== 'succeeded') return
     this.#averageMs += (this.#nowMs() - startedMs - this.#averageMs) * 0.1
+  }
+
+  adjust({ delayMsMax }: LoadSheddingOptions): void {
+    this.#delayMsMax = delayMsMax
   }
 
   /** Measures how late a timer fires. No timer runs while there are no calls. */

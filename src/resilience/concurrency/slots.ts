@@ -2,15 +2,18 @@
  * An in-process semaphore with a FIFO wait queue, for bulkheads and adaptive limits.
  */
 import { CancelledError, DeadlineExceededError, LimitExceededError } from '../../errors.ts'
-import type { Timer, Timers } from '../../runtime/clock.ts'
+import type { Timer } from '../../runtime/clock.ts'
 import { isAborted } from '../attempt-scope.ts'
-import type { Attempt } from '../executor.ts'
+import type { Attempt, RuleContext } from '../executor.ts'
 
 const waitersMax = 10_000
 
 interface Waiter {
   /** Called after a slot has been taken for this waiter. */
   admit(): void
+  /** Sets the timer that ends the wait, again if `waitMs` has changed. */
+  scheduleEnd(waitedMs: number): void
+  readonly sinceMs: number
 }
 
 export class Slots {
@@ -18,12 +21,12 @@ export class Slots {
   taken = 0
   /** Lowering it does not affect calls in flight. */
   limit: number
-  readonly #timers: Timers
-  readonly #waitMs: number
+  readonly #runtime: RuleContext['runtime']
+  #waitMs: number
   readonly #waiters = new Set<Waiter>()
 
-  constructor(timers: Timers, limit: number, waitMs: number) {
-    this.#timers = timers
+  constructor(runtime: RuleContext['runtime'], limit: number, waitMs: number) {
+    this.#runtime = runtime
     this.limit = limit
     this.#waitMs = waitMs
   }
@@ -59,9 +62,17 @@ export class Slots {
     }
   }
 
+  /** It applies to the calls that are waiting, too. */
+  setWaitMs(waitMs: number): void {
+    if (waitMs === this.#waitMs) return
+    this.#waitMs = waitMs
+    const nowMs = this.#runtime.clock.monotonicMs()
+    for (const waiter of this.#waiters) waiter.scheduleEnd(nowMs - waiter.sinceMs)
+  }
+
   #wait({ signal, remainingMs }: Attempt): Promise<undefined> {
     const leftMs = remainingMs() ?? Number.POSITIVE_INFINITY
-    const waitMs = Math.min(this.#waitMs, leftMs)
+    const { clock, timers } = this.#runtime
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined
       const cleanUp = (): void => {
@@ -78,11 +89,17 @@ export class Slots {
           cleanUp()
           resolve(undefined)
         },
+        scheduleEnd: (waitedMs) => {
+          const waitMs = Math.min(this.#waitMs, leftMs)
+          timer?.cancel()
+          timer = timers.schedule(Math.max(0, waitMs - waitedMs), () => {
+            cleanUp()
+            reject(leftMs > waitMs ? limitError(this.limit, waitMs) : deadlineError())
+          })
+        },
+        sinceMs: clock.monotonicMs(),
       }
-      timer = this.#timers.schedule(waitMs, () => {
-        cleanUp()
-        reject(leftMs > this.#waitMs ? limitError(this.limit, waitMs) : deadlineError())
-      })
+      waiter.scheduleEnd(0)
       signal.addEventListener('abort', onAbort, { once: true })
       this.#waiters.add(waiter)
     })

@@ -23,9 +23,10 @@ import { checkCallOptions } from '../../ports/options/signal-option.ts'
 import { type RateAsk, type RateLeft, rateDurationMaxMs } from '../../ports/rate-store.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import { componentOf, offerTargets } from '../overrides/targets.ts'
 import { type GuardedRates, getRates } from './guarded-rates.ts'
 import { Fallback, type Outage } from './outage.ts'
-import { capacityOf, type Rate, requireRate } from './rate.ts'
+import { capacityOf, overriddenRate, type Rate, requireRate } from './rate.ts'
 import { createWaitQueues } from './wait-queues.ts'
 
 const names = optionNames<LimiterOptions>({ rate: true, outage: true })
@@ -99,6 +100,7 @@ export interface WaitOptions extends TakeOptions, Waiting {
 
 export interface Limiter {
   readonly name: string
+  /** The rate in effect, which a dynamic rule may have changed. */
   readonly rate: Rate
   /**
    * Consumes from the limit if it allows the cost, without waiting.
@@ -170,7 +172,7 @@ const internalsByLimiter = processWide(
 function limiterPart(
   node: HoldfastNode,
   name: string,
-  { rate, outage }: LimiterOptions,
+  { rate: codeRate, outage }: LimiterOptions,
 ): Limiter & Part {
   const { clock } = node.runtime
   const rates = getRates(node)
@@ -178,17 +180,32 @@ function limiterPart(
   const waitQueues = createWaitQueues(node.runtime, rates.signal)
   const fallback = new Fallback(outage)
   const counts = { allowed: 0, refused: 0 }
+  let rate = codeRate
   const withdraw = node.observer.snapshot(`limits/${name}`, () => ({
     name,
     ...rate.rule,
     ...counts,
   }))
 
+  const target = `limiter/${name}`
+  const definition = { target, components: [componentOf(codeRate.rate, codeRate.rule)] }
+  const withdrawTarget = offerTargets(node, target, {
+    definitions: () => [definition],
+    apply(overridesOf) {
+      const before = rate
+      rate = overriddenRate(codeRate, overridesOf(definition)?.options[0])
+      if (rate !== before) waitQueues.wakeAll()
+    },
+  })
+
   function toRequest(key: string, cost: number, callRate = rate): RateAsk {
     if (callRate !== rate) requireRate(`rate of a call of "${name}"`, callRate)
     requireText(`key of "${name}"`, key, 200)
-    requireInteger(`cost of "${name}"`, cost, 0, capacityOf(callRate))
-    return { key: keyPrefix + key, cost, ...callRate.rule }
+    const capacity = capacityOf(callRate)
+    // A dynamic rule must not make a correct call invalid, so a cost above a lowered capacity takes all of it.
+    const costMax = callRate === rate ? Math.max(capacity, capacityOf(codeRate)) : capacity
+    requireInteger(`cost of "${name}"`, cost, 0, costMax)
+    return { key: keyPrefix + key, cost: Math.min(cost, capacity), ...callRate.rule }
   }
 
   const subjects = {
@@ -199,7 +216,9 @@ function limiterPart(
   }
   const part: Limiter & Part = {
     name,
-    rate,
+    get rate() {
+      return rate
+    },
     signal: rates.signal,
     async take(key, options) {
       checkOptionNames(node, subjects.take, options, takeNames)
@@ -250,7 +269,10 @@ function limiterPart(
       waitQueues.wake(key)
     },
     // The shared rate store is a separate part, which the node stops.
-    stop: async () => withdraw(),
+    async stop() {
+      withdraw()
+      withdrawTarget()
+    },
     async [Symbol.asyncDispose]() {},
   }
   internalsByLimiter.set(part, {

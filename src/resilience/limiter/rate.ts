@@ -96,6 +96,14 @@ export function requireRate(subject: string, rate: Rate): void {
   )
 }
 
+/** The rate with the numbers of a dynamic rule. A `burst` that equals `count`, as it does by default, follows it. */
+export function overriddenRate(rate: Rate, numbers: Partial<RateRule> | undefined): Rate {
+  if (numbers === undefined) return rate
+  const rule = { ...rate.rule, ...numbers }
+  const follows = rate.rate === 'tokenBucket' && rate.rule.burst === rate.rule.count
+  return { ...rate, rule: follows ? { ...rule, burst: numbers.burst ?? rule.count } : rule }
+}
+
 /** The most that can be taken at once. */
 export function capacityOf({ rule }: Rate): number {
   return rule.burst ?? rule.count

@@ -21,6 +21,7 @@ export interface WaitQueues {
   ): Promise<void>
   /** Makes the first waiter of the key try again now. */
   wake(key: string): void
+  wakeAll(): void
 }
 
 /** The limit for one limiter, across all keys. */
@@ -57,8 +58,13 @@ export function createWaitQueues(
     else next.notify()
   }
 
+  const wake = (key: string): void => queues.get(key)?.values().next().value?.notify()
+
   return {
-    wake: (key) => queues.get(key)?.values().next().value?.notify(),
+    wake,
+    wakeAll() {
+      for (const key of queues.keys()) wake(key)
+    },
     async run(key, { waitMs = Number.POSITIVE_INFINITY, signal: callerSignal }, attempt) {
       const signal = callerSignal === undefined ? stopped : anySignal([callerSignal, stopped])
       const endMs = clock.monotonicMs() + waitMs

@@ -31,10 +31,15 @@ export function requireEndpoint({
   metadata,
 }: Pick<Endpoint, 'address' | 'weight' | 'metadata'>): void {
   requireText('address', address, 255)
-  requireInteger('weight', weight, 0, 1_000)
+  requireWeight(weight)
   const pairs = Object.entries(metadata)
   requireInteger('number of metadata pairs', pairs.length, 0, metadataPairsMax)
   requireLength('metadata', pairs.flat().join(''), metadataLengthMax)
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireWeight(weight: number): void {
+  requireInteger('weight', weight, 0, 1_000)
 }
 
 export function servicePrefix(service: string): string {

@@ -6,6 +6,7 @@ import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpUpstream } from '../../runtime/http/exchange.ts'
 import { powerOfTwo } from '../balancing/balancer.ts'
+import { withWeightOverrides } from '../balancing/weight-overrides.ts'
 import { type Discovery, discovery, findDiscovery } from '../discovery/discovery.ts'
 import type { GatewayOptions } from './gateway-options.ts'
 import { healthChecks } from './health-checks.ts'
@@ -40,10 +41,14 @@ export function discoveredPools(
       { runtime, observer, port, service, checks, slowStartMs },
       discovered.recheck,
     )
-    pool.update(discovered.current())
+    const listed = { endpoints: () => discovered.current(), subscribe: () => () => {} }
+    const weighted = withWeightOverrides(node, service, listed, signal)
+    const update = (): void => pool.update(weighted.endpoints())
+    weighted.subscribe(update)
+    update()
     runtime.tasks.spawn(`endpoints of ${service}`, async () => {
       try {
-        for await (const endpoints of discovered.watch({ signal })) pool.update(endpoints)
+        for await (const _ of discovered.watch({ signal })) update()
       } finally {
         pool.close()
       }

@@ -15,6 +15,7 @@ import { reportMisuse } from '../../ports/options/misuse.ts'
 import { isReachable } from '../../primitives/registration/advertised-address.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Balancer } from '../balancing/balancer.ts'
+import { withWeightOverrides } from '../balancing/weight-overrides.ts'
 import { discovery, type Endpoints } from '../discovery/discovery.ts'
 import { type Subset, subset } from '../discovery/subset.ts'
 import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
@@ -118,7 +119,19 @@ export interface LazyEndpoints extends EndpointSource {
   follow(): Promise<void>
 }
 
+/** The list has the weights of dynamic rules. */
 export function lazyEndpoints(
+  node: HoldfastNode,
+  name: string,
+  configured: BalancingOptions['endpoints'],
+  stopped: AbortSignal,
+): LazyEndpoints {
+  const source = listedEndpoints(node, name, configured, stopped)
+  const { service = name } = (configured ?? {}) as { readonly service?: string }
+  return { ...source, ...withWeightOverrides(node, service, source, stopped) }
+}
+
+function listedEndpoints(
   node: HoldfastNode,
   name: string,
   configured: BalancingOptions['endpoints'],

@@ -17,17 +17,11 @@ export async function openContext(
   { runtime, observer, port }: HoldfastNode,
   service: string,
   options: UpstreamOptions,
+  limits: Pick<CallContext, 'attemptsMax'>,
   source: Subset,
   stopped: AbortSignal,
 ): Promise<CallContext> {
-  const {
-    balancer = powerOfTwo(),
-    attemptsMax = 3,
-    health,
-    host,
-    slowStartMs,
-    panicShare,
-  } = options
+  const { balancer = powerOfTwo(), health, host, slowStartMs, panicShare } = options
   const probes =
     health &&
     (await runtime.network.httpUpstream?.({
@@ -67,7 +61,9 @@ export async function openContext(
     service,
     pool,
     origin: source.origin,
-    attemptsMax,
+    get attemptsMax() {
+      return limits.attemptsMax
+    },
     stopped,
     preference: preference(observer, service, options.prefer),
     // The burst is for a crashed endpoint, which fails all its calls at once.

@@ -23,6 +23,7 @@ import { lazyEndpoints, subsetSize, withSubset } from '../service/client-endpoin
 import type { CallContext, CallScope } from './balanced-call.ts'
 import { balancedFetch, repeatsOf } from './balanced-fetch.ts'
 import { balancedRun, isAnswer } from './balanced-run.ts'
+import { overridableLimits } from './call-limits.ts'
 import { withPolicy } from './call-policy.ts'
 import { fetchRequest, withBufferedBody } from './fetch-request.ts'
 import { openContext } from './upstream-context.ts'
@@ -113,7 +114,10 @@ function upstreamPart(
   const endpoints = options.endpoints ?? findDiscovery(node, service)
   const source = lazyEndpoints(node, service, endpoints, lifecycle.signal)
   const subset = withSubset(node, source, subsetSize(node, 'upstream', service, options))
-  const shared = openOnce(() => openContext(node, service, options, subset, lifecycle.signal))
+  const limits = overridableLimits(node, service, options, lifecycle.signal)
+  const shared = openOnce(() =>
+    openContext(node, service, options, limits, subset, lifecycle.signal),
+  )
   const http = openOnce(async () => {
     if (network.httpClient !== undefined)
       return network.httpClient({ tls, idleMs, expectContinue, continueMs })
@@ -128,7 +132,7 @@ function upstreamPart(
     span,
     attributes,
     signal,
-    timeoutMs = options.timeoutMs,
+    timeoutMs = limits.timeoutMs,
     send,
     isError,
   }: Call<Result>): Promise<Result> {

@@ -13,7 +13,7 @@ import { openForm } from './form.tsx'
 /** Rendered outside the page, so that a form stays open when its button unmounts. */
 export const OpenForm = (): JSX.Element | null => openForm.value ?? null
 
-function FormButton(props: {
+export function FormButton(props: {
   readonly label: string
   readonly form: JSX.Element
   readonly isSmall?: boolean

@@ -2,6 +2,7 @@
  * Which pages the menu lists: those that the application uses. The others keep their addresses and keys.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { RuleTarget } from '../../../dynamic-rules/types.ts'
 import type { LockList } from '../../work/locks/types.ts'
 import type { WorkKind } from '../../work/types.ts'
 import { type ConsoleView, session, view } from '../data/view.ts'
@@ -53,8 +54,11 @@ export function useMenu(): typeof navItems {
   const [now, kindList, results] = [view.value, knownKinds.value, namesByKind.value]
   const seeksLocks = session.value?.readsStore === true && !listed.has('locks')
   const locks = useWork<LockList>(seeksLocks ? 'locks' : undefined, { limit: 0 }, 15_000)
+  const seeksRules = session.value?.readsStore === true && !listed.has('rules')
+  const rules = useWork<readonly RuleTarget[]>(seeksRules ? 'rules' : undefined, {}, 15_000)
   const isRead =
     (locks.output ?? locks.error) !== undefined &&
+    (rules.output ?? rules.error) !== undefined &&
     kindList.length > 0 &&
     kindList.every((kind) => results[kind] !== undefined)
   const isLoaded = now !== undefined && (isRead || session.value?.readsStore === false)
@@ -67,6 +71,7 @@ export function useMenu(): typeof navItems {
     if (page === 'overview' || page === route.value.page) return true
     if (page === 'actions') return session.value?.readsStore === true
     if (page === 'processes' || page === 'settings') return (now?.processes.length ?? 0) > 0
+    if (page === 'rules') return (rules.output?.length ?? 0) > 0
     if (page === 'locks' && locks.output && mayHaveLocks(locks.output)) return true
     const { kinds = [], published = [] } = usageRules[page] ?? {}
     return (

@@ -29,6 +29,7 @@ export interface NavItem {
     | 'processes'
     | 'releases'
     | 'routes'
+    | 'rules'
     | 'services'
     | 'settings'
     | 'shards'
@@ -37,7 +38,7 @@ export interface NavItem {
   /** Pressed after `g`. */
   readonly key: string
   /** Set if the page shows only this kind of stored data. */
-  readonly stored?: WorkKind | 'actions'
+  readonly stored?: WorkKind | 'actions' | 'rules'
 }
 
 export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
@@ -56,6 +57,7 @@ export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
   { page: 'caches', name: 'Caches', key: 'k' },
   { page: 'services', name: 'Services', key: 's' },
   { page: 'routes', name: 'Routes', key: 'e' },
+  { page: 'rules', name: 'Rules', key: 'y', stored: 'rules' },
   { page: 'shards', name: 'Shards', key: 'd' },
   { page: 'compute', name: 'Compute', key: 'm' },
   { page: 'traces', name: 'Traces', key: 't' },

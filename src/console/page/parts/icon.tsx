@@ -35,6 +35,7 @@ const paths = {
   'half-messages': 'M2 3.5h12v9H2zM2 3.5l6 5 6-5',
   outboxes: 'M2 9.5v4h12v-4M8 10.5v-8M5 5.5l3-3 3 3',
   routes: 'M2 8h4l3-4h5M6 8l3 4h5M12 2l2 2-2 2M12 10l2 2-2 2',
+  rules: 'M2.5 12.5a6 6 0 1 1 11 0zM8 10l2.5-3.5',
   actions: 'M2 4l1.2 1.2L5.5 3M2 11l1.2 1.2L5.5 10M8 4.5h6M8 11.5h6',
   copy: 'M5.5 5.5h8v8h-8zM10.5 5.5v-3h-8v8h3',
   stop: 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2M4 4l8 8',

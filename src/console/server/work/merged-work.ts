@@ -12,6 +12,7 @@ import { readEach } from '../../work/stores.ts'
 import type { WorkActResult, WorkEntry, WorkKind } from '../../work/types.ts'
 import { readMergedHistory } from './merged-history.ts'
 import { createMergedLocks } from './merged-locks.ts'
+import { createMergedRules } from './merged-rules.ts'
 import { createStoreDirectory, type Provider, queryAll } from './store-directory.ts'
 
 /** @param providers returns the ready services in a fixed order, and at least one. */
@@ -35,6 +36,7 @@ export function createMergedWork(providers: () => readonly Provider[]): StoredWo
     names,
     log: createMergedLog(providers),
     locks: createMergedLocks(providers),
+    rules: createMergedRules(providers),
     history: (kind, query) => readMergedHistory({ distinct, locate }, kind, query),
     async workers(name) {
       const stores = [...new Set([...distinct('job'), ...distinct('workflow')])]

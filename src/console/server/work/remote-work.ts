@@ -13,7 +13,14 @@ import type { Provider } from './store-directory.ts'
 
 const timeoutMs = 30_000
 const offersTtlMs = 5_000
-const writeMethods: readonly WorkCall['method'][] = ['act', 'submit', 'record', 'evict']
+const writeMethods: readonly WorkCall['method'][] = [
+  'act',
+  'submit',
+  'record',
+  'evict',
+  'setRule',
+  'unsetRule',
+]
 
 /** @returns a getter that resolves with `undefined` until a process offers the command. */
 export function createRemoteWork(
@@ -63,15 +70,15 @@ export function createRemoteWork(
   }
 }
 
-/** A process of 0.4 rejects the kind `half-message`, and one of 0.5 `branch`. That must not look like a failure of its store. */
+/** A process of 0.4 rejects the kind `half-message`, and one of 0.5 `branch` and the rules. That must not look like a failure of its store. */
 function orEmpty<Output>(
-  kind: WorkKind,
+  kind: WorkKind | 'rules',
   reading: Promise<Output>,
   empty: NoInfer<Output>,
 ): Promise<Output> {
   return reading.catch((error: unknown) => {
-    if ((kind === 'half-message' || kind === 'branch') && Object(error).code === 'invalid-argument')
-      return empty
+    const isRecent = kind === 'half-message' || kind === 'branch' || kind === 'rules'
+    if (isRecent && Object(error).code === 'invalid-argument') return empty
     throw error
   })
 }
@@ -114,6 +121,12 @@ function createProxy(
       list: (query) => call('locks', query),
       show: (lease) => call('lock', lease),
       evict: (eviction) => call('evict', eviction),
+    },
+    rules: {
+      list: () => orEmpty('rules', call('rules'), []),
+      history: () => orEmpty('rules', call('ruleHistory'), []),
+      set: (request) => call('setRule', request),
+      unset: (request) => call('unsetRule', request),
     },
     log: {
       list: (page) => call('actions', page),

@@ -9,6 +9,7 @@ import type { LoggedAction } from '../../work/action-log.ts'
 import type { FormRequest } from '../../work/forms/types.ts'
 import type { HistoryQuery } from '../../work/history.ts'
 import type { Eviction } from '../../work/locks/types.ts'
+import type { SetRuleRequest, UnsetRuleRequest } from '../../work/rules/types.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
 import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/types.ts'
 import type { Session } from '../view.ts'
@@ -55,6 +56,14 @@ const routes: Readonly<Record<string, Route>> = {
       withInternal: query.has('internal'),
       limit: parseNumber(query, 'limit') ?? pageSize,
     }),
+  'GET work/rules': (work) => work.rules.list(),
+  'GET work/rule-history': (work) => work.rules.history(),
+  'POST work/set-rule': operatorRoute<SetRuleRequest>((work, body, user) =>
+    work.rules.set(body, user),
+  ),
+  'POST work/unset-rule': operatorRoute<UnsetRuleRequest>((work, body, user) =>
+    work.rules.unset(body, user),
+  ),
   'POST work/evict': operatorRoute<Eviction>((work, body, user) => work.locks.evict(body, user)),
   'POST work/act': operatorRoute<ActRequest>((work, body, user) => work.act(body, user)),
   'POST work/form': operatorRoute<FormRequest>((work, body) => work.form(body)),

@@ -7,14 +7,15 @@ import { createRemoteWork } from '../../../../src/console/server/work/remote-wor
 import { createJobSource } from '../../../../src/console/work/jobs/source.ts'
 import { createStoredWork } from '../../../../src/console/work/stored-work.ts'
 import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
-import { holdfast } from '../../../../src/index.ts'
+import { dynamicRules, holdfast } from '../../../../src/index.ts'
 import { job } from '../../../../src/jobs/job/job.ts'
+import { policy, timeout } from '../../../../src/resilience/index.ts'
 
 /** `web` and `mail` share a store, and `order` has its own. Both stores have jobs named `send`. */
 async function system() {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-merged-'))
   const nodes = ['shared.db', 'own.db'].map((file) =>
-    holdfast({ namespace: 'shop', otherwise: sqlite(join(folder, file)) }),
+    holdfast({ namespace: 'shop', process: file, otherwise: sqlite(join(folder, file)) }),
   )
   onTestFinished(async () => {
     await Promise.all(nodes.map((node) => node.stop()))
@@ -36,7 +37,15 @@ async function system() {
   const acted = []
   const work = await createRemoteWork(source, async (instance, { input: { method, args } }) => {
     if (method === 'act') acted.push(instance)
-    const lent = { ...works[instance], actions: works[instance].log.list }
+    const { log, rules } = works[instance]
+    const lent = {
+      ...works[instance],
+      actions: log.list,
+      rules: rules.list,
+      ruleHistory: rules.history,
+      setRule: rules.set,
+      unsetRule: rules.unset,
+    }
     return { json: JSON.stringify((await lent[method](...args)) ?? null) }
   })()
   return { work, acted, nodes }
@@ -130,4 +139,20 @@ it('sends a form to one store only, and to the one that has its job', async () =
   expect(entries.filter(({ id }) => id === 'new')).toHaveLength(1)
   const change = { ...send, form: 'reschedule', id: 'o1', fields: { priority: 9 } }
   expect(await work.submit(change)).toEqual({ id: 'o1', isApplied: true })
+})
+
+it('changes a rule once in each store that has its target', async () => {
+  const { work, nodes } = await system()
+  for (const node of nodes) {
+    dynamicRules(node)
+    policy(node, 'bank', [timeout({ timeoutMs: 2_000 })])
+    await node.start()
+  }
+  const target = 'policy/bank'
+  await work.rules.set({ target, values: { circuit: 'open' } })
+  for (const node of nodes) expect(await dynamicRules(node).history()).toHaveLength(1)
+  expect(await work.rules.list()).toMatchObject([{ target, processes: [{}, {}] }])
+  await expect(work.rules.unset({ target: 'policy/bnak' })).rejects.toThrow('did you mean')
+  expect(await work.rules.unset({ target })).toBe(true)
+  for (const node of nodes) expect(await dynamicRules(node).history()).toHaveLength(2)
 })

@@ -1,4 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
+import { dynamicRules } from '../../../../src/index.ts'
 import {
   type Allowance,
   bulkhead,
@@ -22,7 +23,35 @@ const policies = {
   keys: 'repeatable',
 } as const
 
+/** Defines the limiter of this key, which makes it a target. */
+function targetOf(node, key: string): string {
+  const name = key.slice(-60)
+  limiter(node, name, { rate: tokenBucket({ count: 1, everyMs: hourMs }), outage: 'allow' })
+  return `limiter/${name}`
+}
+
 export const probes = [
+  probe({
+    name: 'dynamic rules',
+    covers: ['dynamicRules'],
+    engines: ['redis', 'postgres', 'mysql'],
+    hasBackgroundWork: true,
+    define: ({ node }) => ({ node, rules: dynamicRules(node), shared: targetOf(node, 'login') }),
+    run: ({ rules, shared }, { id }, { version }) =>
+      rules.set(shared, { count: version }, { by: id }),
+    reads: { list: ({ rules }) => rules.list(), history: ({ rules }) => rules.history() },
+    register: {
+      // A count must be above 0.
+      write: ({ node, rules }, key, value) => rules.set(targetOf(node, key), { count: value + 1 }),
+      remove: ({ node, rules }, key) => rules.unset(targetOf(node, key)),
+      async read({ node, rules }, key) {
+        const name = targetOf(node, key)
+        const found = (await rules.list()).find(({ target }) => target === name)
+        const count = found?.settings[0]?.override?.value
+        return count === undefined ? undefined : Number(count) - 1
+      },
+    },
+  }),
   probe({
     ...policies,
     define: ({ node, version }) =>
