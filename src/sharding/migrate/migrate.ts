@@ -212,13 +212,14 @@ async function discard({ unfinished, members }: JournalState): Promise<void> {
   await forgetPending(shards, unfinished)
 }
 
+/** @returns `false` if the id had been applied everywhere, which each deploy finds for all its old migrations. */
 async function applyParts(
   set: ShardSet,
   shards: readonly ConnectedShard[],
   parts: readonly Part[],
   key: string,
   { id, settings = noSettings, mayBeginHistory }: Options,
-): Promise<void> {
+): Promise<boolean> {
   const trees = parts.flatMap(({ statements }) =>
     statements.flatMap(({ parsed }) => parsed?.tree ?? []),
   )
@@ -226,7 +227,11 @@ async function applyParts(
     ...settings.keys(),
     ...trees.flatMap((tree) => (tree.kind === 'setting' ? tree.names : [])),
   ]
-  const applied = await exclusively(set, shards, true, (state) => countApplied(state, key))
+  const { applied, isSettled } = await exclusively(set, shards, true, async (state) => ({
+    applied: await countApplied(state, key),
+    isSettled: !state.missing && !state.unfinished,
+  }))
+  if (id !== undefined && isSettled && applied > 0 && applied >= parts.length) return false
   // A text without an id can run again. Its count keeps growing, so that concurrent callers agree on what is done.
   const first = id !== undefined ? 0 : applied - (applied % parts.length)
   const refusal = findRefusal(id === undefined ? parts : parts.slice(applied))
@@ -250,6 +255,7 @@ async function applyParts(
     if (at < parts.length - 1 && tokens.some(({ value }) => set.broadcast.includes(value)))
       await refreshGuard(set)
   }
+  return true
 }
 
 /** Guards the tables that a migration has created. Before the first start, that start does. */
@@ -292,11 +298,12 @@ export async function migrate(set: ShardSet, text: string, options: Options = {}
     )
   const { high, low } = textHash()(id === undefined ? `text ${text}` : `id ${id}`)
   await abortable(set, signal, () => settleHistory(set, signal))
-  await withMigrationConnections(set, options, async (shards) => {
+  const hasRun = await withMigrationConnections(set, options, async (shards) => {
     await requireDefaultQuoting(shards)
     if (discardUnfinished) await exclusively(set, shards, true, discard)
-    await applyParts(set, shards, parts, `${high}.${low}`, options)
+    return applyParts(set, shards, parts, `${high}.${low}`, options)
   })
+  if (!hasRun && !discardUnfinished) return
   await refreshGuard(set)
   await reportNewFindings(set)
 }

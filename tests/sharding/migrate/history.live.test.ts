@@ -107,6 +107,25 @@ function historyCases(engine, openEmpty) {
     expect(await rowsOf(real.b, 'SELECT friend FROM users')).toEqual([{ friend: 5 }])
   })
 
+  it('skips an applied id at a cost that does not grow with its statements', async () => {
+    const { open } = await openEmpty()
+    let sent = 0
+    const counted = intercepted((_name, _text, send) => {
+      sent += 1
+      return send()
+    })
+    const { shop } = open(undefined, counted, onlyUsers)
+    const costs: number[] = []
+    for (const text of [users, `${eight}; COMMIT; UPDATE users SET friend = 1`]) {
+      await shop.migrate(text, { id: text })
+      const before = sent
+      await shop.migrate(text, { id: text })
+      costs.push(sent - before)
+    }
+    expect(costs[0]).toBeGreaterThan(0)
+    expect(costs[1]).toBe(costs[0])
+  })
+
   it('moves the rows once if the first start loses a commit', async () => {
     const { open } = await openEmpty()
     const { shop } = open(undefined, undefined, onlyUsers)
