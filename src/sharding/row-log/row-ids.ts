@@ -48,7 +48,8 @@ export function* readIdColumns({ dialect }: Shard, tables: Tables): Steps<IdColu
 
 /** An expression for the id. @param row such as `NEW`. */
 export function idSql(dialect: Dialect, fields: readonly Field[], row?: string): string {
-  if (fields.length === 0) return "''"
+  // A UNION of MySQL refuses to mix the connection's character set with that of the other ids.
+  if (fields.length === 0) return dialect.name === 'mysql' ? "CONVERT('' USING ascii)" : "''"
   const quote = (name: string): string => `${row ? `${row}.` : ''}${dialect.quote(name)}`
   if (dialect.name !== 'mysql') return tupleSql({ ...dialect, quote }, fields)
   // The text of a TIMESTAMP depends on the writer's time zone. The zero date has no number, so its id is NULL.
