@@ -28,7 +28,21 @@ interface Load {
   /** On Postgres, the mover is the owner of the tables, for which foreign keys stay enforced. */
   readonly isOwner?: boolean
   readonly writer?: Partial<ShardsOptions<unknown>>
+  /** Gets the statements of the mover. */
+  onQuery?(text: string): void
 }
+
+const watched = (database: Connected, onQuery: (text: string) => void): Connected => ({
+  ...database,
+  async session() {
+    const session = await database.session()
+    function query(text: string, values: unknown) {
+      onQuery(text)
+      return session.tx.query(text, values)
+    }
+    return { ...session, tx: { query } }
+  },
+})
 
 /** @returns how often a writer or the mover asked for a whole key, once the target had all keys. */
 async function moveUnderLoad(fixture: Fixture, load: Load): Promise<number> {
@@ -53,7 +67,7 @@ async function moveUnderLoad(fixture: Fixture, load: Load): Promise<number> {
     await reference.transaction((tx) => inTurn(tx, statements))
   }
   const busy = (database: Connected) =>
-    hooked(database, () => {
+    hooked(load.onQuery ? watched(database, load.onQuery) : database, () => {
       queue = queue.then(write)
       return queue
     })
@@ -125,6 +139,15 @@ export function cascadeCase(fixture: Fixture): void {
   it('OR-2: cascades and changed primary keys arrive', async () => {
     const load = { ...shop(fixture.engine, 800), isOwner: fixture.engine === 'postgres' }
     await moveUnderLoad(fixture, load)
+  }, 240_000)
+}
+
+export function comparisonCase(fixture: Fixture): void {
+  it('OR-5: verifies a large key that is always written without reading its rows again', async () => {
+    const reads: string[] = []
+    const onQuery = (text: string) => void (/ AS id, .* AS tuple /.test(text) && reads.push(text))
+    expect(await moveUnderLoad(fixture, { ...ledger(11_000), onQuery })).toBe(0)
+    expect(reads).toEqual([])
   }, 240_000)
 }
 

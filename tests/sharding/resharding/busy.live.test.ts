@@ -4,7 +4,7 @@ import { byHash } from '../../../src/data/index.ts'
 import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
 import type { Connected } from '../connect.mjs'
 import { type Fixture, fixture } from '../fixture.ts'
-import { busyCases, cascadeCase } from './busy-cases.ts'
+import { busyCases, cascadeCase, comparisonCase } from './busy-cases.ts'
 import { committed, countIn, hasState, moving, numbers } from './moving.ts'
 
 /** Counts the statements and the returned rows in the pause. The pool changes one row just before it. */
@@ -55,6 +55,7 @@ describe('sqlite', () => busyCases(fixture('sqlite')))
 engineSuiteWith(describe, { controlled: true })('postgres', 'postgres', () => {
   const servers = fixture('postgres')
   cascadeCase(servers)
+  comparisonCase(servers)
   it('OR-5: the pause costs the same for a small and a large key', async () => {
     const small = await measurePause(servers, 10)
     expect(small.statements).toBeGreaterThan(0)

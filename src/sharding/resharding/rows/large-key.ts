@@ -23,7 +23,7 @@ import {
 } from './copy.ts'
 import { countOrphans, requireParentRows } from './references.ts'
 import { deleteKeys, readRowIdColumns } from './row-delete.ts'
-import { copyLoggedRows } from './row-events.ts'
+import { copyLoggedRows, selectLoggedRows } from './row-events.ts'
 import { isReferenced, selectRows, TooManyRowsError } from './row-sets.ts'
 import { type Field, type Selection, tupleSql } from './row-sql.ts'
 import {
@@ -60,6 +60,8 @@ interface Chunk {
   readonly selection: Selection
   readonly rows?: ChunkRows
   readonly fingerprint?: string
+  /** The rows that the fingerprint leaves out, because the log names them. */
+  readonly logged?: Selection | undefined
 }
 
 /** A text that is the same on both sides if their rows are. On SQLite the rows themselves cost less than their hashes. */
@@ -67,8 +69,14 @@ function* fingerprint(
   { shard: { dialect, name } }: Side,
   chunk: Selection,
   cursor: readonly Field[],
+  except?: Selection,
 ): Steps<string> {
-  if (dialect.name !== 'sqlite') return Object.values(yield* checksum(dialect, chunk)).join()
+  if (dialect.name !== 'sqlite') {
+    // Subtracting finds the few rows by their index, where a negated condition would be tested on all.
+    const part = except ? [{ ...chunk, where: `${chunk.where} AND (${except.where})` }] : []
+    const [all = noRows, left = noRows] = yield* checksumOfEach(dialect, [chunk, ...part])
+    return `${all.count - left.count},${all.sum - left.sum}`
+  }
   const columns = cursor.map(({ name }) => dialect.quote(name))
   if ((yield* measure(dialect, [chunk], chunkRowsMax)) > 2) return `too much to compare in ${name}`
   const [row] =
@@ -166,20 +174,25 @@ async function passByCursor(pass: Pass, cursor: readonly Field[]): Promise<boole
 
   function* readChunk(selection: Selection): Steps<Chunk> {
     if (isAppending) return { selection, rows: yield* readChunkRows(copy, selection) }
-    return { selection, fingerprint: yield* fingerprint(source, selection, cursor) }
+    // Every chunk of a busy key would differ in these rows.
+    const skipsLogged = mode === 'copy' && source.shard.dialect.name !== 'sqlite'
+    const logged = skipsLogged ? yield* selectLoggedRows(copy, key, table) : undefined
+    return { selection, logged, fingerprint: yield* fingerprint(source, selection, cursor, logged) }
   }
   function* readNext(): Steps<Chunk> {
     walk.rows = Math.min(walk.rows, writeSizeOf(target.shard))
     return yield* readChunk(yield* nextChunk(source.shard.dialect, walk))
   }
   /** @returns `false` if the target has got newer rows, which a chunk that was read ahead could overwrite. */
-  async function transfer({ selection, rows, fingerprint: expected }: Chunk): Promise<boolean> {
-    const atTarget = () => read(target, fingerprint(target, selection, cursor))
+  async function transfer(chunk: Chunk): Promise<boolean> {
+    const { selection, rows, logged, fingerprint: expected } = chunk
+    const atTarget = (except?: Selection) =>
+      read(target, fingerprint(target, selection, cursor, except))
     if (rows && (await append(pass, selection, rows))) {
       hasDiffered ||= rows.sums.size > 0
       return true
     }
-    if (!rows && expected === (await atTarget())) return true
+    if (!rows && expected === (await atTarget(logged))) return true
     isAppending = !rows && (await isEmpty(selection))
     if (isAppending) {
       await transfer(await read(source, readChunk(selection)))

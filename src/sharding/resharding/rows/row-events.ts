@@ -11,7 +11,8 @@ import { idVersion } from '../../row-log/moving-rows.ts'
 import { quoteNames, statements } from '../schema/engine.ts'
 import { type ChangedRow, copyRows } from './changed-rows.ts'
 import type { CopyContext } from './copy.ts'
-import { nameOf, referencedByValue, TooManyRowsError } from './row-sets.ts'
+import { nameOf, referencedByValue, selectRows, TooManyRowsError } from './row-sets.ts'
+import type { Selection } from './row-sql.ts'
 import { saveTotals, type Total } from './row-totals.ts'
 
 interface MoveEvent {
@@ -73,13 +74,34 @@ export async function copyLoggedRows(copy: CopyContext, part?: Part): Promise<bo
   }
 }
 
-function* readPage(copy: CopyContext, lastId: string, part: Part | undefined): Steps<Page> {
+/** Selects the rows of a key and table that the next catch-up will copy, unless there are none or over a page. */
+export function* selectLoggedRows(
+  copy: CopyContext,
+  key: string,
+  table: string,
+): Steps<Selection | undefined> {
+  if (!copy.isLogged || !copy.idColumns.get(table)?.length) return undefined
+  const { events } = yield* readPage(copy, undefined, { key, tables: [table] })
+  if (events.length === pageEventsMax) return undefined
+  try {
+    return selectRows(copy, toChanges(copy, events))[0]
+  } catch (error) {
+    if (error instanceof TooManyRowsError) return undefined
+    throw error
+  }
+}
+
+function* readPage(
+  copy: CopyContext,
+  lastId: string | undefined,
+  part: Part | undefined,
+): Steps<Page> {
   const { sql, scope } = copy.source.shard
   const only = part ? [part.key] : []
   const inPart = part ? `AND shard_key = ? AND table_name IN (${quoteNames(part.tables)})` : ''
   const { rows } = yield sql(
     `SELECT id, shard_key, table_name, verb, old_row, new_row FROM ${ofMoves} ${inPart}
-     AND id <= ${lastId} ORDER BY id LIMIT ${pageEventsMax}`,
+     ${lastId === undefined ? '' : `AND id <= ${lastId}`} ORDER BY id LIMIT ${pageEventsMax}`,
     scope,
     ...only,
   )
