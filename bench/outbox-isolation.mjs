@@ -1,7 +1,7 @@
 // How much a frozen destination of an outbox delays the others, with both relays. A broker stops answering, with a backlog of
 // 100,000 messages ahead. The time runs from the commit until the handler of a topic on Postgres. The aim is a ratio of at most 2.
 //
-//   node bench/outbox-isolation.mjs
+//   node bench/outbox-isolation.mjs [table | decoding]
 import { holdfast } from 'holdfast'
 import { logicalDecoding, postgres } from 'holdfast/drivers/postgres'
 import { redis } from 'holdfast/drivers/redis'
@@ -63,7 +63,8 @@ async function measure(namespace, options) {
   await broker.stop()
 }
 
-await measure('table', {})
-await measure('decoding', { from: logicalDecoding(pool) })
+const [only] = process.argv.slice(2)
+if (only !== 'decoding') await measure('table', {})
+if (only !== 'table') await measure('decoding', { from: logicalDecoding(pool) })
 await pool.end()
 await server.stop()
