@@ -76,7 +76,7 @@ export async function copyChanges(
   const page = await read(source, readPage(copy, lastId))
   if (page === undefined) return true
   const { keys, rows } = page
-  if (rows === undefined) return (await copyLarge(copy, page)) && page.isLast
+  if (rows === undefined) return (await copyLarge(copy, keys)) && page.isLast
   const replace = () => write(target, (isEnforced) => replaceRows(copy, page, isEnforced))
   try {
     await replace()
@@ -231,7 +231,7 @@ async function dropOutdated(copy: CopyContext, current: Keys): Promise<boolean> 
 }
 
 /** @returns `false` if a concurrent write invalidated the pass. The key then stays in the log. */
-async function copyLarge(copy: CopyContext, { keys }: Page): Promise<boolean> {
+async function copyLarge(copy: CopyContext, keys: Keys, isRetry = false): Promise<boolean> {
   const source = copy.source.shard
   const [[key, bucket] = ['', 0]] = keys
   const keyStatement = (head: string, tail = '') =>
@@ -252,8 +252,9 @@ async function copyLarge(copy: CopyContext, { keys }: Page): Promise<boolean> {
   } catch (error) {
     if (outcomeOf(error) !== 'invalid') throw error
     const entries = await source.run(keyStatement('SELECT id', 'LIMIT 2'))
-    if (entries.rows.length < 2 && (await findKeysWithEvents(copy, [key])).length === 0) throw error
-    return false
+    if (entries.rows.length > 1 || (await findKeysWithEvents(copy, [key])).length > 0) return false
+    if (isRetry || !(await dropOutdated(copy, keys))) throw error
+    return copyLarge(copy, keys, true)
   }
   await source.write(statements(deleteChanges(source, [id])))
   return true
