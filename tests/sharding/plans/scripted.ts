@@ -37,8 +37,7 @@ export function manualNode(log: (line: string) => void) {
     random: { fraction: () => 0.25, id: () => 'id' },
     tasks: { spawn: (_, work) => void work() },
   }
-  const event = (name: string, { error, ...fields }) =>
-    log(`event ${name} ${shown({ ...fields, stack: undefined })}`)
+  const event = (name: string, { error, stack, ...fields }) => log(`event ${name} ${shown(fields)}`)
   async function advance(ms: number): Promise<void> {
     await setImmediate()
     nowMs += ms
@@ -89,7 +88,7 @@ export async function openScripted(
         values: own,
         ...rest
       } = statement.trim ? {} : statement
-      const used = Object.keys(rest).filter((name) => rest[name] !== undefined)
+      const used = Object.keys(rest).filter((name) => rest[name])
       const suffix = [...(method === 'execute' ? [method] : []), ...used].map((one) => ` +${one}`)
       const usual = 'typeCast' in rest ? Array(6).fill({}) : []
       const { rows, fields = usual, ...more } = await answer(sql, values ?? own, suffix.join(''))

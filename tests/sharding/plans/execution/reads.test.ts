@@ -477,6 +477,11 @@ scriptTable('EXPLAIN', [
     { answers: [[/auto_increment/, [[1]]]] },
   ],
   ['EXPLAIN DELETE FROM products', postgres()],
+  ['EXPLAIN SELECT born FROM tasks WHERE user_id = 7', mysql()],
+  [
+    'EXPLAIN SELECT kind FROM events WHERE user_id = 7 AND MATCH (kind) AGAINST (1) ORDER BY id',
+    mysql(),
+  ],
   ['EXPLAIN DELETE FROM notes', mysql(), { shop: alone }],
   ['EXPLAIN SELECT 1 FROM notes, products', mysql(/no current copy/), { router: noBuckets }],
   ['EXPLAIN ANALYZE DELETE FROM notes', mysql(), { shop: alone }],

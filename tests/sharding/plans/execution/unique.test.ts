@@ -335,6 +335,16 @@ scriptTable(
     ],
     ['UPDATE pairs SET email = 1, n = random() WHERE org = 7', postgres()],
     ['UPDATE twice SET n = DEFAULT WHERE org = 7', postgres()],
+    [
+      'UPDATE nulls SET email = NULL WHERE org = 7',
+      postgres(),
+      { answers: [changes(['7', 'ann', null, null, null])] },
+    ],
+    [
+      'UPDATE folded SET email = 1 WHERE org = 7',
+      'ok',
+      { answers: [changes(['7', null, '1', null, null])] },
+    ],
     ["UPDATE pairs SET (n, email) = ROW (2, 'x') WHERE org = 7", postgres()],
     ["UPDATE plain SET (email) = ROW('x') WHERE org = 7", postgres()],
     ["UPDATE plain SET (n, email) = ((2, 'x')) WHERE org = 7", postgres()],

@@ -9,6 +9,7 @@ const insert = {
   text: 'INSERT INTO orders (id, user_id, cents) VALUES (?, ?, ?)',
   values: [1, 7, 2],
 }
+const byId = 'SELECT cents FROM orders WHERE id = 1'
 const job = 'INSERT INTO holdfast_job VALUES (1)'
 const atomic = { isAtomic: true }
 const lost = failure({ code: 'ECONNRESET' }, 'lost')
@@ -27,7 +28,11 @@ sessionTable('statements outside a transaction', {
     steps: [write(7), read(7), 'SELECT 1', ''],
     ends: ok(4),
   },
-  'which an error rolls back': {
+  'a row by its primary key, which a transaction first seeks under its own key': {
+    steps: [byId, 'BEGIN', write(7), byId],
+    ends: { postgres: ok(4) },
+  },
+  'an error rolls a write back': {
     steps: [write(7)],
     answers: [[/DELETE/, rejected()]],
     ends: '23505',
@@ -520,6 +525,11 @@ sessionTable('buckets in a move', {
   'also after a deadlock with the mover': {
     steps: [{ text: write(7), meanwhile: wait(100) }],
     answers: [[/bucket IN/, rejected('40P01', 1213), 1]],
+    ends: 'ok',
+  },
+  'and in a newer map, if its database has failed': {
+    steps: [({ router }) => Object.assign(router, { reload: async () => true }), write(7)],
+    answers: [[/bucket IN/, lost, 1]],
     ends: 'ok',
   },
   'until the timeout': {

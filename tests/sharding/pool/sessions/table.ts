@@ -87,9 +87,10 @@ async function openSession(dialect: Dialect, { answers = [], pool, shop = {} }: 
   return { ...scripted, context, session: createSession(context) }
 }
 
-/** The fence and the wrapper of literals are the same in every script. */
+/** The fence and its wrappers are the same in every script. */
 const abridged = (line: string) =>
   line
+    .replace(/\/\*M!100618 .*?\*\/ ?/, 'at the newest rows: ')
     .replace(
       /SELECT bucket,state,move_id(.*?) FROM .*? bucket IN \((.*?)\).*/,
       (_, guard, buckets) => `lock bucket ${buckets}${guard && ', and set the guard'}`,
