@@ -98,10 +98,19 @@ function tableFacts(dialect: Dialect, table: string, spec: TableSpec): unknown[]
     names.map((name, at) => ['key', table, name, at + 1, ...details])
   const index = (name: string, { on, where, prefixLength, operator, ...flags }: IndexSpec) =>
     on.map((part, at) => [
-      ...['unique', table, name, at + 1, name === 'PRIMARY'],
+      'unique',
+      table,
+      name,
+      at + 1,
+      name === 'PRIMARY',
       /^\w+$/.test(part) && !operator ? part : null,
-      ...[printed(part), prefixLength, operator, null, printed(where)],
-      ...[flags.isDeferrable, flags.areNullsEqual],
+      printed(part),
+      prefixLength,
+      operator,
+      null,
+      printed(where),
+      flags.isDeferrable,
+      flags.areNullsEqual,
     ])
   const unique = (on: readonly string[], name: string) => [...key(on, name), ...index(name, { on })]
   return [
@@ -116,8 +125,12 @@ function tableFacts(dialect: Dialect, table: string, spec: TableSpec): unknown[]
       key([column], `${column}_fkey`, ...parent.split('.')),
     ),
     ...Object.entries(spec.defaults ?? {}).map(([name, sql]) => [
-      ...['default', table, name, 0],
-      ...[printed(sql), true],
+      'default',
+      table,
+      name,
+      0,
+      printed(sql),
+      true,
     ]),
     ...(spec.trigger ? [['before', table, '', 0, spec.trigger]] : []),
   ]
