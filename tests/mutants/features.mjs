@@ -257,8 +257,8 @@ export const features = [
     'saga-refusal-clears-pivot',
     'saga',
     `${saga}/transitions.ts`,
-    '&& !planned.refusalIsFinal',
-    '&& planned.refusalIsFinal',
+    '?.doubt && !isFinal',
+    '?.doubt && isFinal',
     'a refusal of the pivot rolls back, although an earlier attempt has shipped',
   ),
   mutant(

@@ -31,7 +31,7 @@ export interface Transfer {
   foreignTest?(): Promise<ForeignTest>
   /** Lists signs of running processes in the namespace. Those of a crashed process remain until they expire. */
   activity(): Promise<readonly Activity[]>
-  /** On a SQL server: whether anybody else may be connected to the database, and so be a process that `activity` misses. */
+  /** On a SQL server: whether another client may be connected to the database, and so be a process that `activity` misses. */
   hasOtherSessions?(): Promise<boolean>
   /** How long such a process can go on writing after the store has been marked. */
   readonly markValidMs?: number

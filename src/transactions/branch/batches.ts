@@ -68,7 +68,7 @@ export function batchExecutor(
     async execute({ call, context, input }) {
       const { protocol, operation } = call
       const { id } = context
-      const purpose = ['effect', scope, id]
+      const purpose = ['branch-input', scope, id]
       const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
       async function statements(): Promise<readonly SqlStatement[]> {
         const list = handler ? throwIfRefusal(await handler(input.read(), context)) : []

@@ -39,6 +39,7 @@ import {
   finding,
   findServerError,
   readServerFacts,
+  type ServerFacts,
   serverFindings,
   sharedClientFinding,
 } from './preflight.ts'
@@ -83,13 +84,27 @@ export interface PostgresClients {
 /** These ports have their own tables, which are created on first use. */
 const lazyPorts: readonly Port[] = ['database', 'search', 'cache', 'jobs']
 
+/** Reports the settings that weaken a guarantee. @throws if the server cannot be used. */
+async function checkServer(
+  connection: PostgresConnection,
+  observer: DriverContext['observer'],
+  schema: string | undefined,
+): Promise<ServerFacts> {
+  const facts = await readServerFacts(connection)
+  const serverError = findServerError(facts)
+  if (serverError) throw serverError
+  const clientFindings = (await connection.sessions.isDedicated()) ? [] : [sharedClientFinding]
+  reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...clientFindings])
+  return facts
+}
+
 export async function openStores(
   { client, direct }: PostgresClients,
   context: DriverContext & { readonly outages: Outages },
   { locks, migrate, schema, pollMs, ownsPool }: PostgresSettings & { readonly ownsPool: boolean },
 ): Promise<DriverStores<PostgresPort>> {
   const { runtime, namespace, ports, observer, outages } = context
-  const { timers } = runtime
+  const { timers, clock } = runtime
   const rawConnection = createPostgresConnection(client, {
     timers,
     outages,
@@ -101,7 +116,7 @@ export async function openStores(
   })
   const connection = withMissingTableErrors(rawConnection)
   const commitNotifier = createNotificationSender(rawConnection, runtime, databaseChannel)
-  const readings = trackMarkReadings(runtime.clock)
+  const readings = trackMarkReadings(clock)
   const database = {
     ...postgresDatabase(rawConnection, timers, schema),
     migrate,
@@ -113,11 +128,7 @@ export async function openStores(
   let pending: readonly string[] = []
   let state: StoredState
   try {
-    const facts = await readServerFacts(rawConnection)
-    const serverError = findServerError(facts)
-    if (serverError) throw serverError
-    const clientFindings = (await rawConnection.sessions.isDedicated()) ? [] : [sharedClientFinding]
-    reportFindings(observer, 'postgres', [...serverFindings(facts, schema), ...clientFindings])
+    const facts = await checkServer(rawConnection, observer, schema)
     if (direct !== undefined) await requireSameDatabase(rawConnection)
     state = await readStateAndGuard(rawConnection, context, facts, { schema, ownsPool }, readings)
     if (ports?.some((port) => !lazyPorts.includes(port)) ?? true) {

@@ -82,6 +82,12 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
     rotation: 'local',
     until: 'the jobs that began before the rotation have ended',
   },
+  'branch-input': {
+    about: 'inputs of branches on a sqliteDatabase',
+    writers: ['transactions/branch/batches.ts'],
+    rotation: 'local',
+    until: 'the transactions that began before the rotation have ended',
+  },
   backup: {
     about: 'backup archives',
     writers: ['data/backup/object-format.ts'],
