@@ -76,11 +76,15 @@ export function list({ name, status, limit, json, ...target }: ListRequest): Pro
   })
 }
 
+const undecidedLine =
+  '  no decision yet; calls are not stored one by one, so a waiting step may have been called'
+
 export function show(target: NodeTarget & { readonly json: boolean }, id: string): Promise<number> {
   return withRecords(target, async (node) => {
     const views = await findTransactions(node, id)
     for (const view of views) {
-      const decision = view.decision ? [`  decision: ${view.decision}`] : []
+      const undecided = view.status === 'running' ? [undecidedLine] : []
+      const decision = view.decision ? [`  decision: ${view.decision}`] : undecided
       const lines = target.json
         ? [JSON.stringify(view)]
         : [formatHeadline(view), ...decision, ...view.steps.map(formatStep)]
