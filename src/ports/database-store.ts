@@ -79,8 +79,9 @@ export interface BranchStore<Tx> extends BranchNotes {
   /**
    * Waits for a connection of the pool, and leaves some for other statements.
    * @param isUrgent running branches may be waiting for its transaction, so it must not wait for their connections.
+   * @param waitMs how long the pool may stay busy with other work. By default, as long as a response may take.
    */
-  begin(id: BranchId, isUrgent?: boolean): Promise<Branch<Tx>>
+  begin(id: BranchId, isUrgent?: boolean, waitMs?: number): Promise<Branch<Tx>>
   /**
    * Ends a branch from any process, and closes a connection that still has it. Safe to repeat.
    * @returns how it really ended: another process may have ended it the other way.

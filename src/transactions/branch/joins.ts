@@ -3,7 +3,7 @@
  */
 import { InvalidArgumentError, refuse, UnavailableError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { busyMsOf, rejectionOf } from '../../primitives/remote-branch/failures.ts'
+import { busyMsOf, isThrottled, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -82,7 +82,7 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
     const register = (more?: Record<string, string>) =>
       registerBranch(node, received, { ...fields, branch_id: branchId, ...more })
     await register()
-    for (let isFirst = true; ; isFirst = false) {
+    for (let mayHaveApplied = false; ; ) {
       const timeoutMs = Math.max(1, endMs - clock.monotonicMs())
       let pauseMs = ongoingMs
       try {
@@ -92,11 +92,13 @@ export function createJoins(node: HoldfastNode, received: ReceivedCall): Joins {
           succeeded += 1
           return response.result
         }
+        mayHaveApplied = true
       } catch (error) {
         const status = rejectionOf(error)
         // Its rollback will be rejected too, and only Holdfast's coordinator, which sends an `id`, can be told why.
-        if (status !== undefined && isFirst && call.id)
+        if (status !== undefined && !mayHaveApplied && call.id)
           await register({ rejected_with: String(status) }).catch(() => {}) // the coordinator then reports the rollback's failure
+        mayHaveApplied ||= !isThrottled(error)
         pauseMs = busyMsOf(error)
         if (pauseMs === 0 || clock.monotonicMs() + pauseMs >= endMs) throw error
       }

@@ -92,7 +92,7 @@ export function xaExecutor(
     if (state !== undefined) throw refuse(`"${received.context.id}" is ${state}`)
     received.input.read()
     const branch = await store
-      .begin(id, mayBlockOthers(received, prepared))
+      .begin(id, mayBlockOthers(received, prepared), received.call.timeoutMs)
       .catch((error: unknown) => {
         if (!hasErrorCode(error, /^1440$/)) throw error
       })

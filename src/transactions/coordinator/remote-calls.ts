@@ -4,7 +4,7 @@
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { ConfigurationError, outcomeOf, refuse } from '../../errors.ts'
 import type { BranchOutcome } from '../../ports/database-store.ts'
-import { busyMsOf, rejectionOf } from '../../primitives/remote-branch/failures.ts'
+import { busyMsOf, isThrottled, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { toBranchId } from '../../primitives/remote-branch/ids.ts'
 import type {
   BranchRequest,
@@ -88,9 +88,10 @@ export function voteRemotely(round: Round, index: number): Promise<unknown> {
   return round.vote(index, phase, async (context, deadlineMs) => {
     const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
     const step = round.step(index)
+    let mayHaveApplied = false
     for (let attempt = 1; ; attempt += 1) {
       let pauseMs = 0
-      const wasRejected = attempt === 1 || step.rejectedWith !== undefined
+      const { rejectedWith } = step
       step.rejectedWith = undefined
       try {
         const response = await send(round, index, 'vote', context, remainingMs())
@@ -99,9 +100,12 @@ export function voteRemotely(round: Round, index: number): Promise<unknown> {
           step.databaseId = response.databaseId
           return response.result
         }
+        mayHaveApplied = true
       } catch (error) {
         if (context.signal.aborted) throw error
-        if (wasRejected) step.rejectedWith = rejectionOf(error)
+        const status = rejectionOf(error)
+        mayHaveApplied ||= !status && !isThrottled(error) && outcomeOf(error) === 'unknown'
+        if (!mayHaveApplied) step.rejectedWith = status ?? rejectedWith
         const isInvalid = outcomeOf(error) === 'invalid'
         if (isInvalid && attempt === 1) step.doubt = undefined // nothing was sent
         // With `joins`, an attempt that reached the callee may have left a registered branch untried.

@@ -67,8 +67,8 @@ export interface StepState {
   readonly address?: string
   /** How often a remote step or its compensation has responded that it is still in progress. */
   readonly ongoing?: number
-  /** Every attempt of a remote step up to `attempt` was rejected or never sent. It holds only while that is the last one. */
-  readonly rejected?: { readonly status: number; readonly attempt: number }
+  /** Every attempt of a remote step up to `attempt` was rejected, throttled or never sent. It holds only while that is the last one. */
+  readonly rejected?: { readonly status: number | undefined; readonly attempt: number }
   /** An item, or the derived input of a remote step. */
   readonly input?: unknown
   /** Marks an `each` step: how many items one intent covers, or 0 before they are computed. */

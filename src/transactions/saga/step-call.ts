@@ -6,7 +6,7 @@
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
 import { InvalidArgumentError, isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { Observer, Span } from '../../observability/observer.ts'
-import { busyMsOf, rejectionOf } from '../../primitives/remote-branch/failures.ts'
+import { busyMsOf, isThrottled, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
 import { createDeadline, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -130,6 +130,7 @@ export async function performStep(
     result = {
       ...result,
       rejectedWith: rejectionOf(result.thrown),
+      isThrottled: isThrottled(result.thrown),
       busyMs: busyMsOf(result.thrown),
     }
   if (result.kind === 'refused' && attempt.isRefusalFinal) result = { ...result, isFinal: true }

@@ -38,8 +38,9 @@ export type StepResult =
       readonly error: StepError
       /** Another attempt would end the same way. */
       readonly isFinal?: boolean
-      /** Of a remote step: see `rejectionOf` and `busyMsOf`. */
+      /** Of a remote step: see `remote-branch/failures.ts`. */
       readonly rejectedWith?: number | undefined
+      readonly isThrottled?: boolean
       readonly busyMs?: number
     }
 
@@ -309,13 +310,13 @@ export function recordRunResult(
 /** Extends `rejected` to this attempt, unless it or an earlier one may have taken effect. */
 function trackRejections(
   { rejected, doubt, attempts }: StepState,
-  { rejectedWith, error }: StepResult & { kind: 'failed' },
+  { rejectedWith, isThrottled, error }: StepResult & { kind: 'failed' },
 ): Pick<StepState, 'rejected'> {
   const isUnbroken = rejected?.attempt === attempts - 1
-  const status = rejectedWith ?? (error.isBeforeCall && isUnbroken ? rejected?.status : undefined)
-  return status !== undefined && (isUnbroken || !doubt)
-    ? { rejected: { status, attempt: attempts } }
-    : {}
+  const isHarmless = rejectedWith !== undefined || isThrottled || (error.isBeforeCall && isUnbroken)
+  if (!isHarmless || (doubt && !isUnbroken)) return {}
+  const status = rejectedWith ?? (isUnbroken ? rejected?.status : undefined)
+  return { rejected: { status, attempt: attempts } }
 }
 
 /** Whether a rollback is impossible, whatever the result of this step. */

@@ -170,6 +170,20 @@ function postgresCases(server: () => EngineServer): void {
     expect([east === west, east === again]).toEqual([false, true])
   })
 
+  it('XA: waits for a pool that other work keeps busy for longer than a response may take', async () => {
+    let busy = 0
+    const pause = (tx: Tx, cents: number) => {
+      busy += 1
+      return cents === 0 && tx.query('SELECT pg_sleep(6)')
+    }
+    const { node, endpoint, tcc } = await replica(server(), 'busy', pause)
+    const others = [...'abc'].map((gid) => tcc('try', gid, 0))
+    await until('the pool is busy', 60_000, () => busy === 3)
+    const send = caller(node, remoteBranch(endpoint), 'xa', { timeoutMs: 600_000 })
+    expect((await send('action', 'a', 1)).status).toBe('done')
+    await Promise.all([send('rollback', 'a'), ...others])
+  })
+
   it('reports the commit of a branch whose marker is in another schema', async () => {
     const { node } = await replica(server(), 'schemata')
     const storeOf = (schema: string) =>

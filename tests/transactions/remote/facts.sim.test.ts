@@ -199,6 +199,19 @@ describe.each(Object.entries(protocols))('a %s', (_, define) => {
     }),
   )
 
+  it(
+    'ends a rejected rollback although the first attempt was throttled',
+    withNode(async ({ node }) => {
+      const { remote, calls } = foreign(() =>
+        calls.length === 1 ? status(429, { 'retry-after': '1' }) : status(422),
+      )
+      const place = define(node, 'place').step('a', { remote })
+      await place.begin(1, { id: 'x' })
+      await sleep(node.runtime.timers, 20_000)
+      expect((await place.find('x'))?.end?.status).toBe('rolled-back')
+    }),
+  )
+
   it.each([
     [500, 422],
     [400, 422],

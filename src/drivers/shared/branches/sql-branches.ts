@@ -110,16 +110,17 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
     isBehindPooler: async () => (isBehindPooler ??= await detectPooler()),
     // The location is read each time, because an address can come to lead to another server.
     identify: async () => `${await identity()}/${await engine.locate(query)}`,
-    async begin(id, isUrgent) {
+    async begin(id, isUrgent, waitMs) {
       requireId(id)
       await markers.check()
       const permit = await acquirePoolPermit(runtime, engine, isUrgent)
       const source = permit.isOutsidePool ? outside : engine
       let leave: (() => void) | undefined
-      const connection = await connect(runtime, source, () => {
+      function onRelease(): void {
         permit.release()
         leave?.()
-      })
+      }
+      const connection = await connect(runtime, source, onRelease, waitMs)
       const begin = () => engine.begin(connection.ask, id)
       const rollback = () => engine.rollback(connection.ask, id)
       try {
@@ -262,11 +263,12 @@ async function connect<Tx>(
   { timers }: Runtime,
   engine: BranchEngine<Tx>,
   onRelease?: () => void,
+  waitMs: number = responseTimeoutMs,
 ): Promise<DatabaseSession<Tx>> {
   const connecting = engine.connect()
   const releaseLate = (): void =>
     void connecting.then((session) => session.release(true)).catch(() => {})
-  const inner = await awaitResponse(timers, responseTimeoutMs, connecting, releaseLate).catch(
+  const inner = await awaitResponse(timers, waitMs, connecting, releaseLate).catch(
     (error: unknown) => {
       onRelease?.()
       throw engine.error(error)

@@ -2,7 +2,7 @@
  * The work of one attempt: it calls a step's handler or its remote branch, or derives what must be stored first.
  */
 import { outcomeOf, refuse } from '../../../errors.ts'
-import { rejectionOf } from '../../../primitives/remote-branch/failures.ts'
+import { isThrottled, rejectionOf } from '../../../primitives/remote-branch/failures.ts'
 import { toBranchId } from '../../../primitives/remote-branch/ids.ts'
 import type { BranchCaller, RemoteBranch } from '../../../primitives/remote-branch/types.ts'
 import { CallContext } from '../../steps/step-context.ts'
@@ -125,13 +125,15 @@ async function send(
   } catch (error) {
     const status = rejectionOf(error)
     const { rejected, attempts, name: step } = progress
-    if (move.kind === 'undo' && rejected?.attempt === attempts && rejected.status === status) {
+    const isRepeat = status !== undefined && status === rejected?.status
+    if (move.kind === 'undo' && isRepeat && rejected?.attempt === attempts) {
       const fields = { name: caller.plan.name, id: caller.id, step, status }
       caller.observer.event('rollbackRejected', fields)
       return null
     }
     // A pivot has no rollback that could confirm a rejection.
-    const isRejectedPivot = status !== undefined && attempt.step.kind === 'pivot'
+    const isRejectedPivot =
+      (status !== undefined || isThrottled(error)) && attempt.step.kind === 'pivot'
     attempt.isCalled = outcomeOf(error) === 'unknown' && !isRejectedPivot
     throw error
   }
