@@ -55,8 +55,10 @@ class AdmissionExecutor<Permit> implements Executor {
     try {
       const permit = admission.acquire(attempt)
       if (!(permit instanceof Promise)) return runAdmitted(admission, permit, work, attempt)
+      attempt.holdBack()
       return permit.then((granted) => runAdmitted(admission, granted, work, attempt))
     } catch (error) {
+      attempt.holdBack()
       return Promise.reject(error)
     }
   }
@@ -82,8 +84,8 @@ function combineAdmissions<Outer, Inner>(
 ): Admission<readonly [Outer, Inner]> {
   type Permits = readonly [Outer, Inner]
 
-  function refuse(first: Outer, attempt: AttemptScope, error: unknown): never {
-    outer.release(first, classifyError(error, attempt))
+  function refuse(first: Outer, error: unknown): never {
+    outer.release(first, 'ignored')
     throw error
   }
 
@@ -93,10 +95,10 @@ function combineAdmissions<Outer, Inner>(
       if (!(second instanceof Promise)) return [first, second]
       return second.then(
         (granted): Permits => [first, granted],
-        (error: unknown) => refuse(first, attempt, error),
+        (error: unknown) => refuse(first, error),
       )
     } catch (error) {
-      return refuse(first, attempt, error)
+      return refuse(first, error)
     }
   }
 
@@ -123,6 +125,7 @@ function runAdmitted<Permit, Result>(
     admission.release(permit, classifyError(error, attempt))
     throw error
   }
+  attempt.letThrough()
   let result: Promise<Result>
   try {
     result = Promise.resolve(work(attempt))
@@ -148,6 +151,7 @@ const ignoredCodes: ReadonlySet<string> = new Set([
 
 /** An aborted call counts as a failure only if it timed out. */
 function classifyError(error: unknown, attempt: AttemptScope): CallOutcome {
+  if (attempt.hasFailedLocally) return 'ignored'
   const reason = isAborted(attempt) ? attempt.signal.reason : error
   if (reason !== error && !isDeadline(reason)) return 'ignored'
   if (innerOutcomeOf(reason) === 'invalid') return 'ignored'

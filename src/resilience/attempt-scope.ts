@@ -4,20 +4,26 @@
  *
  * It is a class because a getter on a prototype costs nothing to create, unlike one on an object literal.
  */
-import { anySignal } from '../runtime/lifecycle/shared-signal.ts'
+import { anySignal, onAbort, sharedAbortController } from '../runtime/lifecycle/shared-signal.ts'
 import type { Attempt, ExecuteOptions, Repeats } from './executor.ts'
+
+/** A timer can fire this much before its time on the monotonic clock. */
+const timerErrorMs = 2
 
 export class AttemptScope implements Attempt {
   readonly attempt: number
   readonly #caller: ExecuteOptions
   #controller: AbortController | undefined
-  #callerSignal: AbortSignal | undefined
-  #callerAborted: (() => void) | undefined
+  #unsubscribe: (() => void) | undefined
   /** Scopes are linked directly, so that a call needs only one signal however many rules it passes. */
   #parent: AttemptScope | undefined
   #children: Set<AttemptScope> | undefined
   #isFollowing = false
   #state: 'running' | 'finished' | { readonly reason: unknown } = 'running'
+  #isHeldBack = false
+  #queuedMs = 0
+  /** The scope, this one or an inner one, that a queue has left too little time. */
+  #starved: AttemptScope | undefined
 
   constructor(caller: ExecuteOptions, attempt: number) {
     this.#caller = caller
@@ -34,7 +40,7 @@ export class AttemptScope implements Attempt {
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
-      this.#controller = new AbortController()
+      this.#controller = this.createController()
       if (typeof this.#state === 'object') this.#controller.abort(this.#state.reason)
       else this.#follow()
     }
@@ -44,6 +50,37 @@ export class AttemptScope implements Attempt {
   /** The same as `signal.aborted`, without making a signal. */
   get isAborted(): boolean {
     return typeof this.#state === 'object' || (this.#state === 'running' && isAborted(this.#caller))
+  }
+
+  /** The time that this attempt has waited for slots, in its own rule and the inner ones. */
+  get queuedMs(): number {
+    return this.#queuedMs
+  }
+
+  /** Whether a failure says nothing about the other side: the work never began, or a queue had used up its time. */
+  get hasFailedLocally(): boolean {
+    if (this.#isHeldBack) return true
+    const starved = this.#starved ?? this.#findStarvedOuter()
+    return starved !== undefined && (starved.remainingMs() ?? 0) <= timerErrorMs
+  }
+
+  /** A rule has queued or rejected the attempt. That of a retry does not tell outer rules, since an earlier one may have run. */
+  holdBack(): void {
+    this.#isHeldBack = true
+    if (this.#outer?.attempt === this.attempt) this.#outer.holdBack()
+  }
+
+  letThrough(): void {
+    this.#isHeldBack = false
+    this.#outer?.letThrough()
+  }
+
+  /** @param isStarved the wait is to blame if the attempt now runs out of time. */
+  addQueueTime(waitedMs: number, isStarved: boolean): void {
+    for (let scope: AttemptScope | undefined = this; scope !== undefined; scope = scope.#outer) {
+      scope.#queuedMs += waitedMs
+      if (isStarved) scope.#starved = this
+    }
   }
 
   /** Marks the attempt as complete and detaches it from its caller. The signal never aborts after this. */
@@ -60,6 +97,19 @@ export class AttemptScope implements Attempt {
     this.#detach()
     this.#controller?.abort(reason)
     for (const child of this.#children ?? []) child.abort(reason)
+  }
+
+  protected createController(): AbortController {
+    return new AbortController()
+  }
+
+  get #outer(): AttemptScope | undefined {
+    return this.#caller instanceof AttemptScope ? this.#caller : undefined
+  }
+
+  #findStarvedOuter(): AttemptScope | undefined {
+    const outer = this.#outer
+    return outer === undefined || outer.#starved === outer ? outer : outer.#findStarvedOuter()
   }
 
   #follow(): void {
@@ -85,17 +135,24 @@ export class AttemptScope implements Attempt {
   #followSignal(signal: AbortSignal | undefined): void {
     if (signal?.aborted) this.abort(signal.reason)
     if (signal === undefined || signal.aborted) return
-    this.#callerSignal = signal
-    this.#callerAborted = () => this.abort(signal.reason)
-    signal.addEventListener('abort', this.#callerAborted, { once: true })
+    this.#unsubscribe = onAbort(signal, () => this.abort(signal.reason))
   }
 
   #detach(): void {
     if (this.#parent !== undefined) this.#parent.#children?.delete(this)
-    if (this.#callerAborted === undefined) return
-    this.#callerSignal?.removeEventListener('abort', this.#callerAborted)
-    this.#callerSignal = undefined
-    this.#callerAborted = undefined
+    this.#unsubscribe?.()
+    this.#unsubscribe = undefined
+  }
+}
+
+/** The lifetime of a policy. Any number of calls listen to its signal. */
+export class PolicyScope extends AttemptScope {
+  constructor() {
+    super({}, 1)
+  }
+
+  protected override createController(): AbortController {
+    return sharedAbortController()
   }
 }
 

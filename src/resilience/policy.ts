@@ -23,7 +23,7 @@ import { checkCallOptions } from '../ports/options/signal-option.ts'
 import { trackCalls } from '../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { mergeAdmissions } from './admission.ts'
-import { AttemptScope, isAborted, PolicyCaller } from './attempt-scope.ts'
+import { isAborted, PolicyCaller, PolicyScope } from './attempt-scope.ts'
 import { type Attempt, compose, type ExecuteOptions, type Repeats, type Rule } from './executor.ts'
 import { type ForeignPolicy, foreignExecutor } from './foreign-policy.ts'
 import { offerPolicy } from './overrides/policy-overrides.ts'
@@ -117,7 +117,7 @@ function policyPart(
 ): Policy & Part {
   const { runtime } = node
   const observer = withPolicyName(node.observer, name)
-  const policyScope = new AttemptScope({}, 1)
+  const policyScope = new PolicyScope()
   const subject = `the policy "${name}"`
   const running = trackCalls(node, subject)
   const executors = rules.map((rule) =>

@@ -61,6 +61,7 @@ export function timeoutExecutor(
       }
       const leftMs = caller.remainingMs?.() ?? timeoutMs
       if (leftMs <= 0) {
+        if (caller instanceof AttemptScope) caller.holdBack()
         return Promise.reject(new DeadlineExceededError('not-applied', 'no time was left to begin'))
       }
       return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { UnavailableError } from '../../src/errors/application-errors.ts'
 import { InvalidArgumentError, refuse } from '../../src/errors.ts'
 import { bulkhead } from '../../src/resilience/concurrency/bulkhead.ts'
@@ -10,6 +10,30 @@ import { sleep } from '../../src/runtime/sleep.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 describe('policy', () => {
+  it(
+    'concurrent calls exceed no listener limit, of its own signal or of the caller',
+    withNode(async ({ node }) => {
+      const warn = vi.spyOn(process, 'emitWarning')
+      const bank = policy(node, 'bank', [retry({ attemptsMax: 2, budgetShare: 1 })])
+      async function work({ attempt, signal }): Promise<void> {
+        await sleep(node.runtime.timers, 100, { signal })
+        if (attempt === 1) throw new UnavailableError('away', { details: { retryAfterMs: 5_000 } })
+      }
+      for (const options of [{}, { signal: new AbortController().signal }]) {
+        const calls: Promise<void>[] = []
+        for (let index = 0; index < 20; index += 1) {
+          calls.push(bank.run(work, options))
+          await sleep(node.runtime.timers, 5)
+          // The first ten use up the retry budget, and the others refill it.
+          if (index === 9) await sleep(node.runtime.timers, options.signal ? 0 : 200)
+        }
+        await Promise.allSettled(calls)
+      }
+      expect(warn).not.toHaveBeenCalled()
+      warn.mockRestore()
+    }),
+  )
+
   it(
     'a call that has ended is forgotten; one in flight hears of the stop through all rules',
     withNode(async ({ node }) => {

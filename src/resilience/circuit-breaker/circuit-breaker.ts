@@ -8,6 +8,7 @@ import { requireInteger, requireNumber, requireObject } from '../../ports/argume
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
+import type { AttemptScope } from '../attempt-scope.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import type { CircuitState } from '../overrides/targets.ts'
 import { type CallWindow, CountWindow, TimeWindow } from './call-window.ts'
@@ -35,7 +36,7 @@ const names = optionNames<CircuitBreakerOptions>(
 export interface CircuitBreakerOptions {
   /**
    * The circuit opens when a larger share of the calls in the window fails, by an error or by a response such as 503.
-   * Refusals, `invalid` errors and cancelled calls are not counted. 0 to 1.
+   * Refusals, `invalid` errors, cancelled calls and calls that another rule has not let through are not counted. 0 to 1.
    */
   readonly failureShareMax: number
   /**
@@ -51,12 +52,12 @@ export interface CircuitBreakerOptions {
   /** The size of the sliding window, as a duration. It replaces `count`. 10 to 86_400_000. */
   readonly everyMs?: number
   /**
-   * The circuit stays closed while the window has fewer calls. 1 to 10_000.
+   * The circuit stays closed while the window has fewer calls. Without `everyMs`, a value above `count` acts as `count`. 1 to 10_000.
    * @defaultValue 10
    */
   readonly callsMin?: number
   /**
-   * A call that takes longer counts as slow. 1 to 86_400_000.
+   * A call that takes longer counts as slow. Its wait for a slot is not included. 1 to 86_400_000.
    * @defaultValue no call is slow
    */
   readonly slowMs?: number
@@ -109,7 +110,8 @@ function createExecutor(
 
 type State =
   | { readonly kind: 'closed'; readonly window: CallWindow }
-  | { readonly kind: 'open'; readonly untilMs: number }
+  /** `factor` is the backoff with its jitter, by which `openMs` was multiplied. */
+  | { readonly kind: 'open'; readonly untilMs: number; readonly factor: number }
   /** `admitted` counts probes that are in flight or have succeeded, and never exceeds `probes`. */
   | {
       readonly kind: 'half-open'
@@ -130,7 +132,8 @@ interface Recovery {
 /** Holds the state that admitted the call, so that a late result cannot affect a newer state. */
 interface Permit {
   readonly state: State
-  /** `undefined` if the options needed no clock. */
+  readonly attempt: AttemptScope
+  /** By a clock that stands still while the call is queued. `undefined` if the options needed no clock. */
   readonly startedMs: number | undefined
 }
 
@@ -176,9 +179,10 @@ class Breaker implements Admission<Permit>, Circuit {
       const isResized = options.count !== before.count || options.everyMs !== before.everyMs
       if (isResized) this.#state = this.#closedState()
     } else if (state.kind === 'open') {
-      const untilMs = state.untilMs + (options.openMs - before.openMs) * this.#backoff
-      this.#state = { kind: 'open', untilMs }
+      const untilMs = state.untilMs + (options.openMs - before.openMs) * state.factor
+      this.#state = { ...state, untilMs }
     } else if (this.#recovery.succeeded >= (options.probes ?? 3)) this.#close()
+    else state.untilMs += options.openMs - before.openMs
   }
 
   #readOptions(): void {
@@ -189,12 +193,13 @@ class Breaker implements Admission<Permit>, Circuit {
     this.#readsClock = everyMs !== undefined || slowMs < Number.POSITIVE_INFINITY
   }
 
-  acquire(): Permit {
+  acquire(attempt: AttemptScope): Permit {
     if (this.#state.kind !== 'closed') this.#admitProbe(this.#state)
-    return { state: this.#state, startedMs: this.#readsClock ? this.#nowMs() : undefined }
+    const startedMs = this.#readsClock ? this.#nowMs() - attempt.queuedMs : undefined
+    return { state: this.#state, attempt, startedMs }
   }
 
-  release({ state, startedMs }: Permit, outcome: CallOutcome): void {
+  release({ state, attempt, startedMs }: Permit, outcome: CallOutcome): void {
     if (this.#isHeldClosed) return
     if (state.kind === 'open') return
     if (state.kind === 'closed' ? state !== this.#state : state.recovery !== this.#recovery) return
@@ -203,7 +208,7 @@ class Breaker implements Admission<Permit>, Circuit {
       return
     }
     const nowMs = this.#readsClock ? this.#nowMs() : 0
-    const isSlow = nowMs - (startedMs ?? nowMs) > this.#slowMs
+    const isSlow = startedMs !== undefined && nowMs - attempt.queuedMs - startedMs > this.#slowMs
     if (state.kind === 'half-open') this.#recordProbe(state, outcome === 'failed' || isSlow)
     else this.#recordCall(state.window, outcome === 'failed', isSlow, nowMs)
   }
@@ -272,10 +277,10 @@ class Breaker implements Admission<Permit>, Circuit {
   /** @returns the time from which probes are admitted. */
   #open(reason: Readonly<Record<string, unknown>>): number {
     const { random } = this.#context.runtime
-    const jitter = 1 + 0.1 * random.fraction('circuit-open')
-    const openMs = Math.round(this.#options.openMs * this.#backoff * jitter)
+    const factor = this.#backoff * (1 + 0.1 * random.fraction('circuit-open'))
+    const openMs = Math.round(this.#options.openMs * factor)
     const untilMs = this.#nowMs() + openMs
-    this.#state = { kind: 'open', untilMs }
+    this.#state = { kind: 'open', untilMs, factor }
     this.#context.observer.event('circuitOpened', { openMs, ...reason })
     return untilMs
   }

@@ -114,7 +114,7 @@ class AdaptiveLimit implements Admission<Permit> {
       if (outcome !== 'succeeded') this.#failed += 1
       if (this.#samples >= samplesMin) this.#endSampleWindow(nowMs)
     }
-    this.#slots.release()
+    this.#slots.release(outcome)
   }
 
   adjust({ concurrencyMax = 200, concurrencyMin = 1, waitMs = 0 }: AdaptiveLimitOptions): void {

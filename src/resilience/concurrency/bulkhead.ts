@@ -45,7 +45,7 @@ function createExecutor(
   const slots = new Slots(runtime, concurrency, waitMs)
   return withAdmission<undefined>({
     acquire: (attempt) => slots.acquire(attempt),
-    release: () => slots.release(),
+    release: (_, outcome) => slots.release(outcome),
     adjust(next: BulkheadOptions) {
       slots.limit = next.concurrency
       slots.admit()

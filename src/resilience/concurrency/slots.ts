@@ -3,8 +3,9 @@
  */
 import { CancelledError, DeadlineExceededError, LimitExceededError } from '../../errors.ts'
 import type { Timer } from '../../runtime/clock.ts'
-import { isAborted } from '../attempt-scope.ts'
-import type { Attempt, RuleContext } from '../executor.ts'
+import type { CallOutcome } from '../admission.ts'
+import { type AttemptScope, isAborted } from '../attempt-scope.ts'
+import type { RuleContext } from '../executor.ts'
 
 const waitersMax = 10_000
 
@@ -23,6 +24,7 @@ export class Slots {
   limit: number
   readonly #runtime: RuleContext['runtime']
   #waitMs: number
+  #successes = 0
   readonly #waiters = new Set<Waiter>()
 
   constructor(runtime: RuleContext['runtime'], limit: number, waitMs: number) {
@@ -32,7 +34,7 @@ export class Slots {
   }
 
   /** @throws {LimitExceededError} no slot was free for `waitMs`. */
-  acquire(attempt: Attempt): undefined | Promise<undefined> {
+  acquire(attempt: AttemptScope): undefined | Promise<undefined> {
     if (this.taken < this.limit && this.#waiters.size === 0) {
       this.taken += 1
       return undefined
@@ -47,7 +49,8 @@ export class Slots {
     return this.#wait(attempt)
   }
 
-  release(): void {
+  release(outcome: CallOutcome): void {
+    if (outcome === 'succeeded') this.#successes += 1
     this.taken -= 1
     this.admit()
   }
@@ -70,7 +73,9 @@ export class Slots {
     for (const waiter of this.#waiters) waiter.scheduleEnd(nowMs - waiter.sinceMs)
   }
 
-  #wait({ signal, remainingMs }: Attempt): Promise<undefined> {
+  #wait(attempt: AttemptScope): Promise<undefined> {
+    const { signal, remainingMs } = attempt
+    const successesBefore = this.#successes
     const leftMs = remainingMs() ?? Number.POSITIVE_INFINITY
     const { clock, timers } = this.#runtime
     return new Promise((resolve, reject) => {
@@ -85,8 +90,12 @@ export class Slots {
         reject(cancelledError(signal))
       }
       const waiter: Waiter = {
-        admit() {
+        admit: () => {
           cleanUp()
+          const waitedMs = clock.monotonicMs() - waiter.sinceMs
+          // Behind a service that hangs, every call waits that long. Those calls must still count, or no circuit would open.
+          const isServiceAnswering = this.#successes > successesBefore
+          attempt.addQueueTime(waitedMs, waitedMs > leftMs / 2 && isServiceAnswering)
           resolve(undefined)
         },
         scheduleEnd: (waitedMs) => {

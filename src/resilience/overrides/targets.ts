@@ -37,6 +37,8 @@ export interface Offer {
   /** Called after every change of the rules, also of other targets. It must keep the feature's state, and must not throw. */
   apply(overridesOf: OverridesOf): void
   circuit?(): CircuitState | undefined
+  /** Why it ignores valid overrides for now. */
+  whyIgnored?(): string | undefined
 }
 
 export interface Offers {

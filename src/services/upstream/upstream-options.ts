@@ -110,7 +110,7 @@ export interface UpstreamOptions extends PoolOptions {
   readonly ejectSlow?: boolean
   /**
    * A `policy(…)` around each call with all its attempts, such as a circuit breaker or a bulkhead. Its rules never repeat a call
-   * that is not idempotent.
+   * that is not idempotent. For `fetch` it ends when the response begins.
    * @defaultValue none
    */
   readonly policy?: Policy

@@ -176,6 +176,28 @@ it('its policy opens for failed responses, and repeats no POST', async () => {
   expect(arrived).toBe(3)
 })
 
+it('a policy covers the body only if it runs around the request and the read', async () => {
+  let cut = () => {}
+  const address = await backend((_, response) => {
+    response.write('x')
+    cut = () => void response.destroy()
+  })
+  const { node, users } = upstreamTo([address])
+  const guarded = policy(node, 'stock', [
+    circuitBreaker({ failureShareMax: 0, openMs: 600_000, callsMin: 1 }),
+  ])
+  async function download(from: typeof users): Promise<string> {
+    const response = await from.fetch('/')
+    cut()
+    return response.text()
+  }
+  const stock = upstream(node, 'stock', { endpoints: [address], policy: guarded })
+  const isOpen = (error) => error.code === 'circuit-open'
+  expect(await download(stock).catch(isOpen)).toBe(false)
+  expect(await guarded.run(() => download(users)).catch(isOpen)).toBe(false)
+  expect(await guarded.run(() => download(users)).catch(isOpen)).toBe(true)
+})
+
 it('does not show an invalid header value', async () => {
   const { users } = upstreamTo([await refusing()])
   const headers = { authorization: 'Bearer secret\nmore' }
