@@ -78,9 +78,12 @@ export function applyRules(node: HoldfastNode, onChanged: () => void): AppliedRu
     // A client, an upstream and a gateway may list the same instance.
     const reports = new Map<string, TargetReport>()
     for (const offer of offers.byKey.values()) {
+      const reason = offer.whyIgnored?.()
       for (const definition of offer.definitions()) {
-        const errors = announced.get(definition.target)?.errors
-        reports.set(definition.target, { ...definition, circuit: offer.circuit?.(), errors })
+        const { target } = definition
+        let errors = reports.get(target)?.errors ?? announced.get(target)?.errors
+        if (reason !== undefined && errors?.includes(reason) === false) errors = [...errors, reason]
+        reports.set(target, { ...definition, circuit: offer.circuit?.(), errors })
       }
     }
     return [...reports.values()]

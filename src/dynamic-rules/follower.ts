@@ -32,7 +32,11 @@ const setupCodes: ReadonlySet<string> = new Set(['capability-missing', 'configur
 
 export function createFollower(node: HoldfastNode, signal: AbortSignal): Follower {
   const { timers, tasks } = node.runtime
-  const stored = openStoredRules(node)
+  // An override that only processes remember could be neither listed nor unset.
+  const stored = openStoredRules(node, () => {
+    node.observer.event('rulesLost')
+    reporter.renew()
+  })
   const applied = applyRules(node, () => reporter.wake())
   const reporter = createReporter(node, applied.targets, signal)
   const adopt = (): void => applied.adopt(stored.current())

@@ -32,6 +32,8 @@ export interface OwnReport {
 export interface Reporter extends OwnReport {
   /** The report may have changed. */
   wake(): void
+  /** The stored report may be lost, so it is written again at once. */
+  renew(): void
   /** Keeps the report stored until the signal aborts. @returns when the first write has ended. It never rejects. */
   start(): Promise<void>
   /** Deletes the report. Call it after the signal has aborted. */
@@ -121,6 +123,10 @@ export function createReporter(
     key,
     read,
     wake: changes.notify,
+    renew() {
+      stored = { ...stored, text: '' }
+      changes.notify()
+    },
     start: () => new Promise((resolve) => tasks.spawn(task, () => keepStored(resolve))),
     async close() {
       // Without the store, the report expires by itself.

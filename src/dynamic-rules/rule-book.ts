@@ -94,7 +94,7 @@ export function createRuleBook(
       return inOrder(target, async () => {
         const reports = await readReports(node, own)
         const definitions = definitionsOf(reports, target)
-        if (definitions.length === 0) throw unknownTarget(target, reports, [])
+        if (definitions.length === 0) throw unknownTarget(node, target, reports, [])
         const change = await write((stored, atMs) => {
           const earlier = inEffect(stored, atMs).filter((old) => old.target === target)
           const { named, replaced } = fitToAny(definitions, values, earlier)
@@ -118,7 +118,8 @@ export function createRuleBook(
         const change = await write((stored, atMs) => {
           const all = inEffect(stored, atMs)
           const earlier = all.filter((old) => old.target === target)
-          if (definitions.length + earlier.length === 0) throw unknownTarget(target, reports, all)
+          if (definitions.length + earlier.length === 0)
+            throw unknownTarget(node, target, reports, all)
           const removed =
             names?.flatMap((name) => overridesNamed(name, earlier, definitions)) ?? earlier
           if (removed.length === 0) return undefined
@@ -208,14 +209,18 @@ function overridesNamed(
 }
 
 function unknownTarget(
+  { namespace }: HoldfastNode,
   target: string,
   reports: readonly Report[],
   overrides: readonly StoredOverride[],
 ): InvalidArgumentError {
   const all = [...reports.flatMap(({ targets }) => targets), ...overrides]
   const known = [...new Set(all.map((each) => each.target))].sort()
+  const where = target.startsWith('instance/')
+    ? `. An instance is a target in the namespaces of its callers, and this is "${namespace}"`
+    : ''
   return new InvalidArgumentError(
-    `no running process has the target ${JSON.stringify(target)}; ${adviceFor(target, known)}`,
+    `no running process has the target ${JSON.stringify(target)}; ${adviceFor(target, known)}${where}`,
   )
 }
 

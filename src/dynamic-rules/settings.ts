@@ -11,7 +11,12 @@ import { bulkhead } from '../resilience/concurrency/bulkhead.ts'
 import { loadShedding } from '../resilience/concurrency/load-shedding.ts'
 import { hedge } from '../resilience/hedge.ts'
 import { fixedWindow, leakyBucket, slidingWindow, tokenBucket } from '../resilience/limiter/rate.ts'
-import type { ForcedCircuit, Overrides, TargetDefinition } from '../resilience/overrides/targets.ts'
+import type {
+  ForcedCircuit,
+  Numbers,
+  Overrides,
+  TargetDefinition,
+} from '../resilience/overrides/targets.ts'
 import { retry } from '../resilience/retry.ts'
 import { timeout } from '../resilience/timeout.ts'
 import { requireWeight } from '../services/discovery/service-entry.ts'
@@ -21,6 +26,8 @@ import type { RuleValues } from './types.ts'
 interface ComponentType {
   /** @throws {InvalidArgumentError} */
   readonly check: (options: never) => unknown
+  /** Refuses overrides that the code would accept, but that would change nothing. @throws {InvalidArgumentError} */
+  readonly requireEffect?: (overrides: Numbers, merged: Numbers) => void
   readonly names: readonly string[]
   readonly defaults?: Readonly<Record<string, number>>
 }
@@ -34,6 +41,7 @@ const componentTypes = new Map<string, ComponentType>(
     hedge: { check: hedge, names: ['delayMs', 'budgetShare'], defaults: { budgetShare: 0.1 } },
     circuitBreaker: {
       check: circuitBreaker,
+      requireEffect: requireBreakerEffect,
       names: [
         'failureShareMax',
         'openMs',
@@ -67,6 +75,19 @@ const componentTypes = new Map<string, ComponentType>(
     },
   }),
 )
+
+function requireBreakerEffect(overrides: Numbers, { count = 100, everyMs, slowMs }: Numbers): void {
+  const { callsMin = 0 } = overrides
+  if (everyMs === undefined && callsMin > count) {
+    throw new InvalidArgumentError(
+      `callsMin is ${callsMin}, but the window holds ${count} calls; expected at most that, or a larger count with it`,
+    )
+  }
+  if (everyMs !== undefined && overrides.count !== undefined)
+    throw new InvalidArgumentError('count has no effect beside everyMs; expected only one of them')
+  if (slowMs === undefined && overrides.slowShareMax !== undefined)
+    throw new InvalidArgumentError('slowShareMax has no effect alone; expected slowMs with it')
+}
 
 export interface Setting {
   /** The shortest name that is not ambiguous. */
@@ -138,8 +159,11 @@ export function toOverrides(definition: TargetDefinition, values: RuleValues): O
       Object.assign(options[component] ?? {}, { [option]: value })
     else throw new InvalidArgumentError(`${name} is ${shownValue(value)}; expected a number`)
   }
-  for (const [index, { type, options: code }] of definition.components.entries())
-    componentTypes.get(type)?.check({ ...code, ...options[index] } as never)
+  for (const [index, { type, options: code }] of definition.components.entries()) {
+    const merged = { ...code, ...options[index] }
+    componentTypes.get(type)?.check(merged as never)
+    componentTypes.get(type)?.requireEffect?.(options[index] ?? {}, merged)
+  }
   return { options, circuit: forced }
 }
 

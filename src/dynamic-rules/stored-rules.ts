@@ -32,8 +32,12 @@ const historyMax = 50
 const overridesMax = 1_000
 
 /** It is no part of the node, so that the console cannot replace its value unchecked. The caller starts and stops it. */
-export function openStoredRules(node: HoldfastNode): Configuration<StoredRules> & Part {
-  return createConfiguration(node, rulesName, { initial }, { pollMs, isInternal: true })
+export function openStoredRules(
+  node: HoldfastNode,
+  onWritesLost?: () => void,
+): Configuration<StoredRules> & Part {
+  const internals = { pollMs, isInternal: true, onWritesLost }
+  return createConfiguration(node, rulesName, { initial }, internals)
 }
 
 export async function readStoredRules(node: HoldfastNode): Promise<StoredRules> {

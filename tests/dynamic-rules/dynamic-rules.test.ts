@@ -190,6 +190,51 @@ describe('dynamic rules', () => {
   )
 
   it(
+    'end when the store loses them, and can be set again at once',
+    withRules(async ({ join, pass }) => {
+      const [app, admin] = [join(), join()]
+      const limit = login(app.node)
+      await app.node.start()
+      await admin.rules.set('limiter/login', { count: 5 })
+      await pass(2_000)
+      const records = await admin.node.port('records')
+      for (const space of ['configuration', 'rule-reports']) {
+        for (const { key, version } of await records.list(space, { limit: 10 }))
+          await records.put({ space, key, expected: version, expiresInMs: 0 })
+      }
+      await pass(2_200)
+      expect([limit.rate.rule.count, app.events('rulesLost').length]).toEqual([100, 1])
+      expect(await admin.rules.unset('limiter/login')).toBe(false)
+      await admin.rules.set('limiter/login', { count: 7 })
+      await pass(2_000)
+      expect(limit.rate.rule.count).toBe(7)
+    }),
+  )
+
+  it(
+    'follow a store that has failed over to an older copy',
+    withRules(async ({ join, pass }) => {
+      const { node, rules, events } = join()
+      const limit = login(node)
+      const { port } = node
+      let replica: object | undefined
+      node.port = async (name) => {
+        const store = await port(name)
+        const get = async (space, key) =>
+          (space === 'configuration' && replica) || store.get(space, key)
+        return name === 'records' ? { ...store, get } : store
+      }
+      await node.start()
+      await rules.set('limiter/login', { count: 50 })
+      const older = await (await port('records')).get('configuration', 'holdfast/rules')
+      await rules.set('limiter/login', { count: 5 })
+      replica = older
+      await pass(2_000)
+      expect([limit.rate.rule.count, events('rulesLost').length]).toEqual([50, 1])
+    }),
+  )
+
+  it(
     'apply in the order of the calls, and keep the last 50 changes',
     withRules(async ({ join }) => {
       const { node, rules } = join()

@@ -55,7 +55,7 @@ describe('instances and upstreams under a rule', () => {
       await rules.set(`instance/few/${member}:80`, { weight: 0 })
       expect(await distinct(few)).toMatch(new RegExp(`^[^${member}]$`))
       await expect(rules.set('instance/few/d:80', { weight: 0 })).rejects.toThrow(
-        'one of: instance/few/a:80, instance/few/b:80, instance/few/c:80',
+        'one of: instance/few/a:80, instance/few/b:80, instance/few/c:80. An instance is a target in the namespaces of its callers',
       )
     }),
   )
@@ -72,11 +72,15 @@ describe('instances and upstreams under a rule', () => {
       await pass(2_000)
       expect(await distinct(stock)).toBe('a')
       expect(events('drainIgnored')).toEqual([{ service: 'stock' }])
+      expect((await first.rules.list())[0]?.processes).toMatchObject([
+        { errors: [expect.stringContaining('the drain is ignored')] },
+      ])
       registration(second.node, 'stock', { address: 'b:80' })
       await second.node.start()
       await pass(2_000)
       expect(await distinct(stock)).toBe('b')
       expect(await rules.list()).toHaveLength(3)
+      expect(JSON.stringify(await rules.list())).not.toContain('ignored')
     }),
   )
 

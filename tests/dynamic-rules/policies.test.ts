@@ -76,6 +76,28 @@ describe('a policy under a rule', () => {
   )
 
   it(
+    'counts a lowered openMs from when the circuit opened, with its share of jitter',
+    withPolicy([breaker({ openMs: 86_400_000 })], async ({ run, set, pass }) => {
+      await Promise.all([run(down), run(down)])
+      await set({ openMs: 10_000 })
+      await pass(9_000)
+      expect(await run(ok)).toBe('circuit-open')
+      await pass(2_001)
+      expect(await run(ok)).toBe('ok')
+    }),
+  )
+
+  it(
+    'refuses an option of a breaker that would have no effect',
+    withPolicy([breaker()], async ({ set }) => {
+      await expect(set({ callsMin: 500 })).rejects.toThrow('the window holds 100 calls')
+      await expect(set({ slowShareMax: 0.1 })).rejects.toThrow('expected slowMs')
+      await set({ callsMin: 500, everyMs: 10_000 })
+      await expect(set({ count: 1_000 })).rejects.toThrow('no effect beside everyMs')
+    }),
+  )
+
+  it(
     'does not call a call slow that began before slowMs was set',
     withPolicy([breaker({ callsMin: 1 })], async ({ run, set, pass, circuit }) => {
       await pass(10_000)

@@ -22,7 +22,7 @@ test('an operator opens a circuit, lowers a limit, and drains an instance withou
   const rules = (...words) =>
     new Promise((resolve) => {
       execFile(process.execPath, [main, 'rules', ...words], { env }, (error, stdout, stderr) =>
-        resolve(error ? `exit ${error.code}: ${stderr}` : stdout),
+        resolve(error ? `exit ${error.code}: ${stderr}` : stdout + stderr),
       )
     })
 
@@ -52,7 +52,7 @@ test('an operator opens a circuit, lowers a limit, and drains an instance withou
   }
 
   const drained = await startStock('a')
-  await startStock('b')
+  const last = await startStock('b')
   const { firstPrice, ask } = await startWeb('web-1')
   expect([firstPrice, await ask('login')]).toEqual(['ok', true])
   await expect.poll(() => ask('servers'), patient).toEqual(['a', 'b'])
@@ -64,7 +64,9 @@ test('an operator opens a circuit, lowers a limit, and drains an instance withou
   await rules('set', 'limiter/login', 'count=2', '--by', 'Ana')
   await expect.poll(() => ask('remaining'), patient).toBe(1)
   expect([await ask('login'), await ask('login')]).toEqual([true, false])
-  expect(await rules('set', `instance/stock/${drained}`, 'weight=0')).toContain('weight=0')
+  expect(await rules('set', `instance/stock/${drained}`, 'weight=0')).toMatch(
+    /weight=0.*\n.*the namespace "shop" of this store: web-1\..*\n$/,
+  )
   await expect.poll(() => ask('servers'), patient).toEqual(['b'])
 
   const later = await startWeb('web-2')
@@ -77,5 +79,10 @@ test('an operator opens a circuit, lowers a limit, and drains an instance withou
   await rules('unset', `instance/stock/${drained}`)
   await expect.poll(() => ask('servers'), patient).toEqual(['a', 'b'])
   expect((await rules('history', '--json')).trim().split('\n')).toHaveLength(4)
+  env.USER = ''
+  await rules('set', `instance/stock/${drained}`, 'weight=0')
+  const ignored = await rules('set', `instance/stock/${last}`, 'weight=0')
+  expect(ignored).toContain('the drain is ignored and calls continue in web-1, web-2')
+  expect(ignored).not.toContain('by unknown')
   expect([await ask('failures'), await later.ask('failures')]).toEqual([[], []])
 }, 300_000)

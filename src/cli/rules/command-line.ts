@@ -54,7 +54,7 @@ export const ruleCommands: readonly Command[] = [
   command({
     name: 'rules set',
     about: 'Overrides options of a policy, limiter or upstream, or the weight of an instance.',
-    notes: `Processes that have called dynamicRules(node) apply it within two seconds. The target's other overrides stay. ${storeNotes}`,
+    notes: `Processes of this namespace and store that have called dynamicRules(node) apply it within two seconds. The target's other overrides stay. Set the weight of an instance in each namespace that calls it. ${storeNotes}`,
     operands: [
       target,
       {

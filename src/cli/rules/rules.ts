@@ -13,6 +13,7 @@ import { shownValue } from '../../ports/arguments.ts'
 import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
 import { formatChange, formatTarget } from './format.ts'
+import { weightNotes } from './weight-notes.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean
@@ -22,10 +23,12 @@ interface Request extends StoreValues {
 
 async function withRules(
   request: Request,
-  run: (rules: OperatorRules) => Promise<void>,
+  run: (rules: OperatorRules, namespace: string) => Promise<void>,
 ): Promise<number> {
   const node = await openNode(request)
-  await run(createOperatorRules(node, createActionLog(node))).finally(() => node.stop())
+  await run(createOperatorRules(node, createActionLog(node)), node.namespace).finally(() =>
+    node.stop(),
+  )
   return 0
 }
 
@@ -59,9 +62,14 @@ export function history(request: Request, prefix: string): Promise<number> {
 export function set(request: Request, target: string, pairs: readonly string[]): Promise<number> {
   const values = parsePairs(pairs)
   const { for: forMs, by = operatorName() } = request
-  return withRules(request, async (rules) => {
+  return withRules(request, async (rules, namespace) => {
+    // Read first, so that the command cannot fail after it has made the change.
+    const targets = target.startsWith('instance/') ? await rules.list() : undefined
     const change = await rules.set({ target, values, forMs }, by)
     print(request, change, formatChange(change))
+    if (targets === undefined) return
+    const isDrain = change.values.weight === 0
+    for (const text of weightNotes(targets, { namespace, target, isDrain })) note(text)
   })
 }
 

@@ -2,6 +2,7 @@
  * A node on the store of an application, for an operator. It creates no database, table or namespace.
  */
 import { existsSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import process from 'node:process'
 import { sqlite } from '../../drivers/sqlite/index.ts'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -72,4 +73,13 @@ export async function openNode(values: StoreValues): Promise<HoldfastNode> {
 
 /** Who runs this command, for the action log. */
 export const operatorName = (): string =>
-  `${process.env.USER ?? process.env.USERNAME ?? 'unknown'} (command line)`
+  `${process.env.USER || process.env.USERNAME || accountName()} (command line)`
+
+function accountName(): string {
+  try {
+    return userInfo().username
+  } catch {
+    // A container may run under an id that has no account.
+    return `uid ${process.getuid?.() ?? 'unknown'}`
+  }
+}

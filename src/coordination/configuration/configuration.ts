@@ -155,13 +155,18 @@ interface Internals {
   readonly pollMs?: number
   /** The console does not list it. */
   readonly isInternal?: boolean
+  /**
+   * Makes the value follow a store that has lost writes, back to an older value or to `initial`, and is called then. Without it, a
+   * process keeps the newest value that it has seen.
+   */
+  readonly onWritesLost?: (() => void) | undefined
 }
 
 export function createConfiguration<Value>(
   node: HoldfastNode,
   name: string,
   options: ConfigurationOptions<Value>,
-  { pollMs, isInternal = false }: Internals = {},
+  { pollMs, isInternal = false, onWritesLost }: Internals = {},
 ): Configuration<Value> & Part {
   const { runtime, observer } = node
   const backoff = { baseMs: 500, capMs: pollMs ?? 10_000 }
@@ -198,6 +203,18 @@ export function createConfiguration<Value>(
     watchers.notify()
   }
 
+  async function poll(records: RecordStore): Promise<void> {
+    const versionBefore = seenVersion
+    const record = await readConfiguration(records, name)
+    if (onWritesLost === undefined || (record?.version ?? 0n) >= versionBefore) return adopt(record)
+    const value = record === undefined ? initial : await values.read(record.stored)
+    if (seenVersion !== versionBefore) return // an update of this process is newer than the read
+    seenVersion = record?.version ?? 0n
+    current = value
+    onWritesLost()
+    watchers.notify()
+  }
+
   async function watchLoop(records: RecordStore): Promise<void> {
     const changes = notifier(runtime.timers)
     const unwatch = watchConfigurations(records, changes.notify)
@@ -213,7 +230,7 @@ export function createConfiguration<Value>(
     // Not the loop's own pause after a failure: a corrected value must be read as soon as it is announced.
     for (let failures = 0; !signal.aborted; ) {
       changes.clear()
-      failures = await reads.track(readConfiguration(records, name).then(adopt)).then(
+      failures = await reads.track(poll(records)).then(
         () => 0,
         () => failures + 1,
       )

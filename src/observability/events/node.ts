@@ -132,6 +132,9 @@ export const node: Section = {
   ruleNotApplied: warn(
     '{target}: this process cannot apply the dynamic rule for {name}[: {error}]; its other rules apply',
   ),
+  rulesLost: warn(
+    'the store has lost changes of the dynamic rules, so they no longer apply; set the overrides that you need again',
+  ),
   drainIgnored: warn(
     '{service}: dynamic rules drain every instance, so they are ignored until another one can take the calls',
   ),

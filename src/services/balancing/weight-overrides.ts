@@ -12,6 +12,9 @@ import {
 import { subscribers } from '../../runtime/notifier.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 
+const drainIgnoredReason =
+  'the drain is ignored and calls continue, because no other instance is left'
+
 /** @param stopped withdraws the instances from the rules. */
 export function withWeightOverrides(
   node: Pick<HoldfastNode, 'observer'>,
@@ -60,6 +63,10 @@ export function withWeightOverrides(
       overridesOf = next
       weighted = undefined
       if (endpoints() !== listed || wasOverridden) changes.notify()
+    },
+    whyIgnored() {
+      endpoints()
+      return isDrainIgnored ? drainIgnoredReason : undefined
     },
   })
   stopped.addEventListener('abort', withdraw, { once: true })
