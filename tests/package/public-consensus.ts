@@ -21,6 +21,7 @@ export function ofConsensus(node: HoldfastNode): Pick<Made, 'calls' | 'objects'>
     raft: row(raft, ofProtocol),
     paxos: row(paxos, ofProtocol),
     'node.sharedPort': row(node.sharedPort as typeof node.port, () => [text('records')]),
+    'node.registryOf': row(node.registryOf as (name: string) => unknown, () => [text('other')]),
     consensus: row(consensus, () => [
       only(node),
       name(),

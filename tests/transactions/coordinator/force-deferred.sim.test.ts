@@ -61,7 +61,7 @@ it.each([
     await place.begin(1, { id: 'x' })
     await sleep(timers, 90_000)
     const source = await openSagaSource(fixture.node)
-    expect(await source.show('place', 'x')).toMatchObject({ status: 'running', actions: ['force'] })
+    expect(await source.show('place', 'x')).toMatchObject({ status: 'old', actions: ['force'] })
     expect(await place.skip('x')).toBe(false)
     while (inFlight === 0) await sleep(timers, 100)
     expect(await place.force('x', 'by hand')).toBe(true)

@@ -35,6 +35,7 @@ export function recordService(records: ServedRecords): LinkService {
       'records.add': records.add,
       'records.take': records.take,
       'records.list': records.list,
+      ...(records.listDue && { 'records.listDue': records.listDue }),
     },
     sources: {
       'records.watch': ({ news }, space: string) => records.watch(space, () => news(0)),
