@@ -5,7 +5,7 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 const slow =
-  /\/(disturbances|dumps|equivalence|kills|office|samples|stores|tables|orms\/\w+|move\/[\w-]+)\.live\./
+  /\/(busy|disturbances|dumps|equivalence|kills|office|samples|stores|tables|(orms|pool)\/\w+|move\/[\w-]+)\.live\./
 
 export class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

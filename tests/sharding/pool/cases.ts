@@ -4,8 +4,17 @@ import type { PoolFixture } from './fixture.ts'
 
 const files = import.meta.glob('./*-cases.ts', { eager: true })
 
-export function allCases(fixture: PoolFixture): void {
-  for (const [name, cases] of Object.values(files).flatMap(Object.entries)) {
+/** Most of their cases build databases of their own, which is slow on MySQL. CI runs them on Postgres. */
+const isOfSchemas = (path: string): boolean => /\/(constraint|migration|rebuild)-cases/.test(path)
+
+export const allCases = (fixture: PoolFixture): void => runCases(fixture, () => true)
+export const schemaCases = (fixture: PoolFixture): void => runCases(fixture, isOfSchemas)
+export const statementCases = (fixture: PoolFixture): void =>
+  runCases(fixture, (path) => !isOfSchemas(path))
+
+function runCases(fixture: PoolFixture, isSelected: (path: string) => boolean): void {
+  const selected = Object.entries(files).filter(([path]) => isSelected(path))
+  for (const [name, cases] of selected.flatMap(([, file]) => Object.entries(file))) {
     if (!name.endsWith('Cases')) continue
     describe(name, () => {
       beforeAll(() => fixture.reset())

@@ -1,4 +1,4 @@
-import { allCases } from './cases.ts'
+import { statementCases } from './cases.ts'
 import { poolSuite } from './fixture.ts'
 
-poolSuite('mysql', allCases)
+poolSuite('mysql', statementCases)

@@ -1,0 +1,4 @@
+import { schemaCases } from './cases.ts'
+import { poolSuite } from './fixture.ts'
+
+poolSuite('mysql', schemaCases)
