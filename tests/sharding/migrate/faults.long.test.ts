@@ -26,8 +26,9 @@ function crashCases(engine, migrated) {
         engine === 'postgres' ? `CREATE INDEX CONCURRENTLY i${round} ON orders (c${round})` : ''
       const text = `ALTER TABLE orders ADD c${round} int; UPDATE orders SET cents = cents + 1; ${index}`
       const error = await dying.migrate(text, { id: text }).catch((error) => error)
-      if (error && error.outcome !== 'unknown')
-        expect(await tablesWith(`c${round}`), error.stack).toEqual([])
+      // On MySQL a trial may leave its scratch table, which the next run drops.
+      const altered = (await tablesWith(`c${round}`)).filter((name) => !name.includes('_scratch_'))
+      if (error && error.outcome !== 'unknown') expect(altered, error.stack).toEqual([])
       await shop.migrate(text, { id: text })
       expect(await tablesWith(`c${round}`)).toEqual(allOrders)
       expect(await total(shop)).toBe(36 + 8 * round)
