@@ -75,7 +75,11 @@ export {
   aggregate,
   type Decided,
 } from './event-sourcing/aggregate.ts'
-export { type Projection, type ProjectionOptions, projection } from './event-sourcing/projection.ts'
+export {
+  type Projection,
+  type ProjectionOptions,
+  projection,
+} from './event-sourcing/projection/projection.ts'
 export type { Crdt, LwwMap, OrSet, PnCounter } from './gossip/crdts.ts'
 export { lwwMap, orSet, pnCounter } from './gossip/crdts.ts'
 export { type GossipedState, type GossipOptions, gossip } from './gossip/gossip.ts'

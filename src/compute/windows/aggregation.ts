@@ -5,7 +5,7 @@
  * throughput, because one is active and the others are standbys.
  */
 
-import { createCrashGuard } from '../../data/event-sourcing/crash-guard.ts'
+import { createCrashGuard } from '../../data/event-sourcing/projection/crash-guard.ts'
 import { type ClosedError, InvalidArgumentError, outcomeOf } from '../../errors.ts'
 import type { Group } from '../../messaging/topic/group.ts'
 import { getTopicInternals, type Topic, topic } from '../../messaging/topic/topic.ts'

@@ -2,7 +2,7 @@
  * The state of an aggregation and its stored form: positions, event time, open windows and unsent outputs, which are
  * always stored together.
  */
-import type { CrashMarks } from '../../data/event-sourcing/crash-guard.ts'
+import type { CrashMarks } from '../../data/event-sourcing/projection/crash-guard.ts'
 import { ConfigurationError, FormatTooNewError } from '../../errors.ts'
 import type { TopicInternals } from '../../messaging/topic/topic.ts'
 import type { LogStore } from '../../ports/log-store.ts'

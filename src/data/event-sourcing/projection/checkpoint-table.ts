@@ -7,8 +7,8 @@
  * that need both rows lock `live` first.
  */
 
-import { errorText } from '../../errors/describe-error.ts'
-import { InvalidArgumentError } from '../../errors.ts'
+import { errorText } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError } from '../../../errors.ts'
 import type {
   PartAnswer,
   PartStatement,
@@ -16,10 +16,10 @@ import type {
   PartValue,
   SqlDialect,
   TransactionPart,
-} from '../../ports/transaction.ts'
-import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+} from '../../../ports/transaction.ts'
+import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import type { Cursor } from '../event-store.ts'
 import type { CrashMark } from './crash-guard.ts'
-import type { Cursor } from './event-store.ts'
 import { statements as postgresBaseline } from './migrations/001-baseline-projection.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline-projection.sqlite.sql'
 

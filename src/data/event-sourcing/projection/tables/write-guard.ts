@@ -1,9 +1,9 @@
 /**
  * During a rebuild, `apply` may write only the new tables. Any other table would get every event a second time.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import type { TransactionPart } from '../../ports/transaction.ts'
-import { type ModelDefinition, sql } from './checkpoint-table.ts'
+import { InvalidArgumentError } from '../../../../errors.ts'
+import type { TransactionPart } from '../../../../ports/transaction.ts'
+import { type ModelDefinition, sql } from '../checkpoint-table.ts'
 
 function violationMessage({ tables }: ModelDefinition, table: string): string {
   return Object.hasOwn(tables, table)

@@ -7,9 +7,9 @@ import {
   DeadlineExceededError,
   LimitExceededError,
   outcomeOf,
-} from '../../errors.ts'
-import { exponentialMs } from '../../runtime/backoff.ts'
-import { notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
+} from '../../../errors.ts'
+import { exponentialMs } from '../../../runtime/backoff.ts'
+import { notifier, type Subscribers, subscribers } from '../../../runtime/notifier.ts'
 import type { Projector } from './projector.ts'
 
 const waitersMax = 10_000

@@ -2,22 +2,23 @@
  * The read model of a projection: applies a batch of events and moves the checkpoint in one transaction.
  */
 
-import { describeError, errorText } from '../../errors/describe-error.ts'
-import { throwIfRefusal } from '../../errors/inner-outcome.ts'
+import { describeError, errorText } from '../../../errors/describe-error.ts'
+import { throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import {
   ConfigurationError,
   CorruptDataError,
   InvalidArgumentError,
   isHoldfastError,
   UnavailableError,
-} from '../../errors.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import type { Database, Transaction, TransactionPart } from '../../ports/transaction.ts'
-import { join } from '../../primitives/join/join.ts'
-import { runAlone } from '../../primitives/join/run-alone.ts'
-import { runIsolated } from '../../runtime/lifecycle/async-context.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+} from '../../../errors.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import type { Database, Transaction, TransactionPart } from '../../../ports/transaction.ts'
+import { join } from '../../../primitives/join/join.ts'
+import { runAlone } from '../../../primitives/join/run-alone.ts'
+import { runIsolated } from '../../../runtime/lifecycle/async-context.ts'
+import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import type { EventStore, PositionedCommand } from '../event-store.ts'
 import {
   advance,
   type Checkpoint,
@@ -35,15 +36,14 @@ import {
   writeCrashMark,
 } from './checkpoint-table.ts'
 import type { CrashMarks } from './crash-guard.ts'
-import type { EventStore, PositionedCommand } from './event-store.ts'
-import { inheritObjects, restoreIndexNames } from './table-objects.ts'
+import { inheritObjects, restoreIndexNames } from './tables/table-objects.ts'
 import {
   findOtherOwners,
   requireOwnTables,
   resolveCheckpointPath,
   type TableOwner,
-} from './table-owners.ts'
-import { guardOtherTables } from './write-guard.ts'
+} from './tables/table-owners.ts'
+import { guardOtherTables } from './tables/write-guard.ts'
 
 export interface ReadModelOptions<Tx, Event> extends ModelDefinition {
   readonly store: EventStore<Event>

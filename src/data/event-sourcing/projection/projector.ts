@@ -2,19 +2,19 @@
  * The projector: follows the events into the live copy of a read model, or rebuilds another copy from the first event.
  */
 
-import { errorFields } from '../../errors/describe-error.ts'
-import { CancelledError, isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { exponentialMs } from '../../runtime/backoff.ts'
-import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
-import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { errorFields } from '../../../errors/describe-error.ts'
+import { CancelledError, isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { exponentialMs } from '../../../runtime/backoff.ts'
+import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
+import type { RunningCalls } from '../../../runtime/lifecycle/calls/running-calls.ts'
+import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
+import { notifier } from '../../../runtime/notifier.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { EventStore, PositionedCommand } from '../event-store.ts'
 import type { Checkpoint } from './checkpoint-table.ts'
 import type { GuardedWork } from './crash-guard.ts'
-import type { EventStore, PositionedCommand } from './event-store.ts'
 import type { ReadModel } from './read-model.ts'
 
 export interface Projector {

@@ -5,7 +5,7 @@
  * the projection and is never skipped. `apply` can run again after a rollback, so it must have no effects outside `tx`.
  */
 
-import { type ClosedError, ConfigurationError, InvalidArgumentError } from '../../errors.ts'
+import { type ClosedError, ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
 import {
   requireFunction,
   requireInteger,
@@ -14,22 +14,22 @@ import {
   requireOptions,
   requireText,
   shownValue,
-} from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { checkSignalOption } from '../../ports/options/signal-option.ts'
-import type { Database } from '../../ports/transaction.ts'
-import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
-import { runWithLease } from '../../primitives/lease/leased-loop.ts'
-import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
-import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { subscribers } from '../../runtime/notifier.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
-import { type Aggregate, getEventStore } from './aggregate.ts'
+} from '../../../ports/arguments.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../../ports/node.ts'
+import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import { checkSignalOption } from '../../../ports/options/signal-option.ts'
+import type { Database } from '../../../ports/transaction.ts'
+import { type LeaseHolder, leaseHolder } from '../../../primitives/lease/lease-holder.ts'
+import { runWithLease } from '../../../primitives/lease/leased-loop.ts'
+import { trackCalls } from '../../../runtime/lifecycle/calls/running-calls.ts'
+import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
+import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
+import { subscribers } from '../../../runtime/notifier.ts'
+import { settledWithin } from '../../../runtime/sleep.ts'
+import { type Aggregate, getEventStore } from '../aggregate.ts'
+import { supportedDialect } from '../event-store.ts'
 import type { ReadModelTables } from './checkpoint-table.ts'
 import { createCrashGuard } from './crash-guard.ts'
-import { supportedDialect } from './event-store.ts'
 import { createPositionWaiter } from './position-waits.ts'
 import { type Projector, rebuild, runProjector } from './projector.ts'
 import { createReadModel, type ReadModelOptions } from './read-model.ts'

@@ -2,10 +2,15 @@
  * Checks which projection owns a table. A second checkpoint over the same tables would apply events twice, and a rebuild drops
  * whole tables, so both are checked against the stored checkpoints.
  */
-import { ConfigurationError } from '../../errors.ts'
-import type { PartAnswer, TransactionPart } from '../../ports/transaction.ts'
-import { findCheckpoint, type ModelDefinition, selectCheckpoints, sql } from './checkpoint-table.ts'
-import type { Cursor } from './event-store.ts'
+import { ConfigurationError } from '../../../../errors.ts'
+import type { PartAnswer, TransactionPart } from '../../../../ports/transaction.ts'
+import type { Cursor } from '../../event-store.ts'
+import {
+  findCheckpoint,
+  type ModelDefinition,
+  selectCheckpoints,
+  sql,
+} from '../checkpoint-table.ts'
 
 export interface TableOwner extends Cursor {
   readonly path: string

@@ -2,9 +2,9 @@
  * Crash-loop protection for a singleton worker that must not skip its input. A mark is stored before the work starts and
  * removed once it makes progress, so the mark counts the processes that crashed at the same input.
  */
-import type { HoldfastNode } from '../../ports/node.ts'
-import { exponentialMs } from '../../runtime/backoff.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import type { HoldfastNode } from '../../../ports/node.ts'
+import { exponentialMs } from '../../../runtime/backoff.ts'
+import { sleep } from '../../../runtime/sleep.ts'
 
 export interface CrashMark {
   readonly crashes: number

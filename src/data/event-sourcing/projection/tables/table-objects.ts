@@ -1,15 +1,15 @@
 /**
  * Copies indexes and grants from the live tables to the rebuilt ones, and reports what cannot be kept.
  */
-import { ConfigurationError } from '../../errors.ts'
-import type { SqlDialect, TransactionPart } from '../../ports/transaction.ts'
+import { ConfigurationError } from '../../../../errors.ts'
+import type { SqlDialect, TransactionPart } from '../../../../ports/transaction.ts'
 import {
   type Checkpoint,
   type ModelDefinition,
   sql,
   tableNames,
   withRebuildSuffix,
-} from './checkpoint-table.ts'
+} from '../checkpoint-table.ts'
 
 interface Index {
   readonly name: string
