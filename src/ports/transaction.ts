@@ -79,6 +79,8 @@ export interface PartAnswer {
   readonly rows: readonly Readonly<Record<string, unknown>>[]
   /** Rows inserted, updated or deleted, as the client counts them: MySQL counts an upsert in its own way. */
   readonly changed: number
+  /** From `DatabaseStore.run` on MySQL, which has no `RETURNING`: the `AUTO_INCREMENT` value of an inserted row. */
+  readonly insertId?: number | string
 }
 
 /** Idempotent DDL statements that create a feature's tables, in execution order. */

@@ -114,7 +114,6 @@ test.each([
   [['postgres', '--print', '--check'], 'expected one of them'],
   [['postgres', '--print', '--tables', 'outbocks'], 'expected one of fence, outbox'],
   [['postgres', '--print', '--grant', 'a"; DROP'], 'expected the name of a role'],
-  [['mysql', '--print', '--tables', 'event-store'], 'do not exist for mysql'],
   [['sqlite', '--print', '--grant', 'shop'], 'has no roles'],
 ])('holdfast migrate %j is refused', (args, reason) => {
   const { status, stdout, stderr } = holdfastCommand(['migrate', ...args])

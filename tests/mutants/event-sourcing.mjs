@@ -3,8 +3,8 @@ export const eventSourcing = [
   [
     'append-conflict-ignored',
     'event-store.ts',
-    'if (rows[0] === undefined) return undefined',
-    "if (rows[0] === undefined) return '1'",
+    'if (seq === undefined) return undefined',
+    "if (seq === undefined) return '1'",
     'a command that lost against another is confirmed',
   ],
   [

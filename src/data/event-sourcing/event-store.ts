@@ -15,10 +15,18 @@ import { requireLength } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { PartAnswer, PartValue, SqlDialect } from '../../ports/transaction.ts'
 import { type StoredValue, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
+import { textOf } from '../../primitives/join/runner.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { subscribers } from '../../runtime/notifier.ts'
-import { assignPositions, eventSchema, pageMax, statements } from './event-tables.ts'
+import { assignAllPositions, assignPositions, hasLostRace } from './event-order.ts'
+import { erasurePrefix, eventSchema, pageMax, statements } from './event-tables.ts'
+
+/** What the caller of `run` has attached to a command, such as the user or a correlation id. */
+export type EventMetadata = Readonly<Record<string, string>>
+
+/** The first event of a command carries its metadata, in a field that earlier releases ignore. */
+type StoredEvent = StoredValue & { readonly metadata?: EventMetadata }
 
 export interface Command {
   readonly key: string
@@ -37,19 +45,39 @@ export interface Cursor {
 
 export interface PositionedCommand extends Command, Cursor {
   readonly atMs: number
+  /** `erase` has appended it: all earlier commands of its key are void. It has no events, and soon neither have they. */
+  readonly isErasure: boolean
+}
+
+export interface CommandPage {
+  readonly commands: readonly PositionedCommand[]
+  readonly isLast: boolean
 }
 
 export interface EventStore<Event> {
+  /** The name of the aggregate. */
+  readonly name: string
   /** The name of the aggregate in its stored rows. */
   readonly path: string
   open(): Promise<unknown>
   /** Runs a statement that appends no events, so its failures never have an unknown outcome. */
   query(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']>
-  encode(key: string, revision: number, events: readonly Event[]): Promise<string>
+  encode(
+    key: string,
+    revision: number,
+    events: readonly Event[],
+    metadata?: EventMetadata,
+  ): Promise<string>
   decode(command: Omit<Command, 'id'>): Promise<readonly Event[]>
+  /** Empty if the command has none, has no events, or was erased. */
+  metadataOf(command: Omit<Command, 'id'>): EventMetadata
   /** @returns its `seq`, or `undefined` if the revision or the id is taken. */
   append(command: Command): Promise<string | undefined>
-  read(after: Cursor): Promise<{ commands: readonly PositionedCommand[]; isLast: boolean }>
+  read(after: Cursor): Promise<CommandPage>
+  /** The commands of one key that have a position, in their order. */
+  readKey(key: string, afterRevision: number, throughPosition?: number): Promise<CommandPage>
+  /** The latest position, which covers every command that has committed before the call. */
+  head(): Promise<Cursor>
   /** Whether this command is at this position. */
   includes(cursor: Cursor): Promise<boolean>
   /** @returns `undefined` while the command is pending. */
@@ -62,7 +90,10 @@ const eventsLengthMax = 262_144
 /** Appends within this time share one notification of other processes. */
 const notifyEveryMs = 5
 
-export function supportedDialect(subject: string, dialect: SqlDialect): keyof typeof statements {
+export function supportedDialect(
+  subject: string,
+  dialect: SqlDialect,
+): Exclude<SqlDialect, 'mysql'> {
   if (dialect !== 'mysql') return dialect
   throw new CapabilityMissingError(`${subject} is MariaDB; expected Postgres or SQLite`)
 }
@@ -89,7 +120,7 @@ export function createEventStore<Event>(
   }
   const open = openOnce(async () => {
     const database = await node.port('database').catch(throwNotApplied)
-    const sql = statements[supportedDialect(`the database of ${subject}`, database.dialect)]
+    const sql = statements[database.dialect]
     await node.nameClaims?.claim('aggregate', name)
     await ensureSchema(node, database, eventSchema).catch(throwNotApplied)
     return { database, sql }
@@ -99,33 +130,41 @@ export function createEventStore<Event>(
     return (await database.run({ text, values }).catch(throwNotApplied)).rows
   }
 
+  function parse({ key, revision, events }: Omit<Command, 'id'>): readonly StoredEvent[] {
+    const text = node.encryption.decrypt(events, cipherContext(key, revision))
+    try {
+      return [...(JSON.parse(text) as StoredEvent[]).values()]
+    } catch (cause) {
+      const message = `revision ${revision} of key "${key}" of ${subject} is not a list of events`
+      throw new CorruptDataError(message, { cause })
+    }
+  }
+
   return {
+    name,
     path,
     open,
     query,
-    async encode(key, revision, events) {
-      const text = JSON.stringify(await Promise.all(events.map(values.store)))
+    async encode(key, revision, events, metadata) {
+      const stored: StoredEvent[] = await Promise.all(events.map(values.store))
+      if (metadata && stored[0]) stored[0] = { ...stored[0], metadata }
+      const text = JSON.stringify(stored)
       requireLength(`the list of events for ${subject}, as JSON`, text, eventsLengthMax)
       return node.encryption.encrypt(text, cipherContext(key, revision))
     },
-    decode({ key, revision, events }) {
-      const text = node.encryption.decrypt(events, cipherContext(key, revision))
-      try {
-        return Promise.all((JSON.parse(text) as StoredValue[]).map(values.read))
-      } catch (cause) {
-        const message = `revision ${revision} of key "${key}" of ${subject} is not a list of events`
-        throw new CorruptDataError(message, { cause })
-      }
-    },
+    decode: (command) => Promise.all(parse(command).map(values.read)),
+    metadataOf: (command) => parse(command)[0]?.metadata ?? {},
     async append({ key, revision, id, events }) {
       const { database, sql } = await open()
       const row = [path, key, revision, id, events, Math.round(clock.wallMs())]
-      const { rows } = await database.run({ text: sql.append, values: row }).catch((cause) => {
+      const answer = await database.run({ text: sql.append, values: row }).catch((cause) => {
+        if (hasLostRace(cause)) return undefined
         if (outcomeOf(cause) !== 'unknown') throw cause
         const message = `${subject} may have stored the command; run it again with the id "${id}"`
         throw new OutcomeUnknownError(message, { cause, details: { id } })
       })
-      if (rows[0] === undefined) return undefined
+      const seq = answer?.insertId ?? answer?.rows[0]?.seq
+      if (seq === undefined) return undefined
       appended.notify()
       if (!isNotifying) {
         isNotifying = true
@@ -135,11 +174,11 @@ export function createEventStore<Event>(
         }
         timers.schedule(notifyEveryMs, notify, { background: true })
       }
-      return String(rows[0].seq)
+      return String(seq)
     },
     async read(after) {
       const { database, sql } = await open()
-      if (database.dialect === 'postgres') await query(assignPositions, path, path)
+      await assignPositions(database.dialect, query, path, pageMax)
       const commands = (await query(sql.readFrom, path, after.position)).map(parseCommand)
       const isLast = commands.length < pageMax
       if (after.position === 0 || commands.shift()?.id === after.id) return { commands, isLast }
@@ -148,13 +187,25 @@ export function createEventStore<Event>(
           'if the events were restored from a backup, call rebuild()',
       )
     },
+    async readKey(key, afterRevision, throughPosition = Number.MAX_SAFE_INTEGER) {
+      const { sql } = await open()
+      const rows = await query(sql.readKey, path, key, afterRevision, throughPosition)
+      return { commands: rows.map(parseCommand), isLast: rows.length < pageMax }
+    },
+    async head() {
+      const { database, sql } = await open()
+      await assignAllPositions(database.dialect, query, path)
+      const [row] = await query(sql.head, path)
+      return { position: Number(row?.position ?? 0), id: textOf(row?.id ?? '') }
+    },
     async includes({ position, id }) {
       const [row] = await query((await open()).sql.readFrom, path, position)
-      return row?.id === id && Number(row.position) === position
+      return row !== undefined && textOf(row.id) === id && Number(row.position) === position
     },
     async positionOf(seq) {
       const [row] = await query((await open()).sql.positionOf, BigInt(seq))
-      if (row?.aggregate === path) return row.position === null ? undefined : Number(row.position)
+      if (row && textOf(row.aggregate) === path)
+        return row.position === null ? undefined : Number(row.position)
       throw new InvalidArgumentError(`position is "${seq}"; expected one that ${subject} returned`)
     },
     async listen(wake) {
@@ -167,12 +218,14 @@ export function createEventStore<Event>(
 }
 
 function parseCommand(row: PartAnswer['rows'][number]): PositionedCommand {
+  const id = textOf(row.id)
   return {
     position: Number(row.position),
-    key: String(row.key),
+    key: textOf(row.key),
     revision: Number(row.revision),
-    id: String(row.id),
-    events: String(row.events),
+    id,
+    events: textOf(row.events),
     atMs: Number(row.at),
+    isErasure: id.startsWith(erasurePrefix),
   }
 }

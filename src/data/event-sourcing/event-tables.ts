@@ -1,13 +1,14 @@
 /**
- * The tables of the event store, and their statements. A row holds all events of one command and never changes.
+ * The tables of the event store, and their statements. A row holds all events of one command, and only an erasure changes them.
  *
- * In Postgres, rows commit in another order than they get their `seq`, so no reader goes on from the largest it has seen.
- * As in the outbox, a command leaves a pending row that is found until it is deleted. The statement that deletes it gives
- * the command the next position. SQLite has one writer at a time, so there `seq` is the position.
+ * On a server, rows commit in another order than they get their `seq`, so no reader goes on from the largest it has seen. A command
+ * is pending until a reader gives it the next position. On Postgres it has a row in `holdfast_event_pending` until then, and on MySQL
+ * its `position` is null. SQLite has one writer at a time, so there `seq` is the position.
  */
 
-import type { PartTables } from '../../ports/transaction.ts'
+import type { PartTables, SqlDialect } from '../../ports/transaction.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import { statements as mysqlBaseline } from './migrations/001-baseline-event-store.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline-event-store.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline-event-store.sqlite.sql'
 
@@ -15,7 +16,7 @@ import { statements as sqliteBaseline } from './migrations/001-baseline-event-st
 export const eventTables: PartTables = {
   postgres: postgresBaseline,
   sqlite: sqliteBaseline,
-  mysql: [],
+  mysql: mysqlBaseline,
 }
 
 export const eventSchema: SqlSchema = { name: 'event-store', baseline: eventTables, migrations: [] }
@@ -23,55 +24,67 @@ export const eventSchema: SqlSchema = { name: 'event-store', baseline: eventTabl
 /** The most commands in one page. */
 export const pageMax = 256
 
+/** Stored: the id of every row that `erase` appends begins with it. The row has no events, which any release can read. */
+export const erasurePrefix = 'holdfast:erasure'
+
+/** The statements that the dialects do not share. `key` is reserved on MySQL, unless it follows a table's alias. */
+interface Statements {
+  readonly append: string
+  readonly readFrom: string
+  readonly readKey: string
+  readonly head: string
+  readonly positionOf: string
+}
+
 const insert = `INSERT INTO holdfast_event (aggregate, key, revision, id, events, at)
   VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING RETURNING aggregate, seq`
+const columns = 'e.key, e.revision, e.id, e.events, e.at'
+const keyPage = (position: string): string =>
+  `WHERE e.aggregate = ? AND e.key = ? AND e.revision > ? AND ${position} <= ? ORDER BY e.revision LIMIT ${pageMax}`
 
-export const statements: Readonly<
-  Record<'postgres' | 'sqlite', Readonly<Record<'append' | 'readFrom' | 'positionOf', string>>>
-> = {
+export const statements: Readonly<Record<SqlDialect, Statements>> = {
   postgres: {
     append: `WITH added AS (${insert})
       INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`,
     readFrom: `SELECT o.position, e.* FROM holdfast_event_order o, LATERAL
         (SELECT key, revision, id, events, at FROM holdfast_event WHERE seq = o.seq LIMIT 1) e
       WHERE o.aggregate = ? AND o.position >= ? ORDER BY o.position LIMIT ${pageMax}`,
+    readKey: `SELECT o.position, ${columns} FROM holdfast_event e, LATERAL
+        (SELECT position FROM holdfast_event_order WHERE seq = e.seq LIMIT 1) o ${keyPage('o.position')}`,
+    head: `SELECT o.position, (SELECT id FROM holdfast_event WHERE seq = o.seq) AS id
+      FROM holdfast_event_order o WHERE o.aggregate = ? ORDER BY o.position DESC LIMIT 1`,
     positionOf: `SELECT o.position, e.aggregate FROM holdfast_event e
       LEFT JOIN holdfast_event_order o ON o.seq = e.seq WHERE e.seq = ?`,
+  },
+  mysql: {
+    append:
+      'INSERT INTO holdfast_event (aggregate, `key`, revision, id, events, at) VALUES (?, ?, ?, ?, ?, ?)',
+    readFrom: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_position)
+      WHERE e.aggregate = ? AND e.position >= ? ORDER BY e.position LIMIT ${pageMax}`,
+    readKey: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_revision) ${keyPage('e.position')}`,
+    head: `SELECT position, id FROM holdfast_event FORCE INDEX (by_position)
+      WHERE aggregate = ? AND position > 0 ORDER BY position DESC LIMIT 1`,
+    positionOf: 'SELECT position, aggregate FROM holdfast_event WHERE seq = ?',
   },
   sqlite: {
     append: insert,
     readFrom: `SELECT seq AS position, key, revision, id, events, at FROM holdfast_event
       WHERE aggregate = ? AND seq >= ? ORDER BY seq LIMIT ${pageMax}`,
+    readKey: `SELECT e.seq AS position, ${columns} FROM holdfast_event e ${keyPage('+e.seq')}`,
+    head: 'SELECT seq AS position, id FROM holdfast_event WHERE aggregate = ? ORDER BY seq DESC LIMIT 1',
     positionOf: 'SELECT seq AS position, aggregate FROM holdfast_event WHERE seq = ?',
   },
 }
 
-/**
- * Gives positions to the oldest pending commands. The head moves by compare-and-set, so of two such statements at once
- * one changes nothing, and positions become visible in their order.
- */
-export const assignPositions: string = `WITH
-  head AS (SELECT coalesce(max(position), 0) AS seen FROM holdfast_event_head WHERE aggregate = ?),
-  batch AS (SELECT aggregate, seq FROM holdfast_event_pending
-    WHERE aggregate = ? ORDER BY seq LIMIT ${pageMax}),
-  moved AS (INSERT INTO holdfast_event_head AS h
-    SELECT aggregate, seen + count(*) FROM batch, head GROUP BY aggregate, seen
-    ON CONFLICT (aggregate) DO UPDATE SET position = excluded.position
-    WHERE h.position = (SELECT seen FROM head) RETURNING aggregate),
-  taken AS (DELETE FROM holdfast_event_pending
-    WHERE aggregate = (SELECT aggregate FROM moved) AND seq = ANY (ARRAY(SELECT seq FROM batch))
-    RETURNING aggregate, seq)
-  INSERT INTO holdfast_event_order
-  SELECT aggregate, seen + row_number() OVER (ORDER BY seq), seq FROM taken, head`
-
-const snapshot = 'FROM holdfast_event_snapshot WHERE aggregate = ? AND key = ? AND version = ?'
+const snapshot =
+  'FROM holdfast_event_snapshot s WHERE s.aggregate = ? AND s.key = ? AND s.version = ?'
 
 /** A key's snapshot, the commands after it, and the command of an id. One statement, so that they agree. */
 export const readStream: string = `SELECT 'snapshot' AS kind, revision AS number, state AS body ${snapshot}
-  UNION ALL SELECT * FROM (SELECT 'command' AS kind, revision, events FROM holdfast_event
-    WHERE aggregate = ? AND key = ? AND revision > coalesce((SELECT revision ${snapshot}), ?)
+  UNION ALL SELECT * FROM (SELECT 'command' AS kind, revision, events FROM holdfast_event e
+    WHERE aggregate = ? AND e.key = ? AND revision > coalesce((SELECT revision ${snapshot}), ?)
     ORDER BY revision LIMIT ${pageMax}) AS page
-  UNION ALL SELECT 'repeat', seq, '' FROM holdfast_event WHERE aggregate = ? AND key = ? AND id = ?
+  UNION ALL SELECT 'repeat', seq, '' FROM holdfast_event e WHERE aggregate = ? AND e.key = ? AND id = ?
   ORDER BY number`
 
 export const saveSnapshot = `INSERT INTO holdfast_event_snapshot VALUES (?, ?, ?, ?, ?)

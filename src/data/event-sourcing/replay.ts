@@ -6,6 +6,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireLength, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { textOf } from '../../primitives/join/runner.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import type { EventStore } from './event-store.ts'
 import { deleteOlderSnapshots, pageMax, readStream, saveSnapshot } from './event-tables.ts'
@@ -68,7 +69,7 @@ export function createReplayer<State, Event>(
       if (snapshot !== undefined) {
         try {
           const place = cipherContext(key, Number(snapshot.number))
-          state = JSON.parse(encryption.decrypt(String(snapshot.body), place))
+          state = JSON.parse(encryption.decrypt(textOf(snapshot.body), place))
           revision = Number(snapshot.number)
         } catch (error) {
           reportFailure(key, error)
@@ -78,7 +79,7 @@ export function createReplayer<State, Event>(
       const commands = rows.filter(({ kind }) => kind === 'command')
       for (const { number, body } of commands) {
         revision = Number(number)
-        state = fold(apply, state, await store.decode({ key, revision, events: String(body) }))
+        state = fold(apply, state, await store.decode({ key, revision, events: textOf(body) }))
       }
       replayed += commands.length
       if (commands.length === pageMax) continue

@@ -29,7 +29,8 @@ export function mysqlDatabase(connections: CheckedConnections): DatabaseStore {
           : run(text)
       })
       if (Array.isArray(result)) return { rows: result, changed: 0 }
-      return { rows: [], changed: Number(Reflect.get(result as object, 'affectedRows')) }
+      const { affectedRows, insertId } = result as { affectedRows: number; insertId?: number }
+      return { rows: [], changed: Number(affectedRows), ...(insertId ? { insertId } : {}) }
     },
     async session() {
       const { connection, release } = await connections.take()
