@@ -93,19 +93,16 @@ export {
 } from './keyspace/keyspace.ts'
 export type { Replication } from './replication/replicated-database.ts'
 export { type ReplicationOptions, replication } from './replication/replication.ts'
-export type { HighlightPart } from './search/analysis.ts'
-export type { FieldKind } from './search/fields.ts'
-export type { SearchLanguage } from './search/languages.ts'
+export type { FieldKind, FieldOptions } from './search/fields.ts'
+export type { FieldChoice, FieldRange, FindOptions, Found, Hit } from './search/find.ts'
 export { searchEngines } from './search/search-engines.ts'
 export {
-  type FieldRange,
-  type FindOptions,
-  type Found,
-  type Hit,
   type SearchIndex,
   type SearchIndexOptions,
   searchIndex,
 } from './search/search-index.ts'
+export type { HighlightPart } from './search/text/highlights.ts'
+export type { SearchLanguage } from './search/text/languages.ts'
 export { type ReplicatedOptions, replicated } from './sessions/replicated.ts'
 export { central, type SessionStore } from './sessions/session-store.ts'
 export {

@@ -209,7 +209,9 @@ export type {
   ShardQuery,
   ShardReplication,
   ShardStatistics,
+  SortKey,
   StoredDocument,
+  TextCondition,
 } from './search/search-store.ts'
 export type { SqlDatabase } from './sql-database.ts'
 export type {

@@ -12,7 +12,7 @@ export const search = [
   mutant(
     'statistics-of-one-shard',
     'search',
-    'ranking.ts',
+    'query/ranking.ts',
     'shards.reduce(',
     'shards.slice(0, 1).reduce(',
     'the ranking depends on how documents are spread',
@@ -20,9 +20,9 @@ export const search = [
   mutant(
     'cursor-forgets-statistics',
     'search',
-    'query-then-fetch.ts',
-    'cursor === undefined && ',
-    '',
+    'query/query-then-fetch.ts',
+    'cursor?.ranking ?? computeRanking(totals)',
+    'computeRanking(totals)',
     'pages overlap or leave gaps while others write',
   ),
   mutant(

@@ -140,7 +140,7 @@ describe('what the build copies into the chunks', () => {
     const words =
       'nationalities häusern continuellement hablando kitaplarımız taloissa книгами ανθρώπων المكتبات लड़कियों மரங்கள் գրքերի'
     expectSameOutput(
-      'data/search/stemmers.js',
+      'data/search/text/stemmers.js',
       `for (const stem of Object.values(loaded.stemmers)) console.log('${words}'.split(' ').map((word) => stem(word)))`,
     )
   })

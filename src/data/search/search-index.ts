@@ -1,22 +1,16 @@
 /**
  * Distributed full-text search. Documents are spread over shards and found as if they were in one index.
- *
- * A result is either complete or lists the missing shards. Pagination is not a snapshot, so a document that changes between
- * two pages can appear on both or on neither.
  */
 
 import { outcomeOf } from '../../errors.ts'
 import {
-  requireBoolean,
   requireInteger,
-  requireLength,
   requireNode,
   requireObject,
   requireOneOf,
-  requireOptions,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import {
@@ -28,34 +22,25 @@ import {
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import {
-  type HighlightPart,
-  highlightMatches,
-  loadAnalysis,
-  type TextAnalysis,
-} from './analysis.ts'
-import {
-  buildConditions,
-  documentLengthMax,
-  extractContent,
-  type FieldKind,
-  type Fields,
-  matchesConditions,
-  requireFields,
-  requireStorable,
-  textsOf,
-  validateFields,
-} from './fields.ts'
+import { prepareDocument, toDocumentId } from './documents.ts'
+import { type FieldKind, type FieldOptions, requireStorable, validateFields } from './fields.ts'
+import { type FindOptions, type Found, find } from './find.ts'
 import { createIndexShards, type IndexDefinition } from './index-shards.ts'
-import { type SearchLanguage, searchLanguages } from './languages.ts'
-import { type MergedPage, queryThenFetch, type SearchRequest } from './query-then-fetch.ts'
-import { parseCursor } from './ranking.ts'
+import { currentFormat, describeLayout, type IndexLayout } from './layout.ts'
+import { loadAnalysis } from './text/analysis.ts'
+import { type SearchLanguage, searchLanguages } from './text/languages.ts'
 
 /** `fields`, `language`, `shards` and `copies` are stored with the index, and cannot be changed. */
 export interface SearchIndexOptions<Document, Input = unknown>
   extends VersionedOptions<Document, Input> {
-  /** The 1 to 64 indexed fields. Other fields are stored but not searched. All `text` fields are ranked as one text. */
-  readonly fields: { readonly [Field in keyof NoInfer<Document>]?: FieldKind }
+  /** The 1 to 64 indexed fields. Other fields are stored but not searched. `{ kind: 'text', weight: 3 }` ranks a field higher. */
+  readonly fields: { readonly [Field in keyof NoInfer<Document>]?: FieldKind | FieldOptions }
+  /**
+   * With `'all'`, a document must have every word of a search. With `'best'`, documents with only some of them follow if few
+   * have all. Use `'best'` for a search box.
+   * @defaultValue 'all'
+   */
+  readonly match?: 'all' | 'best'
   /** Reduces the words of all `text` fields to their stems: with `'english'`, "soaps" finds "soap". Default: no stemming. */
   readonly language?: SearchLanguage
   /**
@@ -74,58 +59,6 @@ export interface SearchIndexOptions<Document, Input = unknown>
    * @defaultValue `copies`
    */
   readonly confirmedBy?: number
-}
-
-/** For `number` and `date` fields. Both ends are included. */
-export interface FieldRange<Value> {
-  readonly min?: Value
-  readonly max?: Value
-}
-
-export interface FindOptions<Document> extends Waiting {
-  /** Filters, all of which must match. Given a list of keywords, a document must have each of them. */
-  readonly where?: {
-    readonly [Field in keyof Document]?: Document[Field] | FieldRange<Document[Field]>
-  }
-  /** Counts the matches by these fields, exactly. More than 1_000 values of one are `limit-exceeded`. */
-  readonly facets?: readonly (keyof Document & string)[]
-  /** The `text` fields in which to mark the words. */
-  readonly highlight?: readonly (keyof Document & string)[]
-  /**
-   * The page size, 1 to 1_000.
-   * @defaultValue 10
-   */
-  readonly limit?: number
-  /** The pagination cursor: `next` of the previous page. */
-  readonly after?: string | undefined
-  /**
-   * Leaves out shards that fail, or do not answer in half of the remaining time. One shard must answer.
-   * @defaultValue false
-   */
-  readonly partial?: boolean
-  /**
-   * The time limit of the search, 1 to 600_000.
-   * @defaultValue 10_000
-   */
-  readonly timeoutMs?: number
-}
-
-export interface Hit<Document> {
-  readonly id: string
-  readonly score: number
-  readonly document: Document
-  readonly highlights: Readonly<Record<string, readonly HighlightPart[]>>
-}
-
-export interface Found<Document> {
-  /** The best first; equal scores in the order of their ids. */
-  readonly hits: readonly Hit<Document>[]
-  readonly total: number
-  readonly facets: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** The shards that did not respond. Empty unless you set `partial`. */
-  readonly missing: readonly string[]
-  /** The cursor to pass as `after`. Only its absence marks the last page. */
-  readonly next: string | undefined
 }
 
 export interface SearchIndex<Document, Input = Document> {
@@ -151,26 +84,13 @@ const indexNames = optionNames<SearchIndexOptions<unknown>>(
     upgrade: true,
     codec: true,
     fields: true,
+    match: true,
     language: true,
     shards: true,
     copies: true,
     confirmedBy: true,
   },
   { mappings: 'fields', replicas: 'copies', analyzer: 'language', stemmer: 'language' },
-)
-
-const findNames = optionNames<FindOptions<unknown>>(
-  {
-    where: true,
-    facets: true,
-    highlight: true,
-    limit: true,
-    after: true,
-    partial: true,
-    timeoutMs: true,
-    signal: true,
-  },
-  { filter: 'where', size: 'limit', cursor: 'after', offset: 'after' },
 )
 
 /**
@@ -208,18 +128,16 @@ export function searchIndex<Document>(
   checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
   const fields = validateFields(subject, options.fields)
-  const { language, shards = 1, copies = 1, confirmedBy = copies } = options
+  const { language, match = 'all', shards = 1, copies = 1, confirmedBy = copies } = options
   if (language !== undefined) requireOneOf(`language of ${subject}`, language, searchLanguages)
+  requireOneOf(`match of ${subject}`, match, ['all', 'best'])
   requireInteger(`shards of ${subject}`, shards, 1, 64)
   requireInteger(`copies of ${subject}`, copies, 1, 5)
   requireInteger(`confirmedBy of ${subject}`, confirmedBy, 1, copies)
-  const mapping = [...fields].map((field) => field.join(': ')).join(', ')
-  const stemming = language === undefined ? '' : `; language ${language}`
-  const layout = `format 1; shards ${shards}; copies ${copies}; ${mapping}${stemming}`
-  const definition = { index: name, layout, shards, copies, confirmedBy }
+  const layout = { format: currentFormat, fields, language, shards, copies } as const
   const values = versionedValues<Document, Document>(node, `a document of "${name}"`, options)
   return node.part('searchIndex', name, options, () =>
-    createIndexPart(node, definition, { fields, language }, values),
+    createIndexPart(node, { index: name, shards, copies, confirmedBy }, layout, match, values),
   )
 }
 
@@ -230,8 +148,9 @@ function requireName(subject: string, name: string, lengthMax: number): void {
 
 function createIndexPart<Document>(
   node: HoldfastNode,
-  definition: IndexDefinition,
-  { fields, language }: { readonly fields: Fields; readonly language: SearchLanguage | undefined },
+  definition: Omit<IndexDefinition, 'layout'>,
+  defined: IndexLayout,
+  match: 'all' | 'best',
   values: VersionedValues<Document>,
 ): SearchIndex<Document> & Part {
   const { index } = definition
@@ -239,44 +158,43 @@ function createIndexPart<Document>(
   const calls = trackCalls(node, subject)
   const lifecycle = createLifecycle(subject, { drain: calls.drain })
   const signal = lifecycle.stopping
-  const findSubject = `find() of ${subject}`
-  const shards = createIndexShards(node, definition, signal)
-  const loaded = openOnce(() => loadAnalysis(language))
+  const opened = openOnce(async () => {
+    const store = await node.port('search')
+    const isOld = !store.layoutOf || (await store.layoutOf(index))?.startsWith('format 1;')
+    const layout: IndexLayout = isOld ? { ...defined, format: 1 } : defined
+    const analysis = await loadAnalysis(layout.format, layout.language)
+    const shards = createIndexShards(
+      node,
+      { ...definition, layout: describeLayout(layout) },
+      signal,
+    )
+    return { mapping: { fields: layout.fields, analysis, values }, shards }
+  })
 
-  const write: typeof shards.write = async (id, prepare) => {
+  async function write(input: string, document?: { readonly value: Document }): Promise<void> {
     signal.throwIfAborted()
-    requireName(`id in "${index}"`, id, 128)
-    await calls.run(() => shards.write(id, prepare))
+    const id = toDocumentId(index, input)
+    await calls.run(async () => {
+      const { mapping, shards } = opened.current ?? (await opened())
+      await shards.write(id, async () =>
+        document
+          ? prepareDocument(mapping, id, document.value)
+          : { body: '', words: [], values: {} },
+      )
+    })
   }
   return {
-    set: (id, document) =>
-      write(id, async () => {
-        const stored = await values.store(document)
-        const body = JSON.stringify(stored)
-        requireLength(`document "${id}" as JSON`, body, documentLengthMax)
-        const analysis = loaded.current ?? (await loaded())
-        // Index the document as a search will return it, with the schema's defaults. This also rejects one that could not be
-        // read back.
-        return { body, ...extractContent(fields, analysis, await values.read(stored)) }
-      }),
-    delete: (id) => write(id, async () => ({ body: '', words: [], values: {} })),
+    set: (id, value) => write(id, { value }),
+    delete: (id) => write(id),
     find: (text, options = {}) =>
       calls.run(async () => {
         signal.throwIfAborted()
-        checkOptionNames(node, findSubject, options, findNames)
-        const analysis = loaded.current ?? (await loaded())
-        const request = buildRequest(index, fields, analysis, text, options)
-        const isOnlySymbols = request.conditions.words.length === 0 && text.trim() !== ''
-        const page = await queryThenFetch(
-          node.runtime,
-          isOnlySymbols ? async () => [] : shards.all,
-          request,
-        )
-        const hits = await buildHits(page, request, fields, analysis, values)
-        return { ...page, hits, facets: buildFacets(page, request, fields) }
+        const { mapping, shards } = opened.current ?? (await opened())
+        return find(node, { ...mapping, index, match, shards: shards.all }, text, options)
       }),
     /** A shard that is down does not keep the node from starting; a wrong definition does. */
     async start() {
+      const { shards } = await opened()
       const results = await Promise.allSettled((await shards.all()).map((set) => set.open()))
       for (const result of results) {
         if (result.status === 'rejected' && outcomeOf(result.reason) === 'invalid')
@@ -285,68 +203,4 @@ function createIndexPart<Document>(
     },
     ...lifecycle.running,
   }
-}
-
-interface FindRequest extends SearchRequest {
-  readonly highlight: readonly string[]
-}
-
-function buildRequest<Document>(
-  index: string,
-  fields: Fields,
-  analysis: TextAnalysis,
-  text: string,
-  options: FindOptions<Document>,
-): FindRequest {
-  requireOptions('options of find', options)
-  const { where = {}, facets = [], highlight = [], limit = 10, after } = options
-  const { partial = false, timeoutMs = 10_000, signal } = options
-  const conditions = buildConditions(fields, analysis, text, where)
-  requireFields('facets', fields, facets, 'values')
-  requireFields('highlight', fields, highlight, 'text')
-  requireInteger('limit', limit, 1, 1_000)
-  requireBoolean('partial', partial)
-  requireInteger('timeoutMs', timeoutMs, 1, 600_000)
-  const cursor = after === undefined ? undefined : parseCursor(after, conditions.words)
-  return { index, conditions, facets, highlight, limit, cursor, partial, timeoutMs, signal }
-}
-
-async function buildHits<Document>(
-  page: MergedPage,
-  { conditions, highlight }: FindRequest,
-  fields: Fields,
-  analysis: TextAnalysis,
-  values: VersionedValues<Document>,
-): Promise<Hit<Document>[]> {
-  const hits: Hit<Document>[] = []
-  for (const { hit, stored } of page.hits) {
-    const document = await values.read(JSON.parse(stored.body))
-    const isReplaced = stored.version !== hit.version
-    if (isReplaced && !matchesConditions(extractContent(fields, analysis, document), conditions))
-      continue
-    const marked = highlight.map((name) => [
-      name,
-      highlightMatches(analysis, textsOf(document, name).join('\n'), conditions),
-    ])
-    hits.push({ id: hit.id, score: hit.score, document, highlights: Object.fromEntries(marked) })
-  }
-  return hits
-}
-
-/** The most frequent keyword first. */
-function buildFacets(
-  page: MergedPage,
-  { facets }: FindRequest,
-  fields: Fields,
-): Found<never>['facets'] {
-  const entries = facets.map((name, position) => {
-    const counts = [...(page.facets[position] ?? [])]
-      .sort((one, other) => other[1] - one[1] || (one[0] < other[0] ? -1 : 1))
-      .map(([value, count]) => [
-        fields.get(name) === 'date' ? new Date(Number(value)).toISOString() : value,
-        count,
-      ])
-    return [name, Object.fromEntries(counts)]
-  })
-  return Object.fromEntries(entries)
 }

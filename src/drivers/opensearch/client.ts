@@ -18,7 +18,7 @@ export interface OpensearchClient {
 }
 
 export interface RestRequest {
-  readonly method: 'GET' | 'POST' | 'PUT'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
   readonly path: string
   readonly querystring?: string
   readonly body?: Record<string, unknown>

@@ -3,7 +3,7 @@
  */
 import { ConfigurationError } from '../../errors.ts'
 import type { ShardDefinition } from '../../ports/search/search-store.ts'
-import { requireLayout } from '../shared/search/inverted-index.ts'
+import { droppedError, requireLayout } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
 import { failedWith } from './errors.ts'
 import { passagesMapping } from './query.ts'
@@ -13,6 +13,28 @@ interface Mappings {
   readonly properties?: { readonly passages?: object }
 }
 
+/** Returns the names and mappings of the indexes behind an alias. */
+export async function findIndexes(
+  send: Send,
+  alias: string,
+): Promise<[string, { readonly mappings: Mappings }][]> {
+  try {
+    const request = { method: 'GET', path: `/${alias}/_mapping` } as const
+    return Object.entries(await send<Record<string, { mappings: Mappings }>>(request))
+  } catch (error) {
+    if (failedWith(error, 'index_not_found_exception')) return []
+    throw error
+  }
+}
+
+/** An index without Holdfast's mappings belongs to the operator, and stays. */
+export async function dropIndexes(send: Send, alias: string): Promise<void> {
+  for (const [name, { mappings }] of await findIndexes(send, alias)) {
+    if (mappings._meta?.layout === undefined) continue
+    await send({ method: 'DELETE', path: `/${name}`, querystring: 'ignore_unavailable=true' })
+  }
+}
+
 /** @returns whether the name is an alias. After a restore it can be the name of the index itself. */
 export async function openIndex(
   send: Send,
@@ -20,20 +42,11 @@ export async function openIndex(
   definition: ShardDefinition,
 ): Promise<boolean> {
   const path = `/${alias}/_mapping`
-  async function find(): Promise<[string, { readonly mappings: Mappings }][]> {
-    try {
-      return Object.entries(
-        await send<Record<string, { mappings: Mappings }>>({ method: 'GET', path }),
-      )
-    } catch (error) {
-      if (failedWith(error, 'index_not_found_exception')) return []
-      throw error
-    }
-  }
-  let indexes = await find()
+  let indexes = await findIndexes(send, alias)
   if (indexes.length === 0) {
+    if (definition.mustExist) throw droppedError(definition.index)
     if (await createIndex(send, alias, definition)) return true
-    indexes = await find()
+    indexes = await findIndexes(send, alias)
   }
   const [first] = indexes
   if (first === undefined || indexes.length > 1) {

@@ -6,8 +6,14 @@
  */
 import { LimitExceededError } from '../../errors.ts'
 import { hasPhrases } from '../../ports/search/phrases.ts'
-import type { SearchConditions } from '../../ports/search/search-store.ts'
+import type {
+  SearchConditions,
+  ShardQuery,
+  TextCondition,
+} from '../../ports/search/search-store.ts'
+import { isPhrase, isPrefix } from '../../ports/search/text-conditions.ts'
 import type { Send } from './client.ts'
+import type { EncodeValue } from './values.ts'
 
 export const passagesMapping: object = { type: 'text', analyzer: 'whitespace', norms: false }
 
@@ -17,16 +23,19 @@ const pageLength = 1_000
 export async function buildQuery(
   send: Send,
   alias: string,
-  conditions: SearchConditions,
+  encode: EncodeValue,
+  conditions: ShardQuery,
 ): Promise<{ readonly clause: object; readonly shardsMissing: number }> {
-  const { equal, ranges, phrases = [] } = conditions
+  const { text, equal, anyOf = [], ranges, phrases = [], optionalWords = [] } = conditions
   const must = wordClauses(conditions)
   const filter: object[] = [
-    { match_all: {} },
-    ...equal.map(([field, value]) => ({ term: { [`values.${field}`]: JSON.stringify(value) } })),
+    text === undefined ? { match_all: {} } : textClause(text),
+    ...anyOf.map(([field, values]) => ({ terms: { [`values.${field}`]: values.map(encode) } })),
+    ...equal.map(([field, value]) => ({ term: { [`values.${field}`]: encode(value) } })),
     ...ranges.map(([field, gte, lte]) => ({ range: { [`numbers.${field}`]: { gte, lte } } })),
   ]
-  if (phrases.length === 0) return { clause: { bool: { must, filter } }, shardsMissing: 0 }
+  const bool = { must, filter, should: optionalWords.map(scoredClause) }
+  if (phrases.length === 0) return { clause: { bool }, shardsMissing: 0 }
   const must_not = { exists: { field: 'passages' } }
   const withoutPassages = { bool: { filter: [...must, ...filter], must_not } }
   const { ids, shardsMissing } = await findLegacyMatches(send, alias, withoutPassages, conditions)
@@ -37,8 +46,26 @@ export async function buildQuery(
     { bool: { filter: allPhrases } },
     { bool: { filter: { ids: { values: ids } }, must_not } },
   ]
-  return { clause: { bool: { must, filter: [...filter, { bool: { should } }] } }, shardsMissing }
+  return { clause: { bool: { ...bool, filter: [...filter, { bool: { should } }] } }, shardsMissing }
 }
+
+export function textClause(condition: TextCondition): object {
+  if (typeof condition !== 'string') {
+    return 'all' in condition
+      ? { bool: { filter: condition.all.map(textClause) } }
+      : { bool: { should: condition.any.map(textClause) } }
+  }
+  if (isPhrase(condition)) return { match_phrase: { passages: condition } }
+  return isPrefix(condition)
+    ? { prefix: { words: condition.slice(0, -1) } }
+    : { term: { words: condition } }
+}
+
+/** By default, every match of a prefix has the same score. */
+const scoredClause = (word: string): object =>
+  isPrefix(word)
+    ? { prefix: { words: { value: word.slice(0, -1), rewrite: 'top_terms_blended_30' } } }
+    : textClause(word)
 
 function wordClauses({ words, otherWords }: SearchConditions): object[] {
   const all = (spelling: readonly string[]) => spelling.map((word) => ({ term: { words: word } }))

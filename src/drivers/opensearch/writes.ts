@@ -8,6 +8,7 @@ import type { Timers } from '../../runtime/clock.ts'
 import { batchedApply } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
 import { failedWith, responseError } from './errors.ts'
+import type { EncodeValue } from './values.ts'
 
 interface BulkResponse {
   readonly items?: readonly Record<
@@ -16,8 +17,7 @@ interface BulkResponse {
   >[]
 }
 
-/** Values are JSON, so that a facet gives a number back as a number. */
-function toSource(document: IndexedDocument): Record<string, unknown> {
+function toSource(document: IndexedDocument, encode: EncodeValue): Record<string, unknown> {
   const { id, body, words, values } = document
   const fields = Object.entries(values)
   return {
@@ -25,9 +25,7 @@ function toSource(document: IndexedDocument): Record<string, unknown> {
     body,
     words: words.join(' '),
     passages: passagesOf(document),
-    values: Object.fromEntries(
-      fields.map(([name, all]) => [name, all.map((value) => JSON.stringify(value))]),
-    ),
+    values: Object.fromEntries(fields.map(([name, all]) => [name, all.map(encode)])),
     numbers: Object.fromEntries(fields.filter(([, [first]]) => typeof first === 'number')),
   }
 }
@@ -38,6 +36,7 @@ export function bulkApply(
   timers: Timers,
   alias: string,
   isAlias: boolean,
+  encode: EncodeValue,
 ): SearchShard['apply'] {
   const failures = new WeakMap<IndexedDocument, unknown>()
   const target = {
@@ -52,7 +51,9 @@ export function bulkApply(
   ): Promise<void> {
     const bulkBody = documents.flatMap((document) => {
       const action = { _id: document.id, version: document.version, version_type: 'external_gte' }
-      return document.body === '' ? [{ delete: action }] : [{ index: action }, toSource(document)]
+      return document.body === ''
+        ? [{ delete: action }]
+        : [{ index: action }, toSource(document, encode)]
     })
     let response: BulkResponse
     try {

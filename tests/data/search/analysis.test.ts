@@ -1,9 +1,10 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { loadAnalysis } from '../../../src/data/search/analysis.ts'
 import { tokenize } from '../../../src/data/search/analyzer.ts'
-import { type SearchLanguage, searchLanguages } from '../../../src/data/search/languages.ts'
 import { searchIndex } from '../../../src/data/search/search-index.ts'
+import { loadAnalysis } from '../../../src/data/search/text/analysis.ts'
+import { type SearchLanguage, searchLanguages } from '../../../src/data/search/text/languages.ts'
+import { passagesOf } from '../../../src/ports/search/phrases.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import {
   expectDocumentsOfEarlierRelease,
@@ -57,10 +58,23 @@ const stems: Record<SearchLanguage, readonly [text: string, stems: string]> = {
 
 it.each(searchLanguages)('the stems of %s stay as they are stored', async (language) => {
   const [text, expected] = stems[language]
-  const { spell } = await loadAnalysis(language)
-  expect(spell(text).first.join(' ')).toBe(expected)
-  const { first, second } = spell(`${text} 肥皂 ʻ ـ 𐐀 ½ ﷺ constructor ${'ß'.repeat(2_000)}`)
-  for (const word of [...first, ...second]) expect(word).toMatch(/^[\p{L}\p{N}\p{M}]{1,64}$/u)
+  for (const format of [1, 2] as const) {
+    const analysis = await loadAnalysis(format, language)
+    const stored = (text) => analysis.index([{ text, weight: 1 }])
+    const { words, breaks = [] } = stored(text)
+    expect(words.slice(0, breaks[0]).join(' ')).toBe(expected)
+    for (const word of stored(`${text} 肥皂 ʻ ـ 𐐀 ½ ﷺ constructor ${'ß'.repeat(2_000)}`).words)
+      expect(word).toMatch(/^[\p{L}\p{N}\p{M}]{1,64}$/u)
+  }
+})
+
+it('the words of format 2 stay as they are stored', async () => {
+  const analysis = await loadAnalysis(2, 'english')
+  const stored = analysis.index([{ text: 'Running WH-1000XM5 绿茶叶 A4', weight: 1 }])
+  expect(passagesOf(stored)).toEqual([
+    ...['run wh 1000 xm 5 绿 茶 叶 a4', '绿茶 茶叶'],
+    ...['running\u02bc', 'wh1000xm5', '1000xm5'],
+  ])
 })
 
 it(

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { tokenize } from '../../../src/data/search/analyzer.ts'
-import { type Found, searchIndex } from '../../../src/data/search/search-index.ts'
+import type { Found } from '../../../src/data/search/find.ts'
+import { searchIndex } from '../../../src/data/search/search-index.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { expectRankingOfOneIndex } from '../../scenarios/search/reference-ranking.sim.ts'
@@ -44,7 +45,7 @@ it(
 )
 
 it(
-  'SE-6: facets are exact over all shards, or refused',
+  'SE-6: facets are exact over all shards, and give the most frequent values',
   withNode(async ({ node }) => {
     const products = productsOf(node)
     const since = new Date('2026-01-01')
@@ -68,9 +69,8 @@ it(
       name: 'soap',
       tags: Array.from({ length: 998 }, (_, at) => `t${at}`),
     })
-    await expect(products.find('', { facets: ['tags'] })).rejects.toMatchObject({
-      code: 'limit-exceeded',
-    })
+    const tags = Object.entries((await products.find('', { facets: ['tags'] })).facets.tags)
+    expect([tags.length, tags[0], tags.at(-1)]).toEqual([1_000, ['plain', 5], ['t996', 1]])
   }),
 )
 
@@ -143,9 +143,16 @@ it(
       [() => products.find('', { where: { tags: [] } }), 'where.tags is 0'],
       [() => products.find('', { where: { price: { below: 1 } as never } }), 'where.price'],
       [() => products.find('', { where: { since: '2026-02-30' as never } }), 'where.since'],
+      [
+        () => products.find('', { where: { tags: { any: [undefined] } } }),
+        'where.tags is undefined',
+      ],
+      [() => products.find('', { sort: { name: 'asc' } }), 'sort has "name"'],
+      [() => products.find('', { sort: { price: 'up' } }), 'sort.price'],
+      [() => products.find('', { sort: { price: 'asc' }, after: '0_0~a' }), 'the same search'],
       [() => products.find('', { facets: ['name'] }), 'price, since, tags'],
       [() => products.find('soap', { after: '1_NaN_1~a' }), 'the same search'],
-      [() => products.find(manyWords), 'words to find is 33'],
+      [() => products.find(manyWords), 'words to find are more than 32'],
     ] as const) {
       await expect(call()).rejects.toMatchObject({
         outcome: 'invalid',

@@ -13,6 +13,7 @@ import {
   opensearchServer,
   postgresServer,
 } from '../../../src/testing/engines/index.ts'
+import { expectShopCases } from '../../scenarios/search/listing-cases.sim.ts'
 import { expectRankingOfOneIndex } from '../../scenarios/search/reference-ranking.sim.ts'
 import {
   expectDocumentsOfEarlierRelease,
@@ -41,6 +42,7 @@ async function expectTextCases(node: HoldfastNode): Promise<void> {
   await expectWordsAsTyped(node)
   await expectPhrases(node)
   await expectDocumentsOfEarlierRelease(node)
+  await expectShopCases(node)
 }
 
 /** The mapping and the documents of 0.2, which have no positions. There are more than fit one page of the check. */

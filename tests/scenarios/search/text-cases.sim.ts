@@ -3,7 +3,8 @@
  */
 import { expect } from 'vitest'
 import { tokenize } from '../../../src/data/search/analyzer.ts'
-import { type Found, searchIndex } from '../../../src/data/search/search-index.ts'
+import type { Found } from '../../../src/data/search/find.ts'
+import { searchIndex } from '../../../src/data/search/search-index.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 
 const slow = { timeoutMs: 60_000 }

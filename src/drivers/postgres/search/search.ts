@@ -7,36 +7,46 @@ import type {
   IndexedDocument,
   SearchShard,
   SearchStore,
-  ShardQuery,
 } from '../../../ports/search/search-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,
   buildPostings,
-  queryTerms,
+  droppedError,
+  hasNumberIndex,
   requireLayout,
   tombstoneHorizon,
   toShardChange,
   wordsColumn,
 } from '../../shared/search/inverted-index.ts'
+import { wordRange } from '../../shared/search/sql-conditions.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
+import { dropIndex } from './drop.ts'
+import { queryShard } from './query.ts'
 
+const LAYOUT = 'select layout from holdfast_search_index where name = $1'
 const DEFINE_INDEX = `
   insert into holdfast_search_index values ($1, $2) on conflict (name) do update set name = $1 returning layout`
 const DEFINE_SHARD = `
-  insert into holdfast_search_shard (id, name, shard, copy) values ($1, $2, $3, $4)
+  insert into holdfast_search_shard (id, name, shard, copy)
+  select $1::text, name, $3::int, $4::int from holdfast_search_index where name = $2::text for share
   on conflict (name, shard, copy) do update set name = $2 returning id`
 
 // Expressions that give JSON. `$1` is the shard.
 const APPLY = 'holdfast_search_apply($1, $2::text::json, $3::bigint)'
+const WRITE = 'holdfast_search_write($1, $2::text::json, $3::bigint)'
 const STATISTICS = `
   json_build_object('documents', documents, 'length', length, 'frequencies', array(
-    select coalesce((select w.documents from holdfast_search_word w where term = $1 || word), 0)
-    from unnest($2::text::text[]) with ordinality as asked (word, n) order by n))`
+    select coalesce((select sum(w.documents) from holdfast_search_word w where term between low and high), 0)
+    from unnest($2::text::text[], $3::text::text[]) with ordinality as asked (low, high, n) order by n))`
 const FETCH = `
   select coalesce(json_agg(d), '[]') from (
     select id, version, body from holdfast_search_document where key = any($2::text::text[]) and body <> '') d`
+const SCAN = `
+  select coalesce(json_agg(d order by id), '[]') from (
+    select id, version, body from holdfast_search_document
+    where key > $2::text and key <= $3::text and shard = $1 order by key limit $4::int) d`
 const CHANGES = `
   select coalesce(json_agg(d order by position), '[]') from (
     select position, id, version, body, words, fields::text from holdfast_search_document
@@ -47,21 +57,35 @@ const SET_CHECKPOINT = `
 export function postgresSearch(
   connection: PostgresConnection,
   { runtime, namespace }: Pick<DriverContext, 'runtime' | 'namespace'>,
-): Pick<SearchStore, 'open'> {
+): Required<Omit<SearchStore, 'capabilities'>> {
+  async function layoutOf(index: string): Promise<string | undefined> {
+    const [row] = await connection.query<{ layout: string }>(LAYOUT, [scopeOf(namespace, index)])
+    return row?.layout
+  }
   return {
+    layoutOf,
     async open(definition) {
-      const { index, layout, shard, copy } = definition
+      const { index, layout, shard, copy, mustExist } = definition
       const name = scopeOf(namespace, index)
-      const [stored] = await connection.query<{ layout: string }>(DEFINE_INDEX, [name, layout])
-      requireLayout(definition, stored?.layout)
+      const stored = mustExist
+        ? await layoutOf(index)
+        : (await connection.query<{ layout: string }>(DEFINE_INDEX, [name, layout]))[0]?.layout
+      requireLayout(definition, stored)
       const newId = runtime.random.id('search-shard').slice(0, 10)
       const [row] = await connection.query<{ id: string }>(DEFINE_SHARD, [newId, name, shard, copy])
-      return postgresShard(connection, String(row?.id), runtime.timers)
+      if (row === undefined) throw droppedError(index)
+      return postgresShard(connection, row.id, hasNumberIndex(definition), runtime.timers)
     },
+    drop: (index) => dropIndex(connection, scopeOf(namespace, index)),
   }
 }
 
-function postgresShard(connection: PostgresConnection, id: string, timers: Timers): SearchShard {
+function postgresShard(
+  connection: PostgresConnection,
+  id: string,
+  hasNumbers: boolean,
+  timers: Timers,
+): SearchShard {
   /** Throws if the shard's row is gone, so that an emptied database does not look like a shard without matches. */
   async function selectJson<Result>(
     expression: string,
@@ -88,20 +112,21 @@ function postgresShard(connection: PostgresConnection, id: string, timers: Timer
       terms: addShardPrefix(terms),
     }
   }
+  async function write(documents: readonly IndexedDocument[]): Promise<Map<string, number>> {
+    const values = [JSON.stringify(documents.map(toRow)), tombstoneHorizon(documents)]
+    return new Map(await selectJson<[string, number][]>(hasNumbers ? WRITE : APPLY, ...values))
+  }
   return {
-    apply: batchedApply(timers, async (documents) => {
-      const rows = JSON.stringify(documents.map(toRow))
-      return new Map(await selectJson<[string, number][]>(APPLY, rows, tombstoneHorizon(documents)))
-    }),
-    statistics: (words) => selectJson(STATISTICS, words),
-    query(query) {
-      const values: PostgresArgument[] = queryTerms(query).map(addShardPrefix)
-      const expression = queryExpression(
-        query,
-        (value, type) => `$${values.push(value) + 1}::${type}`,
-      )
-      return selectJson(expression, ...values)
+    queryVersion: 2,
+    apply: batchedApply(timers, write, { sizeMax: hasNumbers ? 1_000 : 250, inFlightMax: 1 }),
+    statistics(words) {
+      const ranges = words.map(wordRange)
+      const ends = [0, 1].map((end) => addShardPrefix(ranges.map((range) => range[end] ?? '')))
+      return selectJson(STATISTICS, ...ends)
     },
+    query: (query) => queryShard({ id, hasNumbers, selectJson }, query),
+    scan: (afterId, limit) =>
+      selectJson(SCAN, id + (afterId ?? ''), `${id}\u{10ffff}\u{10ffff}`, limit),
     fetch: (ids) => selectJson(FETCH, addShardPrefix(ids)),
     replication: {
       id,
@@ -113,49 +138,4 @@ function postgresShard(connection: PostgresConnection, id: string, timers: Timer
       },
     },
   }
-}
-
-type Bind = (value: PostgresArgument, type: 'text' | 'float8' | 'int') => string
-
-/** `$2` has the terms, and `$3` those of `otherWords`. */
-function queryExpression(query: ShardQuery, bind: Bind): string {
-  const { ranking, after } = query
-  const real = (value: number) => bind(value, 'float8')
-  const scores = query.words.map((word, index) => {
-    const norm = `(${real(ranking.base)} + ${real(ranking.slope)} * length)`
-    const occurrences = `coalesce((repeats -> ${bind(word, 'text')})::int, 1)`
-    return `${real(ranking.weights[index] ?? 0)} / (1 + ${norm} / ${occurrences})`
-  })
-  const ranges = query.ranges.map(
-    ([
-      field,
-      min,
-      max,
-    ]) => `and jsonb_path_exists(fields -> ${bind(field, 'text')}, '$[0] ? (@ >= $min && @ <= $max)',
-      ${bind(JSON.stringify({ min, max }), 'text')}::jsonb)`,
-  )
-  const phrases = (query.phrases ?? []).map((spellings) => {
-    const conditions = spellings.map(
-      (spelling) => `strpos(' ' || words || ' ' collate "C", ${bind(` ${spelling} `, 'text')}) > 0`,
-    )
-    return `and (${conditions.join(' or ')})`
-  })
-  const otherTerms = query.otherWords ? 'or terms @> (select $3::text::text[])' : ''
-  const facets = query.facets.map(
-    (field) => `array(
-      select json_build_array(value, count(*)) from matches, jsonb_array_elements(fields -> ${bind(field, 'text')})
-      group by value limit ${bind(query.facetValuesMax, 'int')})`,
-  )
-  return `
-    with matches as materialized (
-      select id, version, ${scores.join(' + ') || '0::float8'} as score ${facets.length > 0 ? ', fields' : ''}
-      from holdfast_search_document where (terms @> (select $2::text::text[]) ${otherTerms})
-      ${[...ranges, ...phrases].join(' ')})
-    select json_build_object(
-      'total', (select count(*) from matches),
-      'facets', json_build_array(${facets.join()}),
-      'hits', (select coalesce(json_agg(best order by score desc, id), '[]') from (
-        select id, version, score from matches
-        ${after ? `where (-score, id) > (${real(-after.score)}, ${bind(after.id, 'text')})` : ''}
-        order by score desc, id limit ${bind(query.limit, 'int')}) best))`
 }

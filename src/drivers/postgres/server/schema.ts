@@ -32,6 +32,7 @@ import { statements as queueByteLimit } from '../migrations/012-queue-byte-limit
 import { statements as rateSteps } from '../migrations/013-rate-steps.sql'
 import { statements as leasePriority } from '../migrations/014-lease-priority.sql'
 import { script as searchTables } from '../search/migrations/001-baseline.sql'
+import { statements as searchNumbers } from '../search/migrations/002-numbers.sql'
 
 /** Must agree with `001-baseline-format-row.sql`. */
 export const format = 1
@@ -119,10 +120,18 @@ export const advisoryLockSchema: SqlSchema = {
   migrations: [],
 }
 
+/** Only indexes of format 2 need it, so a role without DDL privileges keeps its older ones. */
+export const searchNumbersMigration: SqlMigration = {
+  name: 'numbers',
+  isOptional: true,
+  altersTable: 'holdfast_search_document',
+  postgres: searchNumbers,
+}
+
 export const searchSchema: SqlSchema = {
   name: 'search',
   baseline: { postgres: [searchTables] },
-  migrations: [],
+  migrations: [searchNumbersMigration],
 }
 
 export const cacheSchema: SqlSchema = {

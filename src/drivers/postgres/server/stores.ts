@@ -57,6 +57,7 @@ import {
   rateStepsMigration,
   readMigration,
   savedRatesMigration,
+  searchNumbersMigration,
   searchPathMigration,
   searchSchema,
   sequenceOwnerMigration,
@@ -171,7 +172,7 @@ export async function openStores(
     logs,
     jobs,
     rates: postgresRates(connection, { namespace, timers, pending }),
-    search: searchOnDemand(connection, { runtime, namespace }, () => ensure(searchSchema)),
+    search: searchOnDemand(connection, { runtime, namespace }, ensure),
     cache: postgresCache(connection, { runtime, namespace, ensure: () => ensure(cacheSchema) }),
     moveMark: state.moveMark,
     async close() {
@@ -262,14 +263,18 @@ async function ensureStoreTables(
 function searchOnDemand(
   connection: PostgresConnection,
   context: Pick<DriverContext, 'runtime' | 'namespace'>,
-  ensureTables: () => Promise<unknown>,
+  ensure: (schema: SqlSchema) => Promise<unknown>,
 ): SearchStore {
+  async function load(needsNumbers: boolean) {
+    const required = [{ ...searchNumbersMigration, isOptional: false }]
+    await ensure(needsNumbers ? { ...searchSchema, migrations: required } : searchSchema)
+    return (await import('../search/search.ts')).postgresSearch(connection, context)
+  }
   return {
     capabilities: { distributes: false, copiesMax: 1 },
-    async open(definition) {
-      await ensureTables()
-      const { postgresSearch } = await import('../search/search.ts')
-      return postgresSearch(connection, context).open(definition)
-    },
+    open: async (definition) =>
+      (await load(definition.layout.startsWith('format 2;'))).open(definition),
+    layoutOf: async (index) => (await load(false)).layoutOf(index),
+    drop: async (index) => (await load(false)).drop(index),
   }
 }

@@ -2,12 +2,11 @@
  * The inverted index that the search drivers share. Words and field values both become terms, so that one index serves text
  * queries and filters.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import { passagesOf } from '../../../ports/search/phrases.ts'
 import type {
   FieldValue,
   IndexedDocument,
-  SearchConditions,
   SearchShard,
   ShardChange,
   ShardDefinition,
@@ -17,24 +16,15 @@ import { createBatcher } from '../batcher.ts'
 import { escapeName } from '../names.ts'
 
 /** A term that every document has. No word contains `_`. */
-const anyTerm = '_'
+export const anyTerm = '_'
 
 /** Only lower case, digits and `_`, which every tokenizer leaves alone. This is a format. */
 export const lowerCaseName = (name: string): string =>
   escapeName(name).replace(/[A-Z-]/g, (char) => `_${char.charCodeAt(0).toString(16)}`)
 
 /** `field=value`, escaped. */
-const valueTerm = (field: string, value: FieldValue): string =>
+export const valueTerm = (field: string, value: FieldValue): string =>
   `${lowerCaseName(field)}_3d${lowerCaseName(String(value))}`
-
-/** A match must have all terms of one of these lists. */
-export function queryTerms(conditions: SearchConditions): readonly (readonly string[])[] {
-  const { words, otherWords, equal } = conditions
-  const values = equal.map(([field, value]) => valueTerm(field, value))
-  return (otherWords ? [words, otherWords] : [words]).map((spelling) =>
-    spelling.length + values.length > 0 ? [...spelling, ...values] : [anyTerm],
-  )
-}
 
 /**
  * The column `words`, in which a phrase is a substring. One space separates words, two separate passages, and three precede
@@ -150,10 +140,18 @@ export function batchedApply(
   })
 }
 
+/** Earlier releases never write such an index, so they need not maintain its B-tree. */
+export const hasNumberIndex = ({ layout }: ShardDefinition): boolean =>
+  layout.startsWith('format 2;')
+
+export const droppedError = (index: string, cause?: unknown): UnavailableError =>
+  new UnavailableError(`the search index "${index}" is no longer in this database`, { cause })
+
 /** @throws {ConfigurationError} */
 export function requireLayout({ index, layout }: ShardDefinition, stored: unknown): void {
   if (stored === layout) return
+  if (stored === undefined) throw droppedError(index)
   throw new ConfigurationError(
-    `the search index "${index}" is defined as (${layout}); expected (${stored}), as it is stored. Nothing was changed: fill an index of another name`,
+    `the search index "${index}" is defined as (${layout}); expected (${stored}), as it is stored. Nothing was changed: raise its \`generation\``,
   )
 }

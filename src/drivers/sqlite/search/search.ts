@@ -1,15 +1,12 @@
 /**
  * Search in one SQLite file: each shard is an FTS5 table with its documents beside it.
  */
+import { errorMessage } from '../../../errors/describe-error.ts'
 import type {
-  FieldValue,
   IndexedDocument,
-  SearchConditions,
   SearchShard,
   SearchStore,
   ShardDefinition,
-  ShardHit,
-  ShardQuery,
   StoredDocument,
 } from '../../../ports/search/search-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -17,12 +14,22 @@ import type { SqlFile, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
 import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,
-  queryTerms,
+  droppedError,
+  hasNumberIndex,
   requireLayout,
   toShardChange,
 } from '../../shared/search/inverted-index.ts'
+import { indexedCondition, wordRange } from '../../shared/search/sql-conditions.ts'
 import { statements as catalogTables } from './migrations/001-baseline.sql'
-import { outdatedTrigger, shardTable, shardTables, triggerReplacement } from './tables.ts'
+import { queryShard, toMatchQuery } from './query.ts'
+import {
+  dropTables,
+  numberTables,
+  outdatedTrigger,
+  shardTable,
+  shardTables,
+  triggerReplacement,
+} from './tables.ts'
 import { createShardWriter } from './write.ts'
 
 export interface SqliteSearchOptions {
@@ -38,10 +45,62 @@ const batchLimits = { sizeMax: 500, inFlightMax: 2 }
 
 /** The file stays open. */
 export function sqliteSearch(file: SqlFile, options: SqliteSearchOptions): SearchStore {
+  const nameOf = (index: string): string => scopeOf(options.namespace, index)
   return {
     capabilities: { distributes: false, copiesMax: 1 },
     open: async (definition) =>
-      sqliteShard(file, await createShard(file, definition, options), options),
+      sqliteShard(
+        reportingDrop(file, definition.index),
+        await createShard(file, definition, options),
+        definition,
+        options,
+      ),
+    layoutOf: async (index) =>
+      (
+        await readCatalog(file, 'SELECT layout AS value FROM holdfast_search_index', nameOf(index))
+      )[0],
+    drop: (index) => dropIndex(file, nameOf(index)),
+  }
+}
+
+const isMissingTable = (error: unknown): boolean =>
+  /no such table: (main\.)?holdfast_search_/.test(errorMessage(error))
+
+function reportingDrop(file: SqlFile, index: string): Pick<SqlFile, 'run'> {
+  return {
+    run: (batch) =>
+      file.run(batch).catch((cause: unknown) => {
+        throw isMissingTable(cause) ? droppedError(index, cause) : cause
+      }),
+  }
+}
+
+/** The catalog exists only once an index has been opened. */
+async function readCatalog(file: SqlFile, select: string, name: string): Promise<string[]> {
+  try {
+    const statements = [statement(`${select} WHERE name = ?1`, name)]
+    const { results } = await file.run({ mode: 'read', statements })
+    return results[0]?.rows.map(({ value }) => String(value)) ?? []
+  } catch (error) {
+    if (isMissingTable(error)) return []
+    throw error
+  }
+}
+
+async function dropIndex(file: SqlFile, name: string): Promise<void> {
+  for (;;) {
+    const ids = await readCatalog(file, 'SELECT id AS value FROM holdfast_search_shard', name)
+    if (ids.length === 0) return
+    const statements = [
+      // Another process may have added a shard meanwhile.
+      {
+        ...statement('DELETE FROM holdfast_search_shard WHERE name = ?1', name),
+        expect: ids.length,
+      },
+      statement('DELETE FROM holdfast_search_index WHERE name = ?1', name),
+      ...ids.flatMap(dropTables).map((sql) => ({ sql })),
+    ]
+    if ((await file.run({ statements })).refusedAt === undefined) return
   }
 }
 
@@ -55,7 +114,12 @@ async function createShard(
   const { results } = await file.run({
     statements: [
       ...catalogTables.map((sql) => ({ sql })),
-      statement('INSERT OR IGNORE INTO holdfast_search_index VALUES (?1, ?2)', name, layout),
+      statement(
+        'INSERT OR IGNORE INTO holdfast_search_index SELECT ?1, ?2 WHERE ?3',
+        name,
+        layout,
+        definition.mustExist ? 0 : 1,
+      ),
       statement(
         `INSERT OR IGNORE INTO holdfast_search_shard (id, name, shard, copy)
         SELECT ?1, name, ?3, ?4 FROM holdfast_search_index WHERE name = ?2 AND layout = ?5`,
@@ -77,14 +141,25 @@ async function createShard(
   const row = results.at(-1)?.rows[0]
   requireLayout(definition, row?.layout)
   const id = String(row?.id)
+  const isListed = {
+    ...statement('SELECT 1 FROM holdfast_search_shard WHERE id = ?1', id),
+    expect: 1,
+  }
   const run = (scripts: readonly string[]) =>
-    file.run({ statements: scripts.map((sql) => ({ sql })) })
-  const created = await run([...shardTables(id), outdatedTrigger(id)])
+    file.run({ statements: [isListed, ...scripts.map((sql) => ({ sql }))] })
+  const numbers = hasNumberIndex(definition) ? numberTables(id) : []
+  const created = await run([...shardTables(id), ...numbers, outdatedTrigger(id)])
+  if (created.refusedAt !== undefined) throw droppedError(index)
   if (created.results.at(-1)?.rows.length) await run(triggerReplacement(id))
   return id
 }
 
-function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): SearchShard {
+function sqliteShard(
+  file: Pick<SqlFile, 'run'>,
+  id: string,
+  definition: ShardDefinition,
+  options: SqliteSearchOptions,
+): SearchShard {
   const { runtime, durability } = options
   const table = shardTable(id)
   async function read<Row>(sql: string, ...parameters: SqlValue[]): Promise<readonly Row[]> {
@@ -94,7 +169,9 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
   const shardRow = `holdfast_search_shard WHERE id = '${id}'`
   const statisticsSql = `
     SELECT json_array(documents, length, (SELECT json_group_array(coalesce(
-      (SELECT documents FROM ${table}_word WHERE word = value), 0)) FROM json_each(?1))) AS json FROM ${shardRow}`
+      (SELECT sum(documents) FROM ${table}_word WHERE word BETWEEN value ->> 0 AND value ->> 1), 0))
+      FROM json_each(?1))) AS json FROM ${shardRow}`
+  const scanSql = `SELECT id, version, body FROM ${table} WHERE id > ?1 ORDER BY id LIMIT ?2 + 0`
   const fetchSql = `
     SELECT d.id, version, body FROM json_each(?1) CROSS JOIN ${table} d ON d.id = value WHERE body <> ''`
   const lookupSql = `
@@ -106,29 +183,25 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
     return new Map(results[0]?.rows.map((row) => [String(row.id), Number(row.version)]))
   }
   return {
+    queryVersion: 2,
     apply: batchedApply(runtime.timers, write, batchLimits),
     async statistics(words) {
-      const [row] = await read<{ json: string }>(statisticsSql, JSON.stringify(words))
+      const [row] = await read<{ json: string }>(
+        statisticsSql,
+        JSON.stringify(words.map(wordRange)),
+      )
       const [documents, length, frequencies] = JSON.parse(String(row?.json))
       return { documents, length, frequencies }
     },
-    async query(query) {
-      const { results } = await file.run({
-        mode: 'read',
-        statements: queryStatements(table, query),
-      })
-      const [hits, total, ...facets] = results.map(({ rows }) => rows)
-      return {
-        hits: hits as unknown as readonly ShardHit[],
-        total: Number(total?.[0]?.count),
-        facets: facets.map((rows) =>
-          rows.map((row) => [row.value as FieldValue, Number(row.count)]),
-        ),
-      }
-    },
+    query: (query) => queryShard(file, id, hasNumberIndex(definition), query),
     fetch: (ids) => read<StoredDocument>(fetchSql, JSON.stringify(ids)),
+    scan: (afterId, limit) => read<StoredDocument>(scanSql, afterId ?? '', limit),
     lookup: (equal, limit) =>
-      read<StoredDocument>(lookupSql, toMatchQuery({ words: [], equal, ranges: [] }), limit),
+      read<StoredDocument>(
+        lookupSql,
+        toMatchQuery(indexedCondition({ words: [], equal, ranges: [] })),
+        limit,
+      ),
     replication: {
       id,
       async changes(after, limit) {
@@ -138,7 +211,8 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       },
       async checkpoints() {
         const [row] = await read<{ checkpoints: string }>(`SELECT checkpoints FROM ${shardRow}`)
-        return JSON.parse(String(row?.checkpoints))
+        if (row === undefined) throw droppedError(definition.index)
+        return JSON.parse(row.checkpoints)
       },
       async setCheckpoint(name, position) {
         const sql = `UPDATE holdfast_search_shard
@@ -147,60 +221,4 @@ function sqliteShard(file: SqlFile, id: string, options: SqliteSearchOptions): S
       },
     },
   }
-}
-
-type Bind = (value: SqlValue) => string
-
-function buildStatement(compose: (bind: Bind) => string): SqlStatement {
-  const parameters: SqlValue[] = []
-  return { sql: compose((value) => `?${parameters.push(value)}`), parameters }
-}
-
-const toMatchQuery = (conditions: SearchConditions): string =>
-  queryTerms(conditions)
-    .map((terms) => `(${terms.map((term) => `"${term}"`).join(' ')})`)
-    .join(' OR ')
-
-/** Returns statements for the hits, their total, and each facet. `+ 0` keeps SQLite from preparing again for each limit. */
-function queryStatements(table: string, query: ShardQuery): SqlStatement[] {
-  const terms = toMatchQuery(query)
-  const words = `(SELECT ' ' || words || ' ' FROM ${table} WHERE position = f.rowid)`
-  const fields = `(SELECT fields FROM ${table} WHERE position = f.rowid)`
-  function matches(bind: Bind): string {
-    const ranges = query.ranges.map(
-      ([field, min, max]) =>
-        ` AND ${fields} ->> ${bind(`$.${field}[0]`)} BETWEEN ${bind(min)} AND ${bind(max)}`,
-    )
-    const phrases = (query.phrases ?? []).map(
-      (spellings) =>
-        ` AND (${spellings.map((spelling) => `instr(${words}, ${bind(` ${spelling} `)})`).join(' OR ')})`,
-    )
-    return `${table}_fts MATCH ${bind(terms)}${ranges.join('')}${phrases.join('')}`
-  }
-  const { after, limit, facets, facetValuesMax } = query
-  const hits = (bind: Bind) => `
-    SELECT id, version, ${scoreSql(query, bind)} AS score
-    FROM ${table}_fts f CROSS JOIN ${table}_rank ON position = f.rowid WHERE ${matches(bind)}
-    ${after ? `AND (-score, id) > (${bind(-after.score)}, ${bind(after.id)})` : ''}
-    ORDER BY score DESC, id LIMIT ${bind(limit)} + 0`
-  const total = (bind: Bind) =>
-    `SELECT count(*) AS count FROM ${table}_fts f WHERE ${matches(bind)}`
-  const facet = (field: string) => (bind: Bind) =>
-    `
-    SELECT iif(type = 'text', value, value * 1.0) AS value, count(*) AS count
-    FROM ${table}_fts f CROSS JOIN json_each(${fields}, ${bind(`$.${field}`)})
-    WHERE ${matches(bind)} GROUP BY 1 LIMIT ${bind(facetValuesMax)} + 0`
-  return [hits, total, ...facets.map(facet)].map(buildStatement)
-}
-
-function scoreSql({ words, ranking }: ShardQuery, bind: Bind): string {
-  if (words.length === 0) return '0.0'
-  const norm = `(${bind(ranking.base)} * 1.0 + ${bind(ranking.slope)} * length)`
-  const parts = words.map((word, index) => {
-    const label = bind(` ${word}:`)
-    const labelIndex = `instr(repeats, ${label})`
-    const occurrences = `iif(${labelIndex}, CAST(substr(repeats, ${labelIndex} + length(${label}), 7) AS INTEGER), 1)`
-    return `${bind(ranking.weights[index] ?? 0)} / (1 + ${norm} / ${occurrences})`
-  })
-  return parts.join(' + ')
 }

@@ -62,3 +62,25 @@ export function shardTables(id: string): readonly string[] {
     END`,
   ]
 }
+
+/** The B-tree of numbers and dates. */
+export function numberTables(id: string): readonly string[] {
+  const table = shardTable(id)
+  const numbersOf = (row: string): string =>
+    `SELECT f.key, v.value * 1.0, ${row}.position FROM json_each(${row}.fields) f, json_each(f.value) v WHERE v.type <> 'text'`
+  return [
+    `CREATE TABLE IF NOT EXISTS ${table}_number (
+      field TEXT, value REAL, position INTEGER, PRIMARY KEY (field, value, position)) STRICT, WITHOUT ROWID`,
+    `CREATE TRIGGER IF NOT EXISTS ${table}_numbers_added AFTER INSERT ON ${table} BEGIN
+      INSERT OR IGNORE INTO ${table}_number ${numbersOf('new')};
+    END`,
+    `CREATE TRIGGER IF NOT EXISTS ${table}_numbers_removed AFTER DELETE ON ${table} BEGIN
+      DELETE FROM ${table}_number WHERE (field, value, position) IN (${numbersOf('old')});
+    END`,
+  ]
+}
+
+export const dropTables = (id: string): readonly string[] =>
+  ['', '_rank', '_word', '_fts', '_number'].map(
+    (suffix) => `DROP TABLE IF EXISTS ${shardTable(id)}${suffix}`,
+  )

@@ -1,7 +1,7 @@
 /**
  * Conformance of SearchStore: every case that a driver must pass.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type {
   IndexedDocument,
   SearchShard,
@@ -233,6 +233,32 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
       await replication.setCheckpoint('one', 7)
       await replication.setCheckpoint('two', 8)
       checkEqual(await replication.checkpoints(), { one: 7, two: 8 }, 'the checkpoints')
+    },
+  },
+  {
+    name: 'an index is listed in the order of its ids, and stays dropped',
+    shows: ['SE-1'],
+    skip: ({ drop }) => (drop ? undefined : 'the store has no `drop`'),
+    async run({ store, unique }) {
+      const layout = 'format 2; second'
+      const definition = { ...definitionOf(unique('index')), layout }
+      const { index } = definition
+      checkEqual(await store.layoutOf?.(index), undefined, 'no layout yet')
+      const shard = await store.open(definition)
+      await Promise.all(soaps.map((soap) => shard.apply({ ...soap, values: { price: [1] } })))
+      checkEqual(await store.layoutOf?.(index), layout, 'the layout')
+      const scanned = async (afterId: string | undefined) =>
+        (await shard.scan?.(afterId, 3))?.map(({ id }) => id).join()
+      checkEqual(await scanned(undefined), 'long,other,short', 'the first page')
+      checkEqual(await scanned('short'), 'twice', 'the rest')
+      await store.drop?.(index)
+      await store.drop?.(index)
+      await checkRejects(shard.apply(makeDoc('late', 'soap')), UnavailableError, 'a late write')
+      await checkRejects(shard.query(makeQuery('soap')), UnavailableError, 'a late query')
+      const reopening = store.open({ ...definition, mustExist: true })
+      await checkRejects(reopening, UnavailableError, 'opening it again')
+      checkEqual(await store.layoutOf?.(index), undefined, 'no layout any more')
+      checkEqual(await idsOf(await store.open(definition), ''), '', 'a new index of its name')
     },
   },
   {

@@ -1,0 +1,156 @@
+/**
+ * The statements of one search of a shard. `+ 0` keeps SQLite from preparing a statement again for each limit.
+ */
+import type {
+  FieldValue,
+  ShardAnswer,
+  ShardQuery,
+  TextCondition,
+} from '../../../ports/search/search-store.ts'
+import { isPhrase, isPrefix, substringOf } from '../../../ports/search/text-conditions.ts'
+import type { SqlFile, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { anyTerm } from '../../shared/search/inverted-index.ts'
+import {
+  checkedConditions,
+  chooseRange,
+  conditionSql,
+  indexedCondition,
+  narrowCountMax,
+  orderSql,
+  toShardHit,
+} from '../../shared/search/sql-conditions.ts'
+import { shardTable } from './tables.ts'
+
+type Bind = (value: SqlValue) => string
+type Range = ShardQuery['ranges'][number]
+
+interface Plan {
+  readonly table: string
+  readonly query: ShardQuery
+  readonly terms: TextCondition | undefined
+  /** It is read from the B-tree. */
+  readonly range: Range | undefined
+}
+
+function buildStatement(compose: (bind: Bind) => string): SqlStatement {
+  const parameters: SqlValue[] = []
+  return { sql: compose((value) => `?${parameters.push(value)}`), parameters }
+}
+
+/** No term has a quote. */
+export const toMatchQuery = (terms: TextCondition = anyTerm): string =>
+  conditionSql(terms, (term) => (isPrefix(term) ? `"${term.slice(0, -1)}"*` : `"${term}"`))
+
+const inRange = (table: string, [field, min, max]: Range, bind: Bind): string =>
+  `${table}_number WHERE field = ${bind(field)} AND value BETWEEN ${bind(min)} AND ${bind(max)}`
+
+export async function queryShard(
+  file: Pick<SqlFile, 'run'>,
+  id: string,
+  hasNumbers: boolean,
+  query: ShardQuery,
+): Promise<ShardAnswer> {
+  const table = shardTable(id)
+  async function read(composers: readonly ((bind: Bind) => string)[]) {
+    const { results } = await file.run({ mode: 'read', statements: composers.map(buildStatement) })
+    return results.map(({ rows }) => rows)
+  }
+  async function countRanges(): Promise<number[]> {
+    const counts = query.ranges.map(
+      (range) => (bind: Bind) =>
+        `SELECT count(*) AS count FROM (SELECT 1 FROM ${inRange(table, range, bind)} LIMIT ${narrowCountMax})`,
+    )
+    return (await read(counts)).map(([row]) => Number(row?.count))
+  }
+  const terms = indexedCondition(query)
+  const range = hasNumbers ? await chooseRange(query, terms !== undefined, countRanges) : undefined
+  const plan = { table, query, terms, range }
+  const [hits = [], total, ...facets] = await read([
+    (bind) => hitsSql(plan, bind),
+    (bind) => `SELECT count(*) AS count FROM ${matchesSql(plan, bind, '', false)}`,
+    ...query.facets.map((field) => (bind: Bind) => facetSql(plan, field, bind)),
+  ])
+  return {
+    hits: hits.map((row) => toShardHit(row, query)),
+    total: Number(total?.[0]?.count),
+    facets: facets.map((rows) => rows.map((row) => [row.value as FieldValue, Number(row.count)])),
+  }
+}
+
+const paddedWords = "' ' || d.words || ' '"
+
+const hasTermSql = (term: string, bind: Bind): string =>
+  isPhrase(term) || isPrefix(term)
+    ? `instr(${paddedWords}, ${bind(substringOf(term))})`
+    : `instr(d.terms, ${bind(`"${term}"`)})`
+
+/** Returns what follows `FROM`. The wide row `d` of a match is read only if something needs it. */
+function matchesSql(plan: Plan, bind: Bind, joins: string, needsRow: boolean): string {
+  const { table, query, terms, range } = plan
+  const checks = [
+    ...query.ranges.filter((other) => other !== range).map((other) => rangeCheckSql(other, bind)),
+    ...checkedConditions(query).map((part) => conditionSql(part, (term) => hasTermSql(term, bind))),
+  ]
+  const row = needsRow || checks.length > 0 ? `CROSS JOIN ${table} d ON d.position = f.rowid` : ''
+  const positions = range && `position AS rowid FROM ${inRange(table, range, bind)}`
+  if (positions && terms === undefined)
+    return `(SELECT DISTINCT ${positions}) f ${row} ${joins} WHERE ${checks.join(' AND ') || 'true'}`
+  // The `+` keeps FTS5 from evaluating the query again for each position.
+  const narrowed = positions ? [`+f.rowid IN (SELECT ${positions})`] : []
+  const conditions = [`${table}_fts MATCH ${bind(toMatchQuery(terms))}`, ...narrowed, ...checks]
+  return `${table}_fts f ${row} ${joins} WHERE ${conditions.join(' AND ')}`
+}
+
+function rangeCheckSql([field, min, max]: Range, bind: Bind): string {
+  const between = `* 1.0 BETWEEN ${bind(min)} AND ${bind(max)}`
+  return `((d.fields ->> ${bind(`$.${field}[0]`)}) ${between} OR (d.fields ->> ${bind(`$.${field}[1]`)} IS NOT NULL
+    AND EXISTS (SELECT 1 FROM json_each(d.fields, ${bind(`$.${field}`)}) WHERE value ${between})))`
+}
+
+function hitsSql(plan: Plan, bind: Bind): string {
+  const { table, query } = plan
+  const { sort = [], optionalWords = [], limit, wantsBodies } = query
+  const keys = sort.map(({ field, isNumeric, isDescending }, at) => {
+    const path = bind(`$.${field}[${isDescending ? '#-1' : '0'}]`)
+    return `, (d.fields ->> ${path})${isNumeric ? ' * 1.0' : ''} AS sort${at}`
+  })
+  const { orderBy, isAfter } = orderSql(query, bind)
+  const ranks = `CROSS JOIN ${table}_rank r ON r.position = f.rowid`
+  const best = `SELECT * FROM (
+    SELECT r.position, r.id, r.version, ${scoreSql(query, bind)} AS score ${keys.join('')}
+    FROM ${matchesSql(plan, bind, ranks, sort.length + optionalWords.length > 0)})
+    WHERE ${isAfter} ORDER BY ${orderBy} LIMIT ${bind(limit)} + 0`
+  if (!wantsBodies) return best
+  return `SELECT *, (SELECT body FROM ${table} WHERE position = best.position) AS body
+    FROM (${best}) best ORDER BY ${orderBy}`
+}
+
+function facetSql(plan: Plan, field: string, bind: Bind): string {
+  const values = `CROSS JOIN json_each(d.fields, ${bind(`$.${field}`)}) v`
+  return `SELECT iif(v.type = 'text', v.value, v.value * 1.0) AS value, count(*) AS count
+    FROM ${matchesSql(plan, bind, values, true)}
+    GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${bind(plan.query.facetValuesMax)} + 0`
+}
+
+function scoreSql({ words, optionalWords = [], ranking }: ShardQuery, bind: Bind): string {
+  if (words.length + optionalWords.length === 0) return '0.0'
+  const norm = `(${bind(ranking.base)} * 1.0 + ${bind(ranking.slope)} * r.length)`
+  const parts = [...words, ...optionalWords].map((word, index) => {
+    const occurrences = isPrefix(word) ? prefixCountSql(word, bind) : wordCountSql(word, bind)
+    const score = `${bind(ranking.weights[index] ?? 0)} / (1 + ${norm} / ${occurrences})`
+    return index < words.length ? score : `iif(${hasTermSql(word, bind)}, ${score}, 0.0)`
+  })
+  return parts.join(' + ')
+}
+
+function wordCountSql(word: string, bind: Bind): string {
+  const label = bind(` ${word}:`)
+  const labelIndex = `instr(r.repeats, ${label})`
+  return `iif(${labelIndex}, CAST(substr(r.repeats, ${labelIndex} + length(${label}), 7) AS INTEGER), 1)`
+}
+
+/** Each replacement makes the text one character longer. */
+function prefixCountSql(prefix: string, bind: Bind): string {
+  const start = bind(substringOf(prefix))
+  return `max(1, length(replace(' ' || d.words, ${start}, ${start} || '+')) - length(d.words) - 1)`
+}
