@@ -20,7 +20,9 @@ export const anyTerm = '_'
 
 /** Only lower case, digits and `_`, which every tokenizer leaves alone. This is a format. */
 export const lowerCaseName = (name: string): string =>
-  escapeName(name).replace(/[A-Z-]/g, (char) => `_${char.charCodeAt(0).toString(16)}`)
+  /^[a-z\d]*$/.test(name)
+    ? name
+    : escapeName(name).replace(/[A-Z-]/g, (char) => `_${char.charCodeAt(0).toString(16)}`)
 
 /** `field=value`, escaped. */
 export const valueTerm = (field: string, value: FieldValue): string =>

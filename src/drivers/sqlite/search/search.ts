@@ -177,7 +177,7 @@ function sqliteShard(
   const lookupSql = `
     SELECT id, version, body FROM ${table}_fts f CROSS JOIN ${table} ON position = f.rowid
     WHERE ${table}_fts MATCH ?1 LIMIT ?2 + 0`
-  const writeStatements = createShardWriter(id)
+  const writeStatements = createShardWriter(id, hasNumberIndex(definition))
   async function write(documents: readonly IndexedDocument[]): Promise<Map<string, number>> {
     const { results } = await file.run({ statements: writeStatements(documents), durability })
     return new Map(results[0]?.rows.map((row) => [String(row.id), Number(row.version)]))

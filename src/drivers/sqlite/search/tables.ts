@@ -63,17 +63,21 @@ export function shardTables(id: string): readonly string[] {
   ]
 }
 
+const numbersOf = (row: string, from = ''): string =>
+  `SELECT f.key, v.value * 1.0, ${row}.position FROM ${from} json_each(${row}.fields) f CROSS JOIN json_each(f.value) v
+  WHERE typeof(f.value ->> 0) <> 'text'`
+
+export const insertNumbers = (id: string, row: string, from = '', condition = 'true'): string =>
+  `INSERT OR IGNORE INTO ${shardTable(id)}_number ${numbersOf(row, from)} AND ${condition} ORDER BY 1, 2`
+
 /** The B-tree of numbers and dates. */
 export function numberTables(id: string): readonly string[] {
   const table = shardTable(id)
-  const numbersOf = (row: string): string =>
-    `SELECT f.key, v.value * 1.0, ${row}.position FROM json_each(${row}.fields) f, json_each(f.value) v WHERE v.type <> 'text'`
   return [
     `CREATE TABLE IF NOT EXISTS ${table}_number (
       field TEXT, value REAL, position INTEGER, PRIMARY KEY (field, value, position)) STRICT, WITHOUT ROWID`,
-    `CREATE TRIGGER IF NOT EXISTS ${table}_numbers_added AFTER INSERT ON ${table} BEGIN
-      INSERT OR IGNORE INTO ${table}_number ${numbersOf('new')};
-    END`,
+    `CREATE TRIGGER IF NOT EXISTS ${table}_numbers_added AFTER INSERT ON ${table}
+    WHEN NOT EXISTS (SELECT 1 FROM ${bulkTable}) BEGIN ${insertNumbers(id, 'new')}; END`,
     `CREATE TRIGGER IF NOT EXISTS ${table}_numbers_removed AFTER DELETE ON ${table} BEGIN
       DELETE FROM ${table}_number WHERE (field, value, position) IN (${numbersOf('old')});
     END`,

@@ -10,7 +10,7 @@ import {
   type WordTally,
   wordsColumn,
 } from '../../shared/search/inverted-index.ts'
-import { bulkTable, shardTable } from './tables.ts'
+import { bulkTable, insertNumbers, shardTable } from './tables.ts'
 
 /** Below this, the statements of a bulk write cost more than the trigger. */
 const bulkLengthMin = 8
@@ -25,6 +25,7 @@ const statement = (sql: string, ...parameters: SqlValue[]): SqlStatement => ({ s
  */
 export function createShardWriter(
   id: string,
+  hasNumbers = false,
 ): (documents: readonly IndexedDocument[]) => SqlStatement[] {
   const table = shardTable(id)
   const stored = (comparison: '<' | '>') => `json_each(?1) CROSS JOIN ${table} d ON d.id = key
@@ -34,7 +35,7 @@ export function createShardWriter(
   const deleteTombstones = `DELETE FROM ${table} WHERE position IN (
     SELECT position FROM ${table} WHERE body = '' AND version < ?1 LIMIT 500)`
   const inserts = createInserter(table)
-  const inBulk = createBulkWriter(id)
+  const inBulk = createBulkWriter(id, hasNumbers)
   return (documents) => {
     const tally: WordTally = new Map()
     const incoming = documents.map(
@@ -72,7 +73,7 @@ function createInserter(table: string) {
           let repeated = ''
           for (const [word, count] of repeats) repeated += ` ${word}:${count}`
           parameters.push(id, version, JSON.stringify(values), body, words.length, repeated)
-          parameters.push(wordsColumn(document), JSON.stringify(terms))
+          parameters.push(wordsColumn(document), `["${terms.join('","')}"]`) // no term needs an escape
         }
         statements.push({ sql, parameters })
       }
@@ -82,7 +83,7 @@ function createInserter(table: string) {
 }
 
 /** Does what the trigger `added` would have done for the rows of `inserts`. */
-function createBulkWriter(id: string) {
+function createBulkWriter(id: string, hasNumbers: boolean) {
   const table = shardTable(id)
   const isNew = `position > (SELECT position FROM ${bulkTable})`
   const isAdded = `${isNew} AND body <> ''`
@@ -101,6 +102,7 @@ function createBulkWriter(id: string) {
       SELECT holdfast_search_shard.documents + count(*), holdfast_search_shard.length + coalesce(sum(length), 0)
       FROM ${table}_rank WHERE ${isNew}) WHERE id = '${id}'`,
     `INSERT INTO ${table}_fts (rowid, terms) SELECT position, terms FROM ${table} WHERE ${isAdded}`,
+    ...(hasNumbers ? [insertNumbers(id, 'd', `${table} d,`, isNew)] : []),
     `DELETE FROM ${bulkTable}`,
   ].map((sql) => ({ sql }))
   return (
@@ -108,9 +110,7 @@ function createBulkWriter(id: string) {
     { length }: readonly IndexedDocument[],
     tally: WordTally,
   ): SqlStatement[] => {
-    const counts: string[] = []
-    for (const { word, documents } of tally.values())
-      counts.push(`${JSON.stringify(word)}:${documents}`)
+    const counts = Array.from(tally.values(), ({ word, documents }) => `"${word}":${documents}`)
     return [
       { sql: begin },
       ...inserts,
