@@ -64,7 +64,7 @@ export function textClause(condition: TextCondition): object {
 /** By default, every match of a prefix has the same score. */
 const scoredClause = (word: string): object =>
   isPrefix(word)
-    ? { prefix: { words: { value: word.slice(0, -1), rewrite: 'top_terms_blended_30' } } }
+    ? { prefix: { words: { value: word.slice(0, -1), rewrite: 'top_terms_blended_freqs_30' } } }
     : textClause(word)
 
 function wordClauses({ words, otherWords }: SearchConditions): object[] {
