@@ -330,7 +330,6 @@ export function publicApi(node: HoldfastNode, db: object): Made {
       'leastLoad',
       'leastResponseTime',
       'linearRegression',
-      'logisticRegression',
       'naiveBayes',
       'optimistic',
       'timestampOrdering',

@@ -7,6 +7,7 @@ import {
   type Jobs,
   jsonLines,
   kMeans,
+  logisticRegression,
   mapReduce,
   parquet,
   spark,
@@ -59,6 +60,7 @@ export function ofJobs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
       options({ ...ofInput, columns: absent, bigIntegers: absent }),
     ]),
     kMeans: row(kMeans, () => [options({ clusters: only(2) })]),
+    logisticRegression: row(logisticRegression, () => [options({ penalty: optional(only(1)) })]),
     mapReduce: row(mapReduce, () => [
       only(node),
       name(),

@@ -18,6 +18,8 @@ export interface Learner<Prediction, Parameters = unknown, State = unknown> {
   step(totals: Statistics, state: State | undefined): Step<Parameters, State>
   /** Applies trained parameters to the features of one row. */
   predict(parameters: Parameters, features: Vector): Prediction
+  /** The probability of `true`. Absent if the learner has none. */
+  probability?(parameters: Parameters, features: Vector): number
 }
 
 export interface Step<Parameters, State> {

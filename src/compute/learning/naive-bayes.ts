@@ -15,7 +15,7 @@ export interface GaussianClass {
 
 type Classes = { readonly classes: readonly GaussianClass[] }
 
-/** A feature that is constant in a class gets this share of its variance over all classes, since 0 cannot divide. */
+/** A feature counts as constant in a class if it has at most this share of its variance over all classes there. */
 const varianceShareMin = 1e-9
 
 const gaussian: Learner<string, Classes, Readonly<Record<string, Vector>>> = {
@@ -40,7 +40,7 @@ const gaussian: Learner<string, Classes, Readonly<Record<string, Vector>>> = {
       means: meansByLabel[label] ?? [],
       variances: totals.means(label),
     }))
-    return { parameters: { classes: smoothVariances(classes) } }
+    return { parameters: { classes: smoothVariances(classes, rows) } }
   },
   predict({ classes }, features) {
     const likeliest = indexOfLeast(classes, ({ share, means, variances }) =>
@@ -62,19 +62,27 @@ export function naiveBayes(): Learner<string, Classes> {
   return gaussian
 }
 
-function smoothVariances(classes: readonly GaussianClass[]): GaussianClass[] {
+/**
+ * A feature that is constant in a class gets the variance that one more row from any class would add. With less, a single
+ * value that the class has not seen would outweigh all other features.
+ */
+function smoothVariances(classes: readonly GaussianClass[], rows: number): GaussianClass[] {
   const weightedMean = (of: (entry: GaussianClass) => number) =>
     classes.reduce((sum, entry) => sum + entry.share * of(entry), 0)
-  const floors = at(classes, 0).means.map((_, index) => {
+  const overall = at(classes, 0).means.map((_, index) => {
     const mean = weightedMean(({ means }) => at(means, index))
     const variance = weightedMean(
       ({ means, variances }) => at(variances, index) + (at(means, index) - mean) ** 2,
     )
-    return isConstant(mean, variance) ? 1 + mean ** 2 : varianceShareMin * variance
+    return { mean, variance }
   })
   return classes.map((entry) => ({
     ...entry,
-    variances: entry.variances.map((variance, index) => Math.max(variance, at(floors, index))),
+    variances: entry.variances.map((own, index) => {
+      const { mean, variance } = at(overall, index)
+      if (isConstant(mean, variance)) return 1 + mean ** 2
+      return own > varianceShareMin * variance ? own : variance / (entry.share * rows + 1)
+    }),
   }))
 }
 

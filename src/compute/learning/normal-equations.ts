@@ -13,18 +13,25 @@ export interface Equations {
 /** A column is left out if the columns before it explain all but this share of it. */
 const pivotShareMin = 1e-12
 
-/** Returns the right-hand side, followed by the rows of the matrix. */
+/** Growing a new list for each row would cost as much as the arithmetic. */
+let terms: number[] = []
+
+/** Returns the right-hand side, followed by the rows of the matrix. The next call overwrites the result. */
 export function toTerms(row: Vector, residual: number, weight: number): Vector {
-  const terms = row.map((value) => value * residual)
+  const length = (row.length * (row.length + 3)) / 2
+  if (terms.length !== length) terms = Array.from({ length }, () => 0)
+  let next = 0
+  for (const value of row) terms[next++] = value * residual
   for (let first = 0; first < row.length; first++) {
     const weighted = weight * (row[first] as number)
-    for (let second = 0; second <= first; second++) terms.push(weighted * (row[second] as number))
+    for (let second = 0; second <= first; second++)
+      terms[next++] = weighted * (row[second] as number)
   }
   return terms
 }
 
-export function toEquations(terms: Vector, size: number): Equations {
-  const rest = [...terms]
+export function toEquations(totals: Vector, size: number): Equations {
+  const rest = [...totals]
   const right = rest.splice(0, size)
   return { right, matrix: right.map((_, index) => rest.splice(0, index + 1)) }
 }

@@ -21,15 +21,21 @@ import type { Jobs } from '../tasks/types.ts'
 import { requireNoCoercion } from './missing-values.ts'
 import { type RoundWork, runRounds, sumSplit, validateFeatures } from './rounds.ts'
 import type { ModelData, TrainingOptions } from './types.ts'
+import type { Vector } from './vector.ts'
 
 export interface Model<Item, Prediction, Parameters = unknown> extends ModelData<Parameters> {
   /** Applies the trained model to one item. */
   predict(item: Item): Prediction
+  /**
+   * The probability that the label of the item is `true`, from 0 to 1.
+   * @throws {InvalidArgumentError} the learner is not `logisticRegression`.
+   */
+  probability(item: Item): number
 }
 
 export interface Training<Item, Prediction, Parameters = unknown>
   extends Jobs<Model<Item, Prediction, Parameters>, Input | SqlInput> {
-  /** Restores a model that was saved as JSON, including its `predict` method. */
+  /** Restores a model that was saved as JSON, including its methods. */
   restore(data: ModelData<Parameters>): Model<Item, Prediction, Parameters>
 }
 
@@ -96,14 +102,21 @@ export function training<Item, Prediction, Parameters>(
         `model ${of} is ${shownValue(data)}; expected one that ${learner.learner} has made`,
       )
     }
+    function toPoint(item: Item): Vector {
+      const point = validateFeatures(features(item), learner.featuresMax)
+      requireNoCoercion(item, features)
+      if (point.length === data.dimensions) return point
+      throw new InvalidArgumentError(
+        `the item has ${point.length} features; expected ${data.dimensions}`,
+      )
+    }
     return {
       ...data,
-      predict(item) {
-        const point = validateFeatures(features(item), learner.featuresMax)
-        requireNoCoercion(item, features)
-        if (point.length === data.dimensions) return learner.predict(data.parameters, point)
+      predict: (item) => learner.predict(data.parameters, toPoint(item)),
+      probability(item) {
+        if (learner.probability) return learner.probability(data.parameters, toPoint(item))
         throw new InvalidArgumentError(
-          `the item has ${point.length} features; expected ${data.dimensions}`,
+          `learner ${of} is ${learner.learner}, which gives no probabilities; expected logisticRegression()`,
         )
       },
     }

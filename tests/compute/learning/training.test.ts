@@ -10,7 +10,7 @@ import {
   naiveBayes,
   training,
 } from '../../../src/compute/index.ts'
-import { hashToFraction } from '../../../src/compute/learning/statistics.ts'
+import { createStatistics, hashToFraction } from '../../../src/compute/learning/statistics.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { asLines, writeFile } from '../../scenarios/map-reduce/fixture.sim.ts'
@@ -83,13 +83,15 @@ it(
 )
 
 it(
-  'ML-5: logistic regression equals ml-logistic-regression',
+  'ML-5: logistic regression without a penalty equals ml-logistic-regression',
   withNode(async ({ node }) => {
     const label = ([x, y]: Point) => x - y + 0.5 + 2 * noise(x) > 0
-    const { parameters } = await trained(node, logisticRegression(), label, (point) => [
-      ...point,
-      0.1,
-    ])
+    const { parameters } = await trained(
+      node,
+      logisticRegression({ penalty: 0 }),
+      label,
+      (point) => [...point, 0.1],
+    )
     const { Matrix } = oracle('ml-matrix')
     const expected = new (oracle('ml-logistic-regression'))({ numSteps: 150, learningRate: 0.01 })
     expected.train(
@@ -102,12 +104,94 @@ it(
   }),
 )
 
+const customers = [200, 150, 900, 400, 100, 800, 300, 950].map(
+  (cents, index): Point => [index + 1, cents],
+)
+const hasLeft = ([months]: Point) => months === 3 || months > 5
+
+// From scikit-learn 1.9: make_pipeline(StandardScaler(), LogisticRegression(C=1 / penalty)).predict_proba
+it.for([
+  { penalty: undefined, expected: [0.470764958, 0.424918476, 0.963953738] },
+  { penalty: 0.01, expected: [0.101525477, 0.275166443, 0.999999988] },
+  { penalty: 25, expected: [0.494190264, 0.491335212, 0.590528305] },
+])(
+  'ML-5: with the penalty $penalty, the probabilities are those of scikit-learn',
+  ({ penalty, expected }) =>
+    withNode(async ({ node }) => {
+      const learner = logisticRegression({ penalty })
+      const jobs = training(node, 'model', {
+        learner,
+        features: (row: Point) => row,
+        label: hasLeft,
+      })
+      await writeFile(node.runtime, '/customers', asLines(customers))
+      await node.start()
+      const saved = JSON.stringify(await jobs.run(jsonLines('/customers', { splitBytes: 30 })))
+      const { probability } = jobs.restore(JSON.parse(saved))
+      const unseen: Point[] = [
+        [2, 700],
+        [6, 200],
+        [9, 1_000],
+      ]
+      expect(unseen.map(probability)).toEqual(near(expected, 7))
+      expect([probability([-1e90, 0]), probability([1e90, 0])]).toEqual([0, 1])
+      expect(() => probability([1] as never)).toThrow('expected 2')
+    })(),
+)
+
+it('a training that is resumed under another penalty keeps the one that it began with', () => {
+  function train(learnerOf: (round: number) => Learner<boolean>) {
+    let state: unknown
+    for (let round = 1; ; round++) {
+      const [learner, totals] = [learnerOf(round), createStatistics()]
+      for (const row of customers) learner.add(totals, state, row, hasLeft(row))
+      const step = learner.step(totals, state)
+      if (step.state === undefined) return step.parameters
+      state = JSON.parse(JSON.stringify(step.state))
+    }
+  }
+  const [before, after] = [logisticRegression({ penalty: 0 }), logisticRegression()]
+  expect(train((round) => (round < 4 ? before : after))).toEqual(train(() => before))
+  expect(train(() => after)).not.toEqual(train(() => before))
+})
+
+it(
+  'refuses a bad penalty, another one under the same name, and probabilities of other learners',
+  withNode(async ({ node }) => {
+    for (const penalty of [-1, Number.NaN, 'l2'])
+      expect(() => logisticRegression({ penalty: penalty as number })).toThrow('penalty of')
+    const features = (row: Point) => row
+    const define = (penalty?: number) =>
+      training(node, 'churn', {
+        learner: logisticRegression({ penalty }),
+        features,
+        label: hasLeft,
+      })
+    expect(define()).toBe(define(1))
+    expect(() => define(2)).toThrow('defined already')
+    const { probability } = await trained(node, linearRegression(), ([x]) => x)
+    expect(() => probability([1, 2])).toThrow('linearRegression, which gives no probabilities')
+  }),
+)
+
+it(
+  'naive Bayes does not rule out a class for one value that it has not seen there',
+  withNode(async ({ node }) => {
+    // The second feature is 0 throughout the class "low".
+    const features = ([x, y]: Point) =>
+      Math.abs(x) > 50 ? [x, y] : x < 0 ? [x - 100, 0] : [x + 100, y]
+    const learner = naiveBayes()
+    const { predict } = await trained(node, learner, ([x]) => (x < 0 ? 'low' : 'high'), features)
+    expect(predict([-101, 1])).toBe('low')
+  }),
+)
+
 it(
   'ML-4: logistic regression converges where a line separates the classes',
   withNode(async ({ node }) => {
     const label = ([x, y]: Point) => x > y
     const jobs = training(node, 'model', {
-      learner: logisticRegression(),
+      learner: logisticRegression({ penalty: 0 }),
       features: ([x, y]: Point) => [1e9 * x, y],
       label,
     })
