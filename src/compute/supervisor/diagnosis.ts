@@ -10,7 +10,10 @@ import { createTrend, type Trend } from './trend.ts'
 export interface Diagnosis {
   /** Whether the replica counts towards `sickShareMax`. */
   readonly isUnhealthy: boolean
-  readonly fault?: { readonly kind: 'crash-loop' | 'deaf' | 'trend'; readonly reason: string }
+  readonly fault?: {
+    readonly kind: 'crash-loop' | 'deaf' | 'memory' | 'trend'
+    readonly reason: string
+  }
 }
 
 export interface RestartIntensity {
@@ -36,6 +39,8 @@ export function createReplicaHistory(
   let current:
     | { readonly restarts: number; readonly memory: Trend; readonly latency: Trend }
     | undefined
+  let overLimitSinceMs: number | undefined
+  const memoryMbMax = needs.memoryMb || Number.POSITIVE_INFINITY
   const timeoutMs = health?.everyMs ?? Number.POSITIVE_INFINITY
 
   function diagnose(nowMs: number, report: ReplicaReport): Diagnosis {
@@ -50,9 +55,13 @@ export function createReplicaHistory(
     if (current?.restarts !== restarts) {
       const added = Math.min(restartsMax + 1, restarts - (current?.restarts ?? restarts))
       restartTimes.push(...Array.from({ length: added }, () => nowMs))
-      const memory = createTrend(everyMs, needs.memoryMb || Number.POSITIVE_INFINITY)
+      overLimitSinceMs = undefined
+      const memory = createTrend(everyMs, memoryMbMax)
       current = { restarts, memory, latency: createTrend(everyMs, timeoutMs) }
     }
+    const hasStarted = state === 'ready' || state === 'unready'
+    overLimitSinceMs =
+      hasStarted && memoryMb > memoryMbMax ? (overLimitSinceMs ?? nowMs) : undefined
     restartTimes = restartTimes.filter((atMs) => nowMs - atMs < everyMs).slice(-restartsMax - 1)
     if (restartTimes.length > restartsMax) {
       const reason = `more than ${restartsMax} restarts in ${everyMs} ms, the last after ${report.lastExit}`
@@ -64,7 +73,14 @@ export function createReplicaHistory(
         fault: { kind: 'deaf', reason: `${missedChecks} health checks had no answer` },
       }
     }
-    if (state !== 'ready') return { isUnhealthy: state !== 'starting' || restarts > 0 }
+    const overLimit = nowMs - (overLimitSinceMs ?? nowMs) >= everyMs && {
+      fault: {
+        kind: 'memory',
+        reason: `its memory has been over ${memoryMbMax} MB for ${everyMs} ms: ${Math.round(memoryMb)} MB now`,
+      } as const,
+    }
+    if (state !== 'ready')
+      return { isUnhealthy: state !== 'starting' || restarts > 0, ...overLimit }
     const [fullInMs, lateInMs] = [
       current.memory(nowMs, memoryMb),
       current.latency(nowMs, latencyMs),
@@ -73,6 +89,7 @@ export function createReplicaHistory(
       restartTimes.length > 1 || (restarts > 0 && uptimeMs < restartLimits.steadyMs)
     // A leak affects all replicas, but replacing them helps. If all become slow, the cause is external.
     const isUnhealthy = isUnsteady || lateInMs !== undefined || latencyMs > slowShare * timeoutMs
+    if (overLimit) return { isUnhealthy, ...overLimit }
     const reason =
       forecast('memory', memoryMb, needs.memoryMb, 'MB', fullInMs) ??
       forecast('latency', latencyMs, timeoutMs, 'ms', lateInMs)

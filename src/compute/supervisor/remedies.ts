@@ -1,7 +1,9 @@
 /**
  * Remedies are changes to the plan. An unresponsive replica is restarted. One in a crash loop is moved to another agent, and
- * quarantined if that does not help. One that is predicted to fail is replaced while it still works.
+ * quarantined if that does not help. One that stays above its memory, or is predicted to fail, is replaced while it still
+ * works.
  */
+import { minBy } from '../workload/capacity.ts'
 import type { Assignment, Plan, ReplicaReport } from '../workload/records.ts'
 import type { Diagnosis } from './diagnosis.ts'
 
@@ -20,8 +22,37 @@ export interface Remedy {
   readonly order: Partial<Assignment>
 }
 
+export type Treatment = DiagnosedReplica & Remedy
+
+/**
+ * @param isFaultShared too many replicas are unhealthy. Then only the faults that never pass by themselves are treated: hung
+ * replicas one at a time, and excess memory, for which the scheduler already replaces one replica at a time.
+ */
+export function chooseRemedies(
+  replicas: readonly DiagnosedReplica[],
+  probationMs: number,
+  isFaultShared: boolean,
+): Treatment[] {
+  const all = replicas.flatMap((replica) => {
+    const remedy = chooseRemedy(replica, probationMs)
+    return remedy === undefined ? [] : [{ ...replica, ...remedy }]
+  })
+  if (!isFaultShared) return all
+  const hung = replicas.some(isRestarting) ? [] : all.filter(({ fault }) => fault?.kind === 'deaf')
+  // A replica that hangs again after its restart waits for the others.
+  const next = minBy(hung, ({ report }) => [-(report?.uptimeMs ?? 0)])
+  return all.filter((treatment) => treatment === next || treatment.fault?.kind === 'memory')
+}
+
+/** Whether an ordered restart is under way. It follows from the records, so that a new leader waits for it too. */
+function isRestarting({ copy: { restartAt, isQuarantined }, report }: DiagnosedReplica): boolean {
+  if (restartAt === undefined || isQuarantined || report === undefined) return false
+  const { restarts, state } = report
+  return restarts === restartAt || (restarts === restartAt + 1 && state === 'starting')
+}
+
 /** Returns `undefined` if no remedy is needed, or the plan already has it. */
-export function chooseRemedy(
+function chooseRemedy(
   { copy, report, fault }: DiagnosedReplica,
   probationMs: number,
 ): Remedy | undefined {
@@ -34,6 +65,7 @@ export function chooseRemedy(
     case 'deaf':
       if (copy.restartAt === report.restarts) return undefined
       return { event: 'copyRestarted', order: { restartAt: report.restarts } }
+    case 'memory':
     case 'trend':
       return copy.isWorn ? undefined : { event: 'failurePredicted', order: { isWorn: true } }
     default:
@@ -43,7 +75,7 @@ export function chooseRemedy(
   }
 }
 
-export function applyRemedies(plan: Plan, remedies: readonly (DiagnosedReplica & Remedy)[]): Plan {
+export function applyRemedies(plan: Plan, remedies: readonly Treatment[]): Plan {
   const changes = new Map(remedies.map(({ copy, order }) => [copy.id, order]))
   const moved = remedies.filter(({ event }) => event === 'copyMoved')
   return {

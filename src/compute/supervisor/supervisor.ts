@@ -2,8 +2,8 @@
  * The supervisor restarts, moves, replaces and quarantines replicas. One elected process decides, and only that process emits
  * the events.
  *
- * It takes no action while too many replicas are unhealthy, and it never restarts a replica for reporting that it is not
- * ready. Agents still restart processes that exit, and the scheduler still replaces the replicas of crashed agents.
+ * While too many replicas are unhealthy, it moves none and restarts one at a time. It never restarts a replica for reporting
+ * that it is not ready. Agents still restart processes that exit, and the scheduler still replaces the replicas of crashed agents.
  */
 
 import {
@@ -32,7 +32,7 @@ import {
 import { limits, type Specification } from '../workload/specification.ts'
 import { requireWorkload, type Workload } from '../workload/workload.ts'
 import { createReplicaHistory, type ReplicaHistory } from './diagnosis.ts'
-import { applyRemedies, chooseRemedy, type DiagnosedReplica } from './remedies.ts'
+import { applyRemedies, chooseRemedies, type DiagnosedReplica } from './remedies.ts'
 
 export interface SupervisorOptions {
   /** The workloads to supervise. Range: 1 to 100. */
@@ -43,13 +43,13 @@ export interface SupervisorOptions {
    */
   readonly restartsMax: number
   /**
-   * The window in which restarts are counted, and the shortest period over which a trend is detected. Range: 1_000 to
-   * 86_400_000.
+   * The window in which restarts are counted, how long a replica may stay above `needs.memoryMb`, and the shortest period
+   * over which a trend is detected. Range: 1_000 to 86_400_000.
    */
   readonly everyMs: number
   /**
-   * If a larger share of the replicas is unhealthy, and more than one, the supervisor raises an alert and takes no action.
-   * Range: 0 to 1.
+   * If a larger share of the replicas is unhealthy, and more than one, the supervisor raises an alert, restarts hung
+   * replicas one at a time, and moves or quarantines none. Range: 0 to 1.
    * @defaultValue 0.5
    */
   readonly sickShareMax?: number
@@ -68,7 +68,7 @@ const supervisorNames = optionNames<SupervisorOptions>({
 /**
  * Restarts, moves and quarantines unhealthy replicas. It runs after `node.start()`, in one process at a time.
  *
- * It takes no action while more than `sickShareMax` of the replicas are unhealthy.
+ * While more than `sickShareMax` of the replicas are unhealthy, it restarts hung ones one at a time, and moves none.
  * @param name 1 to 100 characters.
  *
  * @example
@@ -89,13 +89,13 @@ export function supervisor(node: HoldfastNode, name: string, options: Supervisor
   requireInteger(`everyMs ${of}`, everyMs, 1_000, 86_400_000)
   requireNumber(`sickShareMax ${of}`, sickShareMax, 0, 1)
   return node.part('supervisor', name, options, () => {
-    const mayAct = createPanicThreshold(node, name, sickShareMax)
+    const isBelowThreshold = createPanicThreshold(node, name, sickShareMax)
     return createController(node, {
       kind: 'supervisor',
       name,
       ttlMs: defaultTtlMs,
       everyMs: Math.min(2_000, everyMs / 30),
-      onElected: (term) => createReconciler(node, term, options, mayAct),
+      onElected: (term) => createReconciler(node, term, options, isBelowThreshold),
     })
   })
 }
@@ -128,7 +128,7 @@ function createReconciler(
   node: HoldfastNode,
   { records, lease }: Term,
   options: SupervisorOptions,
-  mayAct: Threshold,
+  isBelowThreshold: Threshold,
 ): Reconciler {
   const { clock } = node.runtime
   const names = new Set(options.workloads.map(({ name }) => name))
@@ -157,14 +157,9 @@ function createReconciler(
     const stored = await records.plan()
     if (stored === undefined) return
     const diagnosed = diagnoseReplicas(stored.value, await readReports())
-    if (!mayAct(diagnosed)) {
-      for (const history of histories.values()) history.forgetRestarts()
-      return
-    }
-    const remedies = diagnosed.flatMap((replica) => {
-      const remedy = chooseRemedy(replica, options.everyMs)
-      return remedy === undefined ? [] : [{ ...replica, ...remedy }]
-    })
+    const isFaultShared = !isBelowThreshold(diagnosed)
+    if (isFaultShared) for (const history of histories.values()) history.forgetRestarts()
+    const remedies = chooseRemedies(diagnosed, options.everyMs, isFaultShared)
     if (remedies.length === 0 || !lease.isHeld()) return
     if (!(await records.put(planAddress, stored, applyRemedies(stored.value, remedies)))) return
     for (const { event, copy, report, fault } of remedies) {

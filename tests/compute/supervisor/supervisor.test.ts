@@ -122,31 +122,82 @@ it.for([
   })(),
 )
 
-it.for(['deaf', 'crashing'])(
-  'HL-4: a data centre in which all are %s is left alone, with one alert',
-  (how) =>
-    withAgents(async (fixture) => {
-      const { node, pass, heard } = fixture
-      let isBurning = false
-      fixture.behave(({ machine, exit }) => ({
-        answer() {
-          if (!isBurning || machine !== 'a') return well.answer()
-          if (how === 'crashing') node.runtime.timers.schedule(10, () => exit('exit 1'))
-          return undefined
-        },
-      }))
-      const { web, actions } = await supervised(fixture, 6)
-      await pass(2_000)
-      isBurning = true
-      await pass(15_000)
-      expect(heard('alertRaised')).toHaveLength(1)
-      expect(heard('alertCleared')).toEqual([])
-      isBurning = false
-      await pass(28_000)
-      expect(actions()).toEqual([])
-      expect(heard('alertCleared')).toHaveLength(1)
-      expect((await web.status()).ready).toBe(6)
-    })(),
+it(
+  'HL-4: above sickShareMax, hung copies are restarted one at a time, and each gets its turn',
+  withAgents(async (fixture) => {
+    const { node, pass, heard, started } = fixture
+    const { clock } = node.runtime
+    let isHung = false
+    const startedAtMs: number[] = []
+    fixture.behave((_, ageMs) => {
+      startedAtMs.push(clock.monotonicMs())
+      const { length } = started
+      // The first replacement hangs again.
+      const hangs = () => (length <= 3 && isHung) || (length === 6 && ageMs() > 100)
+      return { answer: () => (hangs() ? undefined : well.answer()), terminated() {} }
+    })
+    const { web } = await supervised(fixture, 5)
+    await pass(2_000)
+    isHung = true
+    await pass(25_000)
+    const restarted = heard('copyRestarted').map(({ copy }) => copy)
+    expect([restarted.length, new Set(restarted.slice(0, 3)).size]).toEqual([4, 3])
+    // A hung copy takes the whole `drainMs` to end.
+    for (const index of [6, 7, 8])
+      expect(startedAtMs[index] - startedAtMs[index - 1]).toBeGreaterThanOrEqual(1_000)
+    expect(heard('alertRaised')).toHaveLength(1)
+    expect((await web.status()).ready).toBe(5)
+  }),
+)
+
+it.for([
+  { what: 'stays above its memory', memoryAt: (ms) => (ms < 3_000 ? 100 : 300), replaced: 1 },
+  {
+    what: 'has peaks above its memory',
+    memoryAt: (ms) => (ms % 15_000 < 12_000 ? 300 : 100),
+    replaced: 0,
+  },
+])('HL-5: a copy that $what is replaced $replaced times, without a gap', ({ memoryAt, replaced }) =>
+  withAgents(async (fixture) => {
+    const othersAtEnd: number[] = []
+    fixture.behave((_, ageMs) => {
+      if (fixture.started.length > 1) return well
+      const ended = () => void othersAtEnd.push(fixture.running().length - 1)
+      return { ...well, ended, usage: () => ({ cpuMs: 0, memoryMb: memoryAt(ageMs()) }) }
+    })
+    await supervised(fixture, 1)
+    await fixture.pass(32_000)
+    expect(othersAtEnd).toEqual(Array(replaced).fill(1))
+    expect(fixture.heard('failurePredicted').slice(0, 1)).toMatchObject(
+      Array(replaced).fill({ reason: expect.stringContaining('over 256 MB') }),
+    )
+  })(),
+)
+
+it(
+  'HL-4: a data centre in which all are crashing is left alone, with one alert',
+  withAgents(async (fixture) => {
+    const { node, pass, heard } = fixture
+    let isBurning = false
+    fixture.behave(({ machine, exit }) => ({
+      answer() {
+        if (!isBurning || machine !== 'a') return well.answer()
+        node.runtime.timers.schedule(10, () => exit('exit 1'))
+        return undefined
+      },
+    }))
+    const { web, actions } = await supervised(fixture, 6)
+    await pass(2_000)
+    isBurning = true
+    await pass(15_000)
+    expect(heard('alertRaised')).toHaveLength(1)
+    expect(heard('alertCleared')).toEqual([])
+    isBurning = false
+    await pass(28_000)
+    expect(actions()).toEqual([])
+    expect(heard('alertCleared')).toHaveLength(1)
+    expect((await web.status()).ready).toBe(6)
+  }),
 )
 
 it(
