@@ -17,7 +17,12 @@ export type {
 export { type Clusters, kMeans } from './learning/k-means.ts'
 export type { Learner } from './learning/learner.ts'
 export { type GaussianClass, naiveBayes } from './learning/naive-bayes.ts'
-export { type Coefficients, linearRegression, logisticRegression } from './learning/regression.ts'
+export {
+  type Coefficients,
+  type LogisticRegressionOptions,
+  linearRegression,
+  logisticRegression,
+} from './learning/regression.ts'
 export type { Model, Training } from './learning/training.ts'
 export { training } from './learning/training.ts'
 export type { ModelData, TrainingOptions } from './learning/types.ts'
@@ -51,7 +56,7 @@ export { distinct } from './windows/hyper-log-log.ts'
 export type { Summary } from './windows/summary.ts'
 export { average, count, sum } from './windows/totals.ts'
 export { sessionWindow, sliding, tumbling, type Window } from './windows/window.ts'
-export type { KubernetesOptions } from './workload/kubernetes/options.ts'
+export type { KedaOptions, KubernetesOptions } from './workload/kubernetes/options.ts'
 export type { HealthCheck, Resources } from './workload/specification.ts'
 export type { WorkloadStatus } from './workload/status.ts'
 export { type Workload, type WorkloadOptions, workload } from './workload/workload.ts'

@@ -38,6 +38,7 @@ export function ofWorkloads(started: HoldfastNode): Pick<Made, 'calls' | 'object
         podSecurity: optional(only('restricted')),
         runAsUser: optional(only(1_000)),
         envSecret: optional(only('shop')),
+        service: optional(only(true)),
       }),
     ]),
     agent: row(compute.agent, () => [

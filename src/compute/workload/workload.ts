@@ -14,7 +14,8 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { kubernetesYaml, type Scaling } from './kubernetes/manifests.ts'
+import { kubernetesYaml } from './kubernetes/manifests.ts'
+import type { Scaling } from './kubernetes/metrics.ts'
 import { type KubernetesOptions, kubernetesSettings } from './kubernetes/options.ts'
 import { type Definition, openWorkloadRecords } from './records.ts'
 import {
@@ -47,8 +48,8 @@ export interface Workload extends Running {
   /** Deletes the definition, and the agents drain its replicas. `scale()` and `restart()` then fail. */
   remove(): Promise<void>
   /**
-   * Kubernetes manifests as YAML, with the autoscaler that this process defines for it. Comments at the top say what to set
-   * up for names that Kubernetes does not allow.
+   * Kubernetes manifests as YAML, with the autoscaler that this process defines for it. Comments at the top say what to do
+   * before you apply them.
    *
    * @example
    * const web = workload(node, 'web', { command: ['node', 'web.js'], copies: 2 })

@@ -1,19 +1,14 @@
 /**
- * Kubernetes manifests for a workload: a Deployment, its PriorityClass and its HorizontalPodAutoscaler. A fenced workload is
+ * Kubernetes manifests for a workload: a Deployment, its PriorityClass, its Service and its autoscaler. A fenced workload is
  * a StatefulSet, because only that waits for the end of a pod before it starts the replacement.
  */
+import { InvalidArgumentError } from '../../../errors.ts'
 import { type HealthCheck, requirePattern, type Specification } from '../specification.ts'
-import { exportMetric, quantity, type ScalingMetric } from './metrics.ts'
-import { toLabelKey, toLabelValue } from './names.ts'
+import { exportAutoscaler } from './autoscalers.ts'
+import { quantity, type Scaling } from './metrics.ts'
+import { toLabelKey, toLabelValue, toServiceName } from './names.ts'
 import type { KubernetesSettings } from './options.ts'
 import { quoteYaml, yamlLines } from './yaml.ts'
-
-export interface Scaling {
-  readonly copiesMin: number
-  readonly copiesMax: number
-  readonly stabilizationMs: number
-  readonly metrics: readonly ScalingMetric[]
-}
 
 interface ExportedWorkload extends KubernetesSettings {
   readonly name: string
@@ -25,10 +20,17 @@ interface ExportedWorkload extends KubernetesSettings {
 const port = 8080
 const seconds = (durationMs: number) => Math.ceil(durationMs / 1_000)
 const defaultProgressSeconds = 600
+/** A pod that stops still gets requests until all machines have removed it from the Service. */
+const preStopSeconds = 5
 
 /** @throws {InvalidArgumentError} */
 export function kubernetesYaml(exported: ExportedWorkload): string {
-  const { name, copies, specification, scaling } = exported
+  const { name, copies, specification, scaling, hasService, keda } = exported
+  if (keda !== undefined && scaling === undefined) {
+    throw new InvalidArgumentError(
+      `keda of the workload "${name}" is set, but it has no autoscaler; call autoscaler() before toKubernetes()`,
+    )
+  }
   const { priority, fence, needs, steadyMs } = specification
   const labels = { 'app.kubernetes.io/name': name }
   const selector = { matchLabels: labels }
@@ -49,8 +51,8 @@ export function kubernetesYaml(exported: ExportedWorkload): string {
       spec: { priorityClassName, ...buildPod(exported, selector) },
     },
   }
-  const metrics = scaling?.metrics.map((metric) => exportMetric(metric, name)) ?? []
-  const specs = metrics.map((metric) => metric.spec)
+  const autoscaler = scaling && exportAutoscaler({ ...target, name }, scaling, keda)
+  const serviceName = hasService ? toServiceName(name) : undefined
   const documents = [
     priorityClassName && {
       apiVersion: 'scheduling.k8s.io/v1',
@@ -59,9 +61,16 @@ export function kubernetesYaml(exported: ExportedWorkload): string {
       value: priority,
     },
     { ...target, metadata: { name, labels }, spec },
-    scaling && buildAutoscaler({ ...target, name }, scaling, specs),
+    serviceName && buildService(serviceName, labels),
+    autoscaler?.document,
   ]
-  const notes = [...labelNotes(needs.labels), ...metrics.flatMap((metric) => metric.notes)]
+  const notes = [
+    ...labelNotes(needs.labels),
+    ...(serviceName && serviceName !== name
+      ? [`A Service must begin with a letter, so its name is ${serviceName}.`]
+      : []),
+    ...(autoscaler?.notes ?? []),
+  ]
   return (
     notes.map((note) => `# ${note}\n`).join('') +
     documents
@@ -90,14 +99,15 @@ function buildRollout({ health, steadyMs = 0 }: Specification): object {
 }
 
 function buildPod(exported: ExportedWorkload, labelSelector: object): object {
-  const { specification, isRestricted, runAsUser } = exported
+  const { specification, isRestricted, runAsUser, hasService } = exported
   const labels = Object.entries(specification.needs.labels)
   return {
     nodeSelector: Object.fromEntries(
       labels.map(([key, value]) => [toLabelKey(key), toLabelValue(value)]),
     ),
     // With 0, the pod is deleted from the API before it has ended, and its replacement starts beside it.
-    terminationGracePeriodSeconds: Math.max(1, seconds(specification.drainMs)),
+    terminationGracePeriodSeconds:
+      Math.max(1, seconds(specification.drainMs)) + (hasService ? preStopSeconds : 0),
     securityContext: {
       runAsUser,
       ...(isRestricted && { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } }),
@@ -119,9 +129,11 @@ function buildContainer({
   image,
   isRestricted,
   envSecret,
+  hasService,
   specification,
 }: ExportedWorkload): object {
   const { command, needs, health } = specification
+  const listens = hasService || health !== undefined
   return {
     name,
     image,
@@ -130,7 +142,7 @@ function buildContainer({
     env: [
       { name: 'HOLDFAST_SERVICE', value: name },
       { name: 'HOLDFAST_INSTANCE', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } },
-      ...(health ? [{ name: 'PORT', value: String(port) }] : []),
+      ...(listens ? [{ name: 'PORT', value: String(port) }] : []),
     ],
     ...(envSecret && { envFrom: [{ secretRef: { name: envSecret } }] }),
     resources: {
@@ -142,6 +154,12 @@ function buildContainer({
     ...(isRestricted && {
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
     }),
+    ...(listens && { ports: [{ name: 'http', containerPort: port }] }),
+    ...(hasService && {
+      // A health check replaces this probe.
+      readinessProbe: { tcpSocket: { port } },
+      lifecycle: { preStop: { sleep: { seconds: preStopSeconds } } },
+    }),
     ...(health && buildProbes(name, health)),
   }
 }
@@ -152,28 +170,16 @@ function buildProbes(name: string, { path, everyMs, startMs }: Required<HealthCh
   requirePattern(`health.path of the workload "${name}"`, path, /^(?!\/\/)/, expected)
   const times = { periodSeconds: seconds(everyMs), timeoutSeconds: seconds(everyMs) }
   return {
-    ports: [{ name: 'http', containerPort: port }],
     readinessProbe: { httpGet: { path, port }, ...times },
     livenessProbe: { tcpSocket: { port }, initialDelaySeconds: seconds(startMs), ...times },
   }
 }
 
-function buildAutoscaler(
-  scaleTargetRef: { readonly name: string },
-  scaling: Scaling,
-  metrics: readonly object[],
-): object {
+function buildService(name: string, labels: object): object {
   return {
-    apiVersion: 'autoscaling/v2',
-    kind: 'HorizontalPodAutoscaler',
-    metadata: { name: scaleTargetRef.name },
-    spec: {
-      scaleTargetRef,
-      // Zero needs a feature gate.
-      minReplicas: Math.max(1, scaling.copiesMin),
-      maxReplicas: scaling.copiesMax,
-      metrics,
-      behavior: { scaleDown: { stabilizationWindowSeconds: seconds(scaling.stabilizationMs) } },
-    },
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name, labels },
+    spec: { selector: labels, ports: [{ name: 'http', port: 80, targetPort: 'http' }] },
   }
 }

@@ -4,7 +4,7 @@
 import { hashSuffix, isLabelValue, toMetricName } from './names.ts'
 import { quoteYaml, yamlLines } from './yaml.ts'
 
-interface AgeMetric {
+export interface AgeMetric {
   readonly kind: 'queue' | 'job'
   /** Absent for a source of the user's own. */
   readonly name: string | undefined
@@ -16,8 +16,15 @@ export type ScalingMetric =
   | { readonly kind: 'cpu'; readonly share: number }
   | { readonly kind: 'custom'; readonly name: string; readonly perCopy: number }
 
+export interface Scaling {
+  readonly copiesMin: number
+  readonly copiesMax: number
+  readonly stabilizationMs: number
+  readonly metrics: readonly ScalingMetric[]
+}
+
 export interface ExportedMetric {
-  /** A `MetricSpec` of `autoscaling/v2`. */
+  /** A `MetricSpec` of `autoscaling/v2`, or a trigger of KEDA. */
   readonly spec: object
   /** Comment lines, for what the user must set up beside the usual adapter rules. */
   readonly notes: readonly string[]
@@ -44,10 +51,15 @@ export function exportMetric(metric: ScalingMetric, workload: string): ExportedM
   }
 }
 
+/** The gauge with the age of the oldest message, and its label for the name. */
+export const ageSeries = (kind: AgeMetric['kind']): { series: string; label: string } => ({
+  series: `holdfast_${kind}_oldest_seconds`,
+  label: kind === 'job' ? 'name' : 'queue',
+})
+
 function ageMetric({ kind, name, oldestMs }: AgeMetric, workload: string): ExportedMetric {
   const target = { type: 'Value', value: quantity(oldestMs / 1_000) }
-  const series = `holdfast_${kind}_oldest_seconds`
-  const label = kind === 'job' ? 'name' : 'queue'
+  const { series, label } = ageSeries(kind)
   if (typeof name !== 'string') {
     // Without a selector, the series would stand for all queues of the namespace.
     const metricName = `${workload.replaceAll('-', '_')}_oldest_seconds`
@@ -75,7 +87,7 @@ function ageMetric({ kind, name, oldestMs }: AgeMetric, workload: string): Expor
 }
 
 /** `<` is escaped too, because `<<` opens an action in the adapter's template. */
-function promqlString(text: string): string {
+export function promqlString(text: string): string {
   const escaped = text.replace(/[^ -~]|["\\<]/gu, (character) => {
     const digits = (character.codePointAt(0) ?? 0).toString(16)
     return digits.length > 4 ? `\\U${digits.padStart(8, '0')}` : `\\u${digits.padStart(4, '0')}`

@@ -31,6 +31,13 @@ export const toLabelValue = (text: string): string =>
 export const toObjectName = (text: string): string =>
   subdomain.test(text) ? text : toSubstitute(text)
 
+/** Unlike other objects, a Service must begin with a letter. */
+export const toServiceName = (workload: string): string =>
+  /^\d/.test(workload) ? `service-${workload}` : workload
+
+export const toSeriesName = (text: string): string =>
+  /^[a-z_:][\w:]*$/i.test(text) ? text : `load_${toSubstitute(text).replaceAll('-', '_')}`
+
 /** The name of an external metric is a segment of a URL's path. */
 export const toMetricName = (text: string): string =>
   /[/%]|^\.\.?$/.test(text) ? toSubstitute(text).replaceAll('-', '_') : text

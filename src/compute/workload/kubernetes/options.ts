@@ -3,7 +3,9 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import {
+  requireBoolean,
   requireInteger,
+  requireObject,
   requireOneOf,
   requireOptions,
   requireText,
@@ -34,6 +36,23 @@ export interface KubernetesOptions {
    * @defaultValue none
    */
   readonly envSecret?: string
+  /**
+   * Adds a Service with the name of the workload, which forwards port 80 to the `PORT` of the ready pods.
+   * @defaultValue `false`
+   */
+  readonly service?: boolean
+  /**
+   * Writes the autoscaler as a ScaledObject of KEDA, which queries Prometheus without a metrics adapter.
+   * @defaultValue a HorizontalPodAutoscaler
+   */
+  readonly keda?: KedaOptions
+}
+
+export interface KedaOptions {
+  /** The URL at which KEDA reaches Prometheus, without credentials. */
+  readonly prometheusUrl: string
+  /** The Kubernetes namespace of the pods. The queries select it by the label `namespace`. */
+  readonly namespace: string
 }
 
 export interface KubernetesSettings {
@@ -41,6 +60,8 @@ export interface KubernetesSettings {
   readonly isRestricted: boolean
   readonly runAsUser: number | undefined
   readonly envSecret: string | undefined
+  readonly hasService: boolean
+  readonly keda: KedaOptions | undefined
 }
 
 const names = optionNames<KubernetesOptions>({
@@ -48,7 +69,13 @@ const names = optionNames<KubernetesOptions>({
   podSecurity: true,
   runAsUser: true,
   envSecret: true,
+  service: true,
+  keda: true,
 })
+const kedaNames = optionNames<KedaOptions>(
+  { prometheusUrl: true, namespace: true },
+  { serverAddress: 'prometheusUrl' },
+)
 const secretName = /^(?=.{1,253}$)[a-z\d]([a-z\d-]*[a-z\d])?(\.[a-z\d]([a-z\d-]*[a-z\d])?)*$/
 
 /** @throws {InvalidArgumentError} */
@@ -60,7 +87,7 @@ export function kubernetesSettings(
   requireOptions('options of toKubernetes', options)
   checkOptionNames(node, 'toKubernetes()', options, names)
   const of = `of the workload "${name}"`
-  const { image = name, podSecurity = 'baseline', envSecret } = options ?? {}
+  const { image = name, podSecurity = 'baseline', envSecret, service = false, keda } = options ?? {}
   requireText(`image ${of}`, image, 500)
   // Kubernetes accepts such a Deployment, and then refuses each of its pods.
   requirePattern(`image ${of}`, image, /^[^\s\u0085](.*[^\s\u0085])?$/s, 'no white space around it')
@@ -74,5 +101,24 @@ export function kubernetesSettings(
       `envSecret ${of} is not usable; expected the name of a Secret: up to 253 lower-case letters, digits, inner hyphens and dots`,
     )
   }
-  return { image, isRestricted, runAsUser, envSecret }
+  requireBoolean(`service ${of}`, service)
+  if (keda !== undefined) requireKeda(node, of, keda)
+  return { image, isRestricted, runAsUser, envSecret, hasService: service, keda }
+}
+
+function requireKeda(node: HoldfastNode, of: string, keda: KedaOptions): void {
+  requireObject(`keda ${of}`, keda, ['prometheusUrl', 'namespace'])
+  checkOptionNames(node, `keda ${of}`, keda, kedaNames)
+  const { prometheusUrl, namespace } = keda
+  // The value is not shown: it may hold a password.
+  if (
+    typeof prometheusUrl !== 'string' ||
+    !/^https?:\/\/[^\s/@?#]+(\/[^\s?#]*)?$/.test(prometheusUrl)
+  ) {
+    throw new InvalidArgumentError(
+      `keda.prometheusUrl ${of} is not usable; expected a URL without credentials or a query, such as "http://prometheus.monitoring:9090"`,
+    )
+  }
+  const expected = '1 to 63 lower-case letters, digits and inner hyphens'
+  requirePattern(`keda.namespace ${of}`, namespace, /^[a-z\d]([a-z\d-]{0,61}[a-z\d])?$/, expected)
 }

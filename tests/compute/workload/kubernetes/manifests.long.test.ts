@@ -16,6 +16,7 @@ import { queue } from 'holdfast/messaging'
 import { prometheus } from 'holdfast/observability'
 import { Registry } from 'prom-client'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { parseAllDocuments } from 'yaml'
 import { renderNetworkPolicies } from '../../../../src/cli/policy/network-policies.ts'
 import {
   engineSuiteWith,
@@ -225,10 +226,15 @@ suite(['kubernetes', 'prometheus'], 'a Kubernetes control plane', () => {
       job(node, 'bill'),
       job(node, 'bill:all'),
     ]
+    const keda = { prometheusUrl: 'http://127.0.0.1:9090', namespace: 'shop' }
+    const queries: string[] = []
     const yamls = sources.map((source, index) => {
       const defined = workload(node, `w${index}`, { command: ['run'], copies: 1 })
       const target = [queueLoad(source, { oldestMs: 1_000 })]
       autoscaler(node, `w${index}`, { workload: defined, copiesMin: 1, copiesMax: 2, target })
+      queries.push(
+        parseAllDocuments(defined.toKubernetes({ keda }))[1].toJS().spec.triggers[0].metadata.query,
+      )
       return defined.toKubernetes()
     })
     await node.start()
@@ -254,5 +260,7 @@ suite(['kubernetes', 'prometheus'], 'a Kubernetes control plane', () => {
         expect((await externalMetric(store, rules, name, labels))[0]).toBeGreaterThan(0),
       )
     }
+    for (const query of queries)
+      expect(await store.query(query.replace(/^max/, 'count')), query).toMatchObject([{ value: 1 }])
   })
 })

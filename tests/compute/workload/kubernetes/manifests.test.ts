@@ -2,6 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { parseAllDocuments } from 'yaml'
 import {
   autoscaler,
+  cpuLoad,
   customLoad,
   queueLoad,
   type WorkloadOptions,
@@ -108,4 +109,77 @@ it('envSecret gives the container the keys of a Secret as variables', () => {
       /^envSecret(?!.*hidden).*name of a Secret/,
     )
   }
+})
+
+it('a Service reaches the port of pods that listen, and they outlast their removal from it', () => {
+  const [{ spec }, service] = objectsOf(defined().web.toKubernetes({ service: true }))
+  expect(service).toMatchObject({
+    kind: 'Service',
+    metadata: { name: 'my-web' },
+    spec: { selector: spec.template.metadata.labels, ports: [{ port: 80, targetPort: 'http' }] },
+  })
+  expect(spec.template.spec).toMatchObject({
+    terminationGracePeriodSeconds: 15,
+    containers: [
+      {
+        env: expect.arrayContaining([{ name: 'PORT', value: '8080' }]),
+        ports: [{ name: 'http', containerPort: 8080 }],
+        readinessProbe: { tcpSocket: { port: 8080 } },
+        lifecycle: { preStop: { sleep: { seconds: 5 } } },
+      },
+    ],
+  })
+  const checked = defined({ health: { path: '/', everyMs: 1_000 } }).web.toKubernetes({
+    service: true,
+  })
+  expect(checked.match(/readinessProbe:\s+(\w+)/)?.[1]).toBe('httpGet')
+})
+
+const keda = { prometheusUrl: 'http://prometheus:9090/', namespace: 'prod' }
+
+it('KEDA gets a trigger for each load, keeps a pod, and does not take a missing metric for 0', () => {
+  const { node, web } = defined({ needs: { cpu: 1 } })
+  const stats = async () => ({ waiting: 0, inFlight: 0, oldestMs: 0 })
+  const target = [
+    queueLoad({ name: '邮件"', stats }, { oldestMs: 1_500 }),
+    customLoad('requests/s', { read: () => 1, perCopy: 20 }),
+    cpuLoad({ share: 0.7 }),
+  ]
+  autoscaler(node, 'web', { workload: web, copiesMin: 0, copiesMax: 9, target })
+  const [deployment, scaled, ...others] = objectsOf(web.toKubernetes({ keda }))
+  const trigger = (metricType: string, query: string, threshold: string) => ({
+    type: 'prometheus',
+    metricType,
+    metadata: {
+      serverAddress: 'http://prometheus:9090',
+      query,
+      threshold,
+      ignoreNullValues: 'false',
+    },
+  })
+  expect([deployment.spec.replicas, scaled.kind, others]).toEqual([undefined, 'ScaledObject', []])
+  expect(scaled.spec).toMatchObject({
+    minReplicaCount: 1,
+    maxReplicaCount: 9,
+    advanced: { horizontalPodAutoscalerConfig: { name: 'my-web' } },
+    triggers: [
+      trigger(
+        'Value',
+        'max(holdfast_queue_oldest_seconds{namespace="prod",queue="\\u90ae\\u4ef6\\u0022"})',
+        '1.5',
+      ),
+      trigger('AverageValue', 'max(load_requests_s_a35d9cb6{namespace="prod"})', '20'),
+      { type: 'cpu', metricType: 'Utilization', metadata: { value: '70' } },
+    ],
+  })
+})
+
+it('refuses KEDA without an autoscaler or a namespace, and does not show a password', () => {
+  const exporting = (changes: object) => () =>
+    defined().web.toKubernetes({ keda: { ...keda, ...changes } })
+  expect(exporting({})).toThrow('has no autoscaler')
+  expect(exporting({ namespace: 'a"}' })).toThrow('keda.namespace')
+  expect(exporting({ prometheusUrl: 'http://app:hidden@host' })).toThrow(
+    /^keda.prometheusUrl(?!.*hidden)/,
+  )
 })
