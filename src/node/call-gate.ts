@@ -12,6 +12,8 @@ import { notifier } from '../runtime/notifier.ts'
 import type { CallGate } from '../runtime/tasks.ts'
 
 export interface NodeCallGate extends CallGate {
+  /** The number of calls that are running. */
+  running(): number
   /** Waits for the calls that are running now, and admits all others. Call it once. */
   waitForRunning(waitMs: number): Promise<void>
   /** Stops admitting new calls, and waits until none is running. */
@@ -46,7 +48,10 @@ export function createCallGate(timers: Timers): NodeCallGate {
     if (timeoutMs > 0 && !until()) await ended.wait({ timeoutMs })
   }
 
+  const running = (): number => counts.open + counts.waiting + counts.closing
+
   return {
+    running,
     enter(subject) {
       if (admitted !== undefined && counts.open + counts.waiting === 0 && !admitted.getStore()) {
         throw new ClosedError(`the node is stopping, so ${subject} takes no new calls`)
@@ -58,7 +63,7 @@ export function createCallGate(timers: Timers): NodeCallGate {
     waitForRunning: (waitMs) => runPhase('waiting', waitMs, () => counts.open === 0),
     async close(waitMs) {
       admitted = asyncContext()
-      await runPhase('closing', waitMs, () => counts.open + counts.waiting + counts.closing === 0)
+      await runPhase('closing', waitMs, () => running() === 0)
     },
     release() {
       admitted?.disable()

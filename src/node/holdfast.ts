@@ -17,7 +17,7 @@ import type { Runtime, Timer } from '../runtime/index.ts'
 import { lazyModule } from '../runtime/lazy-module.ts'
 import { withoutContext } from '../runtime/lifecycle/continuation.ts'
 import { sharedAbortController } from '../runtime/lifecycle/shared-signal.ts'
-import { isProduction } from '../runtime/nodejs/environment.ts'
+import { isProduction, reportWorkToAgent } from '../runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../runtime/nodejs/observers/standard-error.ts'
@@ -171,7 +171,10 @@ function createNode(options: HoldfastOptions): ProcessNode {
     hasFailed: () => hasFailed && !isStarted,
     onReused: events.markStale,
   }
-  if (options.runtime === undefined) registerProfileCommands(node)
+  if (options.runtime === undefined) {
+    registerProfileCommands(node)
+    reportWorkToAgent(runtime.tasks, () => parts.workInFlight() + callGate.running(), node.signal)
+  }
   observer.attach?.(node)
   return own
 }

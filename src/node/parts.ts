@@ -32,6 +32,8 @@ export interface PartRegistry {
   running(): { readonly names: readonly string[]; readonly waiting: number }
   /** Returns the parts of this role by their keys, including replaced ones that have not stopped. */
   withRole(role: Role): readonly (readonly [key: string, part: Part])[]
+  /** The work in flight of all parts. */
+  workInFlight(): number
   /** From now on, only tools can be defined. Running code may be the first to need one. */
   beginStop(): void
   /** From now on, nothing can be defined. */
@@ -195,6 +197,8 @@ export function createPartRegistry(
       [...entries, ...(replacements?.remaining() ?? [])]
         .filter(([, entry]) => roleOf(entry) === role)
         .map(([key, { part }]) => [key, part]),
+    workInFlight: () =>
+      [...entries.values()].reduce((sum, { part }) => sum + (part.workInFlight?.() ?? 0), 0),
     beginStop() {
       stopped = true
     },

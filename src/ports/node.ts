@@ -37,6 +37,8 @@ export interface Part extends Running {
    * caller in this process awaits. It must not throw.
    */
   windDown?(): void
+  /** How many messages, jobs or calls it is handling now. A workload that scales down stops replicas without any first. */
+  workInFlight?(): number
   /**
    * Decides the order of shutdown. A `source` takes work from outside, as consumers and services do, and stops first.
    * A `worker` finishes what sources began, as sagas do. Both keep the process alive. A `tool` serves them and stops

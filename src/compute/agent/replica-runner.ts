@@ -12,6 +12,7 @@ import type { Assignment, ReplicaReport } from '../workload/records.ts'
 import type { Specification } from '../workload/specification.ts'
 import { startHealthChecks, type Vitals } from './health-check.ts'
 import { createRestartBackoff } from './restart-backoff.ts'
+import { receiveWorkReports, type WorkReports } from './work-reports.ts'
 
 export interface RunnerContext {
   readonly node: HoldfastNode
@@ -59,11 +60,17 @@ export function createReplicaRunner(
 
   /** Resolves with a description of how the process exited. */
   async function runProcess(): Promise<string> {
+    const work = await receiveWorkReports(runtime)
+    return runChild(work).finally(work.close)
+  }
+
+  async function runChild(work: WorkReports): Promise<string> {
     const port = health && (await findFreePort(context.node))
     if (!mayRun()) return 'not started'
     const variables = {
       HOLDFAST_SERVICE: name,
       HOLDFAST_INSTANCE: id,
+      HOLDFAST_AGENT_PORT: String(work.port),
       ...(port && { PORT: String(port) }),
     }
     const child = processes.spawn({
@@ -72,9 +79,10 @@ export function createReplicaRunner(
       drainMs,
       environment: { ...context.environment, ...variables },
     })
+    const measure = startHealthChecks(runtime, { child, health, port, changed })
     current = {
       child,
-      vitals: startHealthChecks(runtime, { child, health, port, changed }),
+      vitals: () => ({ ...measure(), inFlight: work.inFlight() }),
       isEnding: false,
     }
     starts += 1

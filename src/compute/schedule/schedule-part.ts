@@ -114,6 +114,7 @@ export function createSchedulePart(
     resume: () => control('resume'),
     trigger: () => control('run-now'),
     role: 'source',
+    workInFlight: () => Number(runs?.isIdle() === false),
     async quiesce() {
       isRetired = true
       hadRuns = runs?.isIdle() === false

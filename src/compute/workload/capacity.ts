@@ -92,14 +92,25 @@ export function usedShare({ soon, report: { offers } }: Host): number {
   )
 }
 
-/** Removes all lower priorities, then spares as many as fit, highest first. Returns `undefined` if preemption would not help. */
+/** A replica that uses less than this many cores counts as idle, unless it reports its work. */
+const idleCpu = 0.05
+
+/** How much work a stop of the replica would interrupt. */
+export function workOf({ report }: PlacedReplica): number {
+  return report?.inFlight ?? Number((report?.cpu ?? 0) >= idleCpu)
+}
+
+/** Removes all lower priorities, then spares as many as fit, highest and then busiest first. Returns `undefined` if preemption would not help. */
 export function choosePreemptions(host: Host, wanted: Specification): PlacedReplica[] | undefined {
   const lower = host.copies
     .filter(
       (replica) =>
         !replica.assignment.isLeaving && replica.specification.priority < wanted.priority,
     )
-    .sort((one, other) => other.specification.priority - one.specification.priority)
+    .sort(
+      (one, other) =>
+        other.specification.priority - one.specification.priority || workOf(other) - workOf(one),
+    )
   let free = lower.reduce((sum, replica) => addNeeds(sum, replica.specification, 1), host.soon)
   if (!fits(free, wanted)) return undefined
   const victims: PlacedReplica[] = []

@@ -16,6 +16,7 @@ import {
   occupy,
   type PlacedReplica,
   usedShare,
+  workOf,
 } from './capacity.ts'
 import {
   type AgedReport,
@@ -45,9 +46,6 @@ interface ActiveUpdate extends UpdateProgress {
   /** The previous revision, if some agent can run it. */
   readonly fallback: Definition | undefined
 }
-
-/** A replica that uses less than this many cores counts as idle. */
-const idleCpu = 0.05
 
 interface Round {
   readonly hosts: ReadonlyMap<string, Host>
@@ -175,7 +173,7 @@ function groupReplicas(round: Round, { name, revision }: Definition) {
   return { all, active, fresh, outdated, settled: fresh.filter(isSettled).length }
 }
 
-/** Retires excess replicas: unready ones first, then those on the fullest agent, then idle ones, then the youngest. */
+/** Retires excess replicas: unready ones first, then idle ones, those on the fullest agent, the least busy and the youngest. */
 function scaleDown(round: Round, definition: Definition): void {
   const { name, wanted } = definition
   const updating = round.updates.get(name)
@@ -193,8 +191,9 @@ function scaleDown(round: Round, definition: Definition): void {
       const replica = minBy(left, (candidate) => [
         Number(candidate.isReady),
         Number(candidate.assignment.revision === updating?.update.from),
+        Number(workOf(candidate) > 0),
         -countOnHost(candidate),
-        Number((candidate.report?.cpu ?? 0) >= idleCpu),
+        workOf(candidate),
       ]) as PlacedReplica
       counts.set(hostOf(round, replica), countOnHost(replica) - 1)
       left.splice(left.indexOf(replica), 1)
@@ -280,7 +279,7 @@ function findReplaceable(
       (hosts.includes(host) && fits(addNeeds(host.soon, replica.specification, 1), specification))
     )
   })
-  return minBy(helpful, ({ isReady }) => [Number(isReady)])
+  return minBy(helpful, (replica) => [Number(replica.isReady), workOf(replica)])
 }
 
 function place(round: Round, definition: Definition, hosts: readonly Host[]): boolean {

@@ -79,6 +79,8 @@ export interface ReplicaReport {
   /** The recent CPU usage, in cores. */
   readonly cpu?: number | undefined
   readonly memoryMb?: number | undefined
+  /** The messages, jobs and calls that its Holdfast nodes are handling. Absent if none reports. */
+  readonly inFlight?: number | undefined
   readonly lastExit?: string | undefined
   /** How long it had run when it last exited by itself. */
   readonly crashedAfterMs?: number | undefined

@@ -78,6 +78,7 @@ export function createConsumer(config: ConsumerConfig): Pausable {
       else runtime.tasks.spawn(`open queue ${name}`, receiveWhenOpen)
     },
     pause: subscription.pause,
+    workInFlight: () => subscription.held?.size() ?? 0,
     quiesce() {
       subscription.isPaused = true
       return subscription.end()

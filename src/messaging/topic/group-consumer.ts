@@ -41,6 +41,7 @@ export function createGroupConsumer<Payload>(
   let isHandingOver = false
   let redriveConsumer = typeof resourceSource === 'function' ? undefined : resourceSource.letters
   let removeSnapshot = (): void => {}
+  let runningHandlers = (): number => 0
 
   async function join(): Promise<void> {
     const store = await log.open()
@@ -59,6 +60,7 @@ export function createGroupConsumer<Payload>(
     })
     const enter = (): Membership =>
       store.join(log.name, name, { ttlMs, begin, outage: groupOutage }, worker.work)
+    runningHandlers = worker.running
     membership = enter()
     removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {
       return {
@@ -106,6 +108,7 @@ export function createGroupConsumer<Payload>(
   return {
     role: 'source',
     ...lifecycle.running,
+    workInFlight: () => runningHandlers(),
     quiesce() {
       leaving.abort()
       left ??= membership?.leave()

@@ -4,12 +4,14 @@
 export interface LocalSemaphore {
   acquire(): Promise<void>
   release(): void
+  inUse(): number
 }
 
 export function createLocalSemaphore(count: number): LocalSemaphore {
   let free = count
   const waiters: (() => void)[] = []
   return {
+    inUse: () => count - free,
     async acquire() {
       if (free > 0) free -= 1
       else await new Promise<void>((resolve) => waiters.push(resolve))

@@ -23,6 +23,8 @@ export interface PartitionWorker {
   work(partition: Partition): Promise<void>
   /** Returns the partitions that are currently assigned. */
   partitions(): readonly number[]
+  /** The number of handlers that are running. */
+  running(): number
 }
 
 const pageMax = 100
@@ -164,5 +166,6 @@ export function createPartitionWorker<Payload>(
       }
     },
     partitions: () => [...assigned].sort((a, b) => a - b),
+    running: semaphore.inUse,
   }
 }

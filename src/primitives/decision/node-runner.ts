@@ -73,6 +73,7 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
   return {
     ...lifecycle.running,
     runner,
+    workInFlight: () => current?.running().length ?? 0,
     windDown() {
       isWindingDown = true
       current?.windDown()

@@ -1,11 +1,21 @@
 /**
  * What the environment says about how this program is run.
  */
+import type { Tasks } from '../tasks.ts'
 
 /** Whether `NODE_ENV` is `production`, where the default SQLite file is refused. */
 export function isProduction(): boolean {
   // Not `process.env.NODE_ENV`, which webpack replaces with the mode of the build.
   return Reflect.get(process.env, 'NODE_ENV') === 'production'
+}
+
+/** In a replica of a workload, tells the agent how much work is in flight until `signal` aborts. Elsewhere it does nothing. */
+export function reportWorkToAgent(tasks: Tasks, count: () => number, signal: AbortSignal): void {
+  const port = process.env.HOLDFAST_AGENT_PORT
+  if (!port) return
+  tasks.spawn('reporting work to the agent', async () =>
+    (await import('./processes/work-reporter.ts')).reportWork(Number(port), count, signal),
+  )
 }
 
 const releaseMaxMs = 3_000

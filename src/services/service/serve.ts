@@ -229,6 +229,7 @@ function servicePart<P extends Procedures>(
   const session = nodeSession(node, ttlMs)
   const lifecycle = createLifecycle(`the service "${service.name}"`, { drain })
   let starting: Promise<StartedService> | undefined
+  let activeCalls = (): number => 0
 
   async function begin(): Promise<StartedService> {
     const server = await host.server()
@@ -240,6 +241,7 @@ function servicePart<P extends Procedures>(
       replaces: node.singleton,
       ...serving,
     })
+    activeCalls = () => served.active
     try {
       const address = advertisedAddress(node.endpoint.advertise, server.address)
       const entry = { service: registeredName(service), address, ttlMs, weight, metadata }
@@ -281,6 +283,7 @@ function servicePart<P extends Procedures>(
       starting = begin()
       await starting
     },
+    workInFlight: () => activeCalls(),
     async quiesce() {
       const started = await starting?.catch(() => undefined)
       // Its successor has taken over the procedures, so no call arrives.

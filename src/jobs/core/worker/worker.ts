@@ -97,6 +97,7 @@ export function createWorker(client: JobClient, options: WorkerOptions): Part & 
     role: kind === 'job' ? 'source' : 'worker',
     ...lifecycle.running,
     ...(kind === 'workflow' && { windDown: () => getWindDown(node).begin() }),
+    workInFlight: () => running?.executor.slotsInUse ?? 0,
     quiesce() {
       drained ??= running?.drain() ?? Promise.resolve()
       if (running?.executor.isIdle) void presence?.delete(announced.id)
