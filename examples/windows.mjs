@@ -5,7 +5,7 @@ import { topic } from 'holdfast/messaging'
 import { otherwise } from './engine.mjs'
 
 const node = holdfast({ namespace: 'examples', otherwise, observe: [] })
-const sales = topic(node, 'sales', { partitions: 2 })
+const sales = topic(node, 'sales', { partitions: 1 })
 const revenue = aggregation(node, 'revenue', {
   from: sales,
   at: (sale) => sale.at,

@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes redisson curator etcdctl, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl, or all)" >&2
   exit 2
 }
 
@@ -35,7 +35,7 @@ packages_of() {
     memcached) echo memcached ;;
     nats) echo nats-server ;;
     kafka) echo default-jre-headless maven ;;
-    opensearch | opensearchSecurity) echo default-jdk-headless maven ;;
+    opensearch | opensearchSecurity | flink) echo default-jdk-headless maven ;;
     redisson) echo redis-server default-jdk-headless maven ;;
     curator) echo zookeeper default-jdk-headless maven ;;
     etcdctl) echo etcd-server etcd-client ;;
@@ -111,14 +111,14 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark kubernetes redisson curator etcdctl
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl
 
 missing=''
 needs_valkey=''
 as_jars=''
 for name in "$@"; do
   case "$name" in
-    kafka | opensearch | opensearchSecurity | zipkin | spark | redisson | curator) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
+    kafka | opensearch | opensearchSecurity | zipkin | spark | flink | redisson | curator) [ -d "/usr/local/lib/$name" ] || as_jars="$as_jars $name" ;;
   esac
   packages=$(packages_of "$name") || usage
   for package in $packages; do
@@ -211,6 +211,15 @@ fetch_opensearchSecurity() {
   )
 }
 
+# Maven has no distribution of Flink, so a small program runs SQL on an embedded cluster. The connector is built for 2.2.
+fetch_flink() {
+  fetch_jars "$1" org.apache.flink:flink-clients:2.2.1 org.apache.flink:flink-table-api-java:2.2.1 \
+    org.apache.flink:flink-table-planner-loader:2.2.1 org.apache.flink:flink-table-runtime:2.2.1 \
+    org.apache.flink:flink-connector-base:2.2.1 org.apache.flink:flink-connector-files:2.2.1 \
+    org.apache.flink:flink-json:2.2.1 org.apache.flink:flink-sql-connector-kafka:5.0.0-2.2 &&
+    javac -nowarn -proc:none -cp "$1/*" -d "$1" "$(dirname "$0")/FlinkSql.java"
+}
+
 # The Java libraries whose locks Holdfast shares.
 fetch_redisson() {
   fetch_jars "$1" org.redisson:redisson:4.8.0
@@ -233,7 +242,7 @@ fetch_spark() {
     rm -rf "$1.venv"
 }
 
-# Debian has no Kafka, OpenSearch, Zipkin or Spark; Maven and PyPI have their jars. A folder gets its name when it is whole.
+# Debian has no Kafka, OpenSearch, Zipkin, Spark or Flink; Maven and PyPI have their jars. A folder gets its name when it is whole.
 for name in $as_jars; do
   "fetch_$name" "/usr/local/lib/$name.partial" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
   mv "/usr/local/lib/$name.partial" "/usr/local/lib/$name"

@@ -58,6 +58,7 @@ const replays = {
       summary: sum(),
       window: tumbling({ sizeMs: 60_000 }),
       lateMaxMs: 5_000,
+      quietMs: Infinity,
     })
     await node.start()
     await until(

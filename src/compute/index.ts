@@ -51,10 +51,11 @@ export {
   type RejectedEvent,
   type WindowResult,
 } from './windows/aggregation.ts'
-export { quantiles, top } from './windows/frequencies.ts'
-export { distinct } from './windows/hyper-log-log.ts'
-export type { Summary } from './windows/summary.ts'
-export { average, count, sum } from './windows/totals.ts'
+export { type FoldOptions, fold } from './windows/summaries/fold.ts'
+export { quantiles, top } from './windows/summaries/frequencies.ts'
+export { distinct } from './windows/summaries/hyper-log-log.ts'
+export type { Summary } from './windows/summaries/summary.ts'
+export { average, count, max, min, sum } from './windows/summaries/totals.ts'
 export { sessionWindow, sliding, tumbling, type Window } from './windows/window.ts'
 export type { KedaOptions, KubernetesOptions } from './workload/kubernetes/options.ts'
 export type { HealthCheck, Resources } from './workload/specification.ts'

@@ -84,6 +84,9 @@ export interface LogStore extends HoldsValues {
    */
   translate?(log: string, partition: number, position: Position): Promise<Position>
 
+  /** Asks the engine how many partitions the log has now. Absent on engines where an operator cannot add any. */
+  countPartitions?(log: string): Promise<number>
+
   /** Whether the driver maps this log to one that other programs own. Its entries are not encrypted. */
   isExisting?(log: string): boolean
 

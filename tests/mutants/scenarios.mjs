@@ -31,6 +31,7 @@ export const scenarios = {
   ),
   windows: scenario('tests/compute/windows/windows.sim.test.ts', 'each sale counts once'),
   aggregation: test('tests/compute/windows/aggregation.test.ts', 'SW-'),
+  windowStorage: test('tests/compute/windows/storage.test.ts', 'SW-'),
   kademlia: test('tests/data/hash-table/random-runs.sim.test.ts', 'random runs'),
   outbox: scenario('tests/messaging/outbox/outbox.sim.test.ts', 'each committed message'),
   halfMessage: scenario(

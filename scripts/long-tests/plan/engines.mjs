@@ -29,11 +29,12 @@ const rarerEngines = {
   prometheus: ['observability/metrics'],
   zipkin: ['observability/tracing', 'observability/open-telemetry'],
   spark: ['compute/spark', 'compute/spark-map-reduce', 'compute/sql-engines'],
+  flink: ['compute/windows'],
   kubernetes: ['compute/workload/kubernetes', 'docs/cluster-runbook'],
 }
 
 /** Some suites need both. */
-const companions = { etcd: ['zookeeper'], zookeeper: ['etcd'] }
+const companions = { etcd: ['zookeeper'], zookeeper: ['etcd'], flink: ['kafka'] }
 
 const commonEngines = [...baseEngines, ...extraEngines]
 export const allEngines = [...commonEngines, ...Object.keys(rarerEngines)]

@@ -11,3 +11,10 @@ export function requireSynchronous(subject: string, value: unknown): void {
   if (!Object.prototype.toString.call(value).startsWith('[object Async')) return
   throw new InvalidArgumentError(`${subject} is async; expected a function that returns at once`)
 }
+
+/** A function that is not declared `async` can still return a promise. Its rejection must not end the process. */
+export function requireSyncResult<Result>(subject: string, result: Result): Result {
+  if (!(result instanceof Promise)) return result
+  result.catch(() => {})
+  throw new InvalidArgumentError(`${subject} returned a promise; expected it to return at once`)
+}

@@ -29,12 +29,17 @@ import { requireSynchronous } from '../input/synchronous.ts'
 import { aggregate } from './aggregator.ts'
 import type { PublishedAggregation } from './published-aggregation.ts'
 import { createCrashMarks, type Definition, requireSameDefinition, type State } from './state.ts'
-import { getAccumulator, type Summary } from './summary.ts'
+import { getAccumulator, type Summary } from './summaries/summary.ts'
 import { durationMsMax, validateWindow, type Window } from './window.ts'
 
 export interface AggregationOptions<Event, Value, Result> {
   /** The source topic, read from its oldest message. */
   readonly from: Topic<Event, never>
+  /**
+   * Returns whether to count an event. The others still advance the watermark, if `at` gives them a time.
+   * @defaultValue all events
+   */
+  readonly where?: (event: Event) => boolean
   /** Returns the event time: a `Date`, milliseconds since 1970, or an ISO 8601 string with a time zone. */
   readonly at: (event: Event) => Date | string | number
   /**
@@ -44,8 +49,12 @@ export interface AggregationOptions<Event, Value, Result> {
   readonly key?: (event: Event) => string
   /** Returns the value that goes into the summary. */
   readonly value: (event: Event) => Value
-  /** The aggregate function: `sum`, `count`, `average`, `top`, `distinct` or `quantiles`. */
-  readonly summary: Summary<Value, Result>
+  /** The aggregate function, such as `sum()` or a `fold`. An object of them gives an object of their results. */
+  readonly summary:
+    | Summary<Value, Result>
+    | ({ readonly [Name in keyof Result]: Summary<never, Result[Name]> } & Readonly<
+        Record<string, Summary<Value, unknown>>
+      >)
   /** The kind of window: `tumbling`, `sliding` or `sessionWindow`. */
   readonly window: Window
   /**
@@ -54,13 +63,15 @@ export interface AggregationOptions<Event, Value, Result> {
    */
   readonly lateMaxMs: number
   /**
-   * Idle timeout: after this time without events, event time advances with the clock. With `Infinity`, only events close
-   * windows. Range: 0 to `Infinity`.
+   * Idle timeout: a partition holds the watermark until it has been silent for this long. Once all are, event time advances
+   * with the clock. With `Infinity`, only events close windows, and a partition that is read to its end holds nothing. Range:
+   * 0 to `Infinity`.
    * @defaultValue 10_000
    */
   readonly quietMs?: number
   /**
-   * The most open windows over all keys. An event that needs one more is rejected. Range: 1 to 10_000_000.
+   * The most open windows over all keys. Sliding windows count by their slices that have events. An event that needs one
+   * more is rejected. Range: 1 to 10_000_000.
    * @defaultValue 1_000_000
    */
   readonly windowsMax?: number
@@ -88,7 +99,7 @@ export interface RejectedEvent {
 }
 
 export interface Aggregation<Event, Result> extends Topic<WindowResult<Result>>, Running {
-  /** Events that came after a window of theirs had closed. */
+  /** Events that came after all their windows had closed. */
   readonly late: Group<Event>
   /** Events without a valid time, key or value, and those beyond `windowsMax`. */
   readonly rejected: Group<RejectedEvent>
@@ -111,6 +122,7 @@ const resultSchema: Schema<WindowResult<unknown>> = {
 const aggregationNames = optionNames<AggregationOptions<unknown, unknown, unknown>>(
   {
     from: true,
+    where: true,
     at: true,
     key: true,
     value: true,
@@ -121,7 +133,13 @@ const aggregationNames = optionNames<AggregationOptions<unknown, unknown, unknow
     windowsMax: true,
     ttlMs: true,
   },
-  { allowedLateness: 'lateMaxMs', grace: 'lateMaxMs', timestamp: 'at', keyBy: 'key' },
+  {
+    allowedLateness: 'lateMaxMs',
+    grace: 'lateMaxMs',
+    timestamp: 'at',
+    keyBy: 'key',
+    filter: 'where',
+  },
 )
 
 /**
@@ -160,8 +178,14 @@ export function aggregation<Event, Value, Result>(
     'lateMaxMs',
   ])
   checkOptionNames(node, subject, options, aggregationNames)
-  reportDeferredOptions(node, options.window)
+  reportDeferredOptions(
+    node,
+    options.window,
+    options.summary,
+    ...Object.values(options.summary ?? {}),
+  )
   const {
+    where = () => true,
     at,
     key = () => '',
     value,
@@ -176,7 +200,7 @@ export function aggregation<Event, Value, Result>(
       `from of ${subject} is the topic "${source.log.name}"; expected one that it does not write`,
     )
   }
-  for (const [option, callback] of Object.entries({ at, key, value }))
+  for (const [option, callback] of Object.entries({ where, at, key, value }))
     requireSynchronous(`${option} of ${subject}`, callback)
   const accumulator = getAccumulator(`summary of ${subject}`, options.summary)
   const window = validateWindow(`window of ${subject}`, options.window)
@@ -201,6 +225,7 @@ export function aggregation<Event, Value, Result>(
         name,
         source,
         logs,
+        where,
         at,
         key,
         value,
@@ -279,15 +304,17 @@ function createAggregationPart(definition: Definition): Part {
 }
 
 function toStatus(
-  { name, source, window, accumulator }: Definition,
+  { node, name, source, window, accumulator }: Definition,
   { time, windows, totals }: State,
 ): PublishedAggregation {
+  const watermark: string | null = new Date(time.watermarkMs).toJSON()
   return {
     aggregation: name,
     from: source.log.name,
     window: window.window,
     summary: accumulator.name,
-    watermark: new Date(time.watermarkMs).toJSON(),
+    watermark,
+    watermarkAgeMs: watermark === null ? null : node.runtime.clock.wallMs() - time.watermarkMs,
     open: windows.size(),
     ...totals,
   }

@@ -1,20 +1,18 @@
 /**
- * The loop of the process that holds an aggregation's lease. It reads events, closes windows, commits a snapshot and then
+ * The loop of the process that holds an aggregation's lease. It reads events, closes windows, commits its state and then
  * sends the outputs. The steps run in sequence, so a slow store applies backpressure to reading.
  */
+import { LeaseLostError } from '../../errors.ts'
+import { requireLength } from '../../ports/arguments.ts'
+import { checkJson } from '../../ports/values/serializer.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { backlogMin, createIntake } from './intake.ts'
+import { backlogMin, createIntake, type IntakeStores } from './intake.ts'
 import { findUnsent, readLogEnds, sendOutputs } from './outputs.ts'
-import { claimSnapshots } from './snapshots.ts'
-import {
-  type Definition,
-  requireSameDefinition,
-  restoreState,
-  type State,
-  toSnapshotRows,
-  translatePositions,
-} from './state.ts'
+import { type Definition, requireSameDefinition, type State, translatePositions } from './state.ts'
+import { claimState } from './storage/segments.ts'
+import { publishWatermark } from './upstream.ts'
+import { firstStartMs, gridOf } from './window.ts'
 
 export interface LeaderContext {
   readonly signal: AbortSignal
@@ -27,86 +25,136 @@ export interface LeaderContext {
 }
 
 const pollBackoff = { baseMs: 20, capMs: 1_000 }
-/** Without outputs, a snapshot only shortens the replay after a crash. */
-const snapshotEveryMs = 5_000
+/** Without outputs, a commit only shortens the replay after a crash, and lets followers move on. */
+const commitEveryMs = 5_000
 const outputEveryMs = 100
-/** The pause after a snapshot, as a multiple of the time it took: a large state is stored less often. */
+const publishEveryMs = 1_000
+/** The pause after a commit, as a multiple of the time it took: many changes are stored less often. */
 const pauseFactor = 4
-/** This many pending outputs force a commit, unless even more windows are open. */
+/** This many pending outputs force a commit. */
 const outputsMax = 10_000
 
-export async function aggregate(definition: Definition, leader: LeaderContext): Promise<void> {
-  const { node, name, source, logs } = definition
-  const { clock, timers, random } = node.runtime
-  await requireSameDefinition(definition)
+async function openStores({ node, source, logs }: Definition): Promise<IntakeStores> {
   const store = await source.log.open()
-  const partitions = new Map<string, number>()
+  const declared = new Map<string, number>()
   for (const log of [source.log, ...Object.values(logs)]) {
     await log.open()
-    partitions.set(log.name, (await store.declare(log.name, {})).partitions)
+    declared.set(log.name, (await store.declare(log.name, {})).partitions)
   }
-  const snapshots = await claimSnapshots(await node.port('records'), name, random.id('aggregation'))
-  const state = await restoreState(definition, snapshots, partitions.get(source.log.name) as number)
-  await translatePositions(store, source.log.name, state)
+  return {
+    logs: store,
+    records: await node.port('records'),
+    countPartitions: async (log) => store.countPartitions?.(log) ?? (declared.get(log) as number),
+  }
+}
+
+export async function aggregate(definition: Definition, leader: LeaderContext): Promise<void> {
+  const { node, name, source } = definition
+  const { clock, timers, random } = node.runtime
+  await requireSameDefinition(definition)
+  const stores = await openStores(definition)
+  const { logs, records } = stores
+  const store = await claimState(records, name, random.id('aggregation'), definition)
+  const { state } = store
+  await translatePositions(logs, source.log.name, state)
   const { windows, time } = state
   leader.onRestored(state)
-  /** The last snapshot lacks events, or has outputs that are sent. */
+  const grid = gridOf(definition.window)
+  /** It changes when the watermark passes the end of a possible window. */
+  const openFromMs = (): number => firstStartMs(grid, windows.time.closedMs)
+  /** The last commit lacks events, or has outputs that are sent. */
   let isStale = state.outputs.length > 0
-  await sendOutputs(
-    store,
-    await findUnsent(store, state.ends, state.outputs.splice(0)),
-    leader.isHeld,
-  )
-  const readRound = await createIntake(definition, store, state)
   let last = { atMs: clock.monotonicMs(), tookMs: 0, totals: { ...state.totals } }
+  let committedMs = openFromMs()
+  let published = { atMs: -Infinity, openFromMs: Number.NaN }
 
-  async function commit(): Promise<void> {
-    state.ends = await leader.watch(readLogEnds(store, partitions, state.outputs))
-    const startMs = clock.monotonicMs()
-    await snapshots.commit(toSnapshotRows(state))
-    report(definition, state, last.totals)
-    const atMs = clock.monotonicMs()
-    last = { atMs, tookMs: Math.min(atMs - startMs, snapshotEveryMs), totals: { ...state.totals } }
-    isStale = state.outputs.length > 0
-    await sendOutputs(store, state.outputs.splice(0), leader.isHeld)
-    await leader.onProgress()
+  async function prepareCommit(): Promise<void> {
+    state.ends = await leader.watch(readLogEnds(logs, stores.countPartitions, state.outputs))
   }
 
-  for (let emptyRounds = 0, sinceClose = 0; leader.isHeld(); ) {
-    const count = await leader.watch(readRound())
-    isStale ||= count > 0
+  /** @returns `false` if a shutdown has interrupted it. The next holder sends the rest. */
+  async function send(): Promise<boolean> {
+    const isSent = await sendOutputs(logs, state.outputs, leader.isHeld)
+    if (isSent) state.outputs = []
+    else if (!leader.signal.aborted)
+      throw new LeaseLostError('the lease has ended; the next holder sends the results')
+    return isSent
+  }
+
+  async function commit(): Promise<void> {
+    await prepareCommit()
+    const startMs = clock.monotonicMs()
+    await store.commit()
+    report(definition, state, last.totals)
+    const atMs = clock.monotonicMs()
+    last = { atMs, tookMs: Math.min(atMs - startMs, commitEveryMs), totals: { ...state.totals } }
+    committedMs = openFromMs()
+    isStale = state.outputs.length > 0
+  }
+
+  /** Followers may only learn of a watermark whose results are committed and sent. */
+  async function publish(): Promise<void> {
+    const atMs = clock.monotonicMs()
+    if (committedMs !== openFromMs() || committedMs === published.openFromMs) return
+    if (atMs - published.atMs < publishEveryMs) return
+    await leader.watch(publishWatermark(records, definition, state))
+    published = { atMs, openFromMs: committedMs }
+  }
+
+  state.outputs = await findUnsent(logs, state.ends, state.outputs)
+  if (!(await send())) return store.commitLast()
+  await publish()
+  const readRound = await createIntake(definition, stores, state)
+  for (let emptyRounds = 0; leader.isHeld(); ) {
+    // A leap of the watermark is closed in steps, and no event is read until it has been.
+    const isClosing = windows.time.closedMs < time.watermarkMs
+    const count = isClosing ? 0 : await leader.watch(readRound())
+    closeWindows(definition, state)
+    isStale ||= count > 0 || committedMs !== openFromMs()
     if (!isStale) await leader.onProgress()
-    sinceClose += count
     const waitedMs = clock.monotonicMs() - last.atMs - pauseFactor * last.tookMs
-    // Closing visits every key, so wait until enough events amortize it, or `windowsMax` is near.
-    const shouldClose =
-      waitedMs >= outputEveryMs ||
-      sinceClose * 4 >= windows.size() ||
-      windows.size() * 2 > definition.windowsMax
-    if (shouldClose && windows.earliestEndMs() <= time.watermarkMs) {
-      closeWindows(definition, state)
-      sinceClose = 0
-    }
     const { length } = state.outputs
-    const isDue = length > 0 ? waitedMs >= outputEveryMs : isStale && waitedMs >= snapshotEveryMs
-    if (isDue || length >= Math.max(outputsMax, windows.size())) await commit()
+    const isDue = length > 0 ? waitedMs >= outputEveryMs : isStale && waitedMs >= commitEveryMs
+    if (isDue || length >= outputsMax) {
+      await commit()
+      if (!(await send())) return store.commitLast()
+      await leader.onProgress()
+    }
+    await publish()
     emptyRounds = count > 0 ? 0 : emptyRounds + 1
     // Some stores answer at once, and would hold up the event loop.
-    if (count >= backlogMin) await new Promise<void>(timers.defer)
+    if (count >= backlogMin || length >= outputsMax) await new Promise<void>(timers.defer)
     else
       await sleep(timers, exponentialMs(pollBackoff, emptyRounds + 1), {
         signal: leader.signal,
         background: true,
       }).catch(() => {})
   }
-  // A stop keeps the work since the last snapshot. The next holder sends what this one has not.
-  if (leader.signal.aborted) await commit()
+  if (!leader.signal.aborted) return
+  // A stop keeps the work since the last commit. The next holder sends its outputs.
+  await prepareCommit()
+  await store.commitLast()
+  report(definition, state, last.totals)
 }
 
-function closeWindows({ logs }: Definition, { windows, time, outputs, totals }: State): void {
-  for (const [key, startMs, endMs, value] of windows.close(time.watermarkMs)) {
-    const body = JSON.stringify({ key, start: new Date(startMs), end: new Date(endMs), value })
-    outputs.push([logs.results.name, { id: `${startMs}/${key}`, key: `/${key}`, body }])
+function closeWindows(
+  { node, name, logs, accumulator }: Definition,
+  { windows, time, outputs, totals }: State,
+): void {
+  const subject = `a result of the aggregation "${name}"`
+  for (const [key, startMs, endMs, state] of windows.close(time.watermarkMs, outputsMax)) {
+    const id = `${startMs}/${key}`
+    const result = {
+      key,
+      start: new Date(startMs),
+      end: new Date(endMs),
+      value: accumulator.result(state),
+    }
+    const body = JSON.stringify(result)
+    checkJson(node, subject, result, body)
+    // Once committed, a result that no log accepts could not be corrected.
+    requireLength(`the result ${id} as JSON`, body, 262_144)
+    outputs.push([logs.results.name, { id, key: `/${key}`, body }])
     totals.results += 1
   }
 }

@@ -1,9 +1,9 @@
 /**
- * The outbox of an aggregation. A snapshot stores outputs before they are sent, with the end positions of their logs. The next
+ * The outbox of an aggregation. A commit stores outputs before they are sent, with the end positions of their logs. The next
  * process reads from those positions and sends only what is missing. This avoids duplicates even after consumers have
  * forgotten the ids.
  */
-import { LeaseLostError, UnavailableError } from '../../errors.ts'
+import { UnavailableError } from '../../errors.ts'
 import type { LogEntry, LogStore, Position, StoredEntry } from '../../ports/log-store.ts'
 
 export type Output = readonly [log: string, entry: LogEntry]
@@ -28,20 +28,20 @@ export async function* readPagesAfter(
   }
 }
 
-/** @param partitions how many each log has. */
-export function readLogEnds(
+export async function readLogEnds(
   store: LogStore,
-  partitions: ReadonlyMap<string, number>,
+  countPartitions: (log: string) => Promise<number>,
   outputs: readonly Output[],
 ): Promise<LogEnd[]> {
-  return Promise.all(
-    [...new Set(outputs.map(([log]) => log))].flatMap((log) =>
-      Array.from({ length: partitions.get(log) ?? 0 }, async (_, partition): Promise<LogEnd> => {
-        const { next } = await store.read(log, partition, 'newest', { limit: 1 })
-        return [log, partition, next]
-      }),
-    ),
-  )
+  async function readEnd(log: string, partition: number): Promise<LogEnd> {
+    const { next } = await store.read(log, partition, 'newest', { limit: 1 })
+    return [log, partition, next]
+  }
+  const ends = [...new Set(outputs.map(([log]) => log))].map(async (log) => {
+    const length = await countPartitions(log)
+    return Promise.all(Array.from({ length }, (_, partition) => readEnd(log, partition)))
+  })
+  return (await Promise.all(ends)).flat()
 }
 
 export async function findUnsent(
@@ -58,14 +58,14 @@ export async function findUnsent(
   return [...missing.values()]
 }
 
+/** @returns `false` if the lease ended before all were sent. */
 export async function sendOutputs(
   store: LogStore,
   outputs: readonly Output[],
   isHeld: () => boolean,
-): Promise<void> {
+): Promise<boolean> {
   for (let start = 0; start < outputs.length; start += pageMax) {
-    if (!isHeld())
-      throw new LeaseLostError('the lease has ended; the next holder sends the results')
+    if (!isHeld()) return false
     const appends = outputs
       .slice(start, start + pageMax)
       .map(([log, entry]) => store.append(log, entry))
@@ -73,4 +73,5 @@ export async function sendOutputs(
     await Promise.allSettled(appends)
     await Promise.all(appends)
   }
+  return true
 }

@@ -8,10 +8,12 @@ export interface PublishedAggregation {
   readonly summary: string
   /** ISO 8601; `null` before the first event. */
   readonly watermark: string | null
-  /** The number of open windows. */
+  /** How far the watermark is behind the clock; `null` before the first event. */
+  readonly watermarkAgeMs?: number | null
+  /** The number of open windows, or of slices if they slide. */
   readonly open: number
   readonly results: number
-  /** Events since the aggregation began, with those that no snapshot has yet. */
+  /** Events since the aggregation began, with those that no commit has yet. */
   readonly counted: number
   readonly late: number
   readonly rejected: number

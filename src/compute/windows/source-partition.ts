@@ -1,6 +1,6 @@
 /**
  * The reader of one partition of an aggregation's source. It drops an entry whose id is among the last 10,000, as when an
- * outbox has sent it twice. A snapshot has no ids, only the position from which the next process reads them again.
+ * outbox has sent it twice. A commit has no ids, only the position from which the next process reads them again.
  */
 import type { LogPage, LogStore, Position } from '../../ports/log-store.ts'
 import { pageMax, readPagesAfter } from './outputs.ts'

@@ -1,81 +1,75 @@
 /**
- * The state of an aggregation and its stored form: positions, event time, open windows and unsent outputs, which are
- * always stored together.
+ * The state of an aggregation: positions, event time, open windows and unsent outputs, which are always committed together.
  */
 import type { CrashMarks } from '../../data/event-sourcing/projection/crash-guard.ts'
 import { ConfigurationError, FormatTooNewError } from '../../errors.ts'
 import type { TopicInternals } from '../../messaging/topic/topic.ts'
 import type { LogStore } from '../../ports/log-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import { createOpenWindows, type OpenWindows, type WindowRow } from './open-windows.ts'
+import {
+  createOpenWindows,
+  type OpenWindows,
+  type OperatorOptions,
+} from './operator/open-windows.ts'
+import type { WindowRow } from './operator/spans.ts'
 import type { LogEnd, Output } from './outputs.ts'
-import type { Snapshots } from './snapshots.ts'
-import { type Cursor, firstCursor } from './source-partition.ts'
-import type { Accumulator } from './summary.ts'
+import type { Cursor } from './source-partition.ts'
 import { beforeAllMs, type EventTime } from './watermark.ts'
-import type { Window } from './window.ts'
 
 /** The options, checked and with their defaults. */
-export interface Definition {
+export interface Definition extends OperatorOptions {
   readonly node: HoldfastNode
   readonly name: string
   readonly source: TopicInternals<unknown>
   readonly logs: Readonly<Record<'results' | 'late' | 'rejected', TopicInternals<unknown>['log']>>
+  where(event: unknown): unknown
   at(event: unknown): unknown
   key(event: unknown): string
   value(event: unknown): unknown
-  readonly accumulator: Accumulator
-  readonly window: Window
   readonly lateMaxMs: number
   readonly quietMs: number
-  readonly windowsMax: number
   readonly ttlMs: number
 }
 
-export interface State {
-  readonly cursors: readonly Cursor[]
+/** The smallest distances of event times from the start and the end of the results that are the events. At most 0. */
+export interface ResultOffsets {
+  readonly fromStartMs: number
+  readonly fromEndMs: number
+}
+
+/** What every commit stores in full. */
+export interface Head {
+  readonly cursors: Cursor[]
   readonly time: EventTime
-  /** The totals since the aggregation began. Each event is in one of the first three. */
+  /** The totals since the aggregation began. Each event that `where` accepts is in one of the first three. */
   readonly totals: { counted: number; late: number; rejected: number; results: number }
-  readonly windows: OpenWindows
-  outputs: Output[]
   /** The end positions of the logs of `outputs`, read before any of them was sent. */
   ends: readonly LogEnd[]
+  offsets?: ResultOffsets
 }
 
-type Row = ['head', Omit<State, 'windows' | 'outputs'>] | ['window', WindowRow] | ['output', Output]
+export interface State extends Head {
+  readonly windows: OpenWindows
+  outputs: Output[]
+}
 
+export type Row = ['head', Head] | ['window', WindowRow] | ['output', Output]
+
+/** The format of the definition. A higher one would fail the whole `node.start()` of 0.5. */
 const format = 1
 
-export function* toSnapshotRows({ windows, outputs, ...head }: State): Iterable<Row> {
-  yield ['head', head]
-  for (const row of windows.save()) yield ['window', row]
-  for (const output of outputs) yield ['output', output]
-}
-
-export async function restoreState(
-  definition: Definition,
-  snapshots: Snapshots,
-  partitions: number,
-): Promise<State> {
-  const state: State = {
-    cursors: Array.from({ length: partitions }, firstCursor),
-    time: { watermarkMs: beforeAllMs, progressMs: Array(partitions).fill(beforeAllMs) },
+export function createState(options: OperatorOptions, importedMs: number = beforeAllMs): State {
+  return {
+    cursors: [],
+    time: { watermarkMs: beforeAllMs, progressMs: [] },
     totals: { counted: 0, late: 0, rejected: 0, results: 0 },
-    windows: createOpenWindows(definition.window, definition.accumulator, definition.windowsMax),
+    windows: createOpenWindows(options, { closedMs: beforeAllMs, importedMs }),
     outputs: [],
     ends: [],
   }
-  await snapshots.restore((row) => {
-    const [kind, content] = row as Row
-    if (kind === 'head') Object.assign(state, content)
-    else if (kind === 'window') state.windows.load(content)
-    else state.outputs.push(content)
-  })
-  return state
 }
 
-/** After `holdfast move`, the snapshot has the positions of the former engine. */
+/** After `holdfast move`, the state has the positions of the former engine. */
 export async function translatePositions(
   { translate }: LogStore,
   source: string,

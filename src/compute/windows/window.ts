@@ -24,7 +24,7 @@ export interface TumblingOptions {
 }
 
 export const durationMsMax: number = 366 * 86_400_000
-/** An event is added to each of its windows, so this multiplies the work. */
+/** Each result is merged from this many slices, or twice as many, and an event is in this many results. */
 const overlapMax = 1_000
 
 const tumblingNames = optionNames<TumblingOptions>({ sizeMs: true, offsetMs: true })
@@ -88,6 +88,12 @@ export function validateWindow(subject: string, window: Window): Window {
   throw new InvalidArgumentError(
     `${subject} is ${shownValue(window)}; expected tumbling(), sliding() or sessionWindow()`,
   )
+}
+
+/** The windows that single events have. For sessions, one of them starts at every moment. */
+export function gridOf(window: Window): FixedWindow {
+  if (window.window !== 'session') return window
+  return { window: 'sliding', sizeMs: window.gapMs, everyMs: 1, offsetMs: 0 }
 }
 
 /** The start of the earliest window that includes this moment. */

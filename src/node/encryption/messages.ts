@@ -177,6 +177,7 @@ export function encryptedLogs(
     at: (log, partition, time) => inner.at(log, partition, time),
     stats: (log, group) => inner.stats(log, group),
     ...(inner.advancePositions && { advancePositions: inner.advancePositions }),
+    ...(inner.countPartitions && { countPartitions: inner.countPartitions }),
     ...(inner.translate && { translate: inner.translate }),
     append: async (log, entry) => inner.append(log, cipher.encrypt(log, entry)),
     read: async (log, ...where) => decryptPage(log, await inner.read(log, ...where)),

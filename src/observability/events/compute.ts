@@ -20,7 +20,7 @@ const mapReduce: Section = {
 
 const windows: Section = {
   aggregationFailed: warn(
-    '{aggregation} has stopped[: {error}]; it resumes from its last snapshot[ in {retryMs}]',
+    '{aggregation} has stopped[: {error}]; it resumes from its last checkpoint[ in {retryMs}]',
   ),
   eventsCameLate: warn(
     '{aggregation}: {count} events came after their window had closed; they are in its `late`',

@@ -22,6 +22,8 @@ export interface GaugeSection {
 
 const gauge = (name: string, help: string, of: Gauge['of']): Gauge => ({ name, help, of })
 const oldest = ({ oldestMs }: Fields): number => Number(oldestMs) / 1_000
+const watermarkAge = ({ watermarkAgeMs }: Fields): number =>
+  Number(watermarkAgeMs ?? Number.NaN) / 1_000
 const failingServers = ({ servers }: Fields): number | undefined =>
   (servers as readonly Fields[] | undefined)?.filter(({ state }) => state !== 'closed').length
 const jobStates = ['delayed', 'waiting', 'running', 'compensating', 'parked', 'failed']
@@ -98,6 +100,17 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
     gauges: [
       gauge('consumer_in_flight', 'Messages that the consumer holds.', (of) => of.inHand),
       gauge('consumer_concurrency', 'Messages that it may handle at once.', (of) => of.concurrency),
+    ],
+  },
+  aggregations: {
+    label: 'aggregation',
+    aggregator: 'max',
+    gauges: [
+      gauge(
+        'aggregation_watermark_age_seconds',
+        'How far the watermark is behind the clock.',
+        watermarkAge,
+      ),
     ],
   },
   rpc: {

@@ -43,6 +43,7 @@ export type EngineName =
   | 'opensearch'
   | 'opensearchSecurity'
   | 'spark'
+  | 'flink'
   | 'kubernetes'
   | 'redisson'
   | 'curator'
@@ -149,6 +150,12 @@ const programs: Readonly<Record<EngineName, Program>> = {
     packages: ['default-jre-headless', 'python3-venv'],
     folders: () => ['/usr/local/lib'],
     install: 'sudo scripts/install-engines.sh spark',
+  },
+  flink: {
+    file: 'FlinkSql.class',
+    packages: ['default-jdk-headless', 'maven'],
+    folders: () => ['/usr/local/lib/flink'],
+    install: 'sudo scripts/install-engines.sh flink',
   },
   kubernetes: {
     file: 'kube-apiserver',

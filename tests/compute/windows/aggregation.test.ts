@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { aggregation, count, sum, tumbling } from '../../../src/compute/index.ts'
-import { claimSnapshots } from '../../../src/compute/windows/snapshots.ts'
+import { aggregation, count, fold, sum, tumbling } from '../../../src/compute/index.ts'
+import { partitionOf } from '../../../src/drivers/shared/logs/log-arguments.ts'
 import { OutcomeUnknownError } from '../../../src/errors.ts'
 import { type Group, topic } from '../../../src/messaging/index.ts'
 import type { LogStore } from '../../../src/ports/log-store.ts'
@@ -22,6 +22,7 @@ function shop(node: HoldfastNode, options: object = {}, version = 1) {
       summary: sum(),
       window,
       lateMaxMs: 100,
+      quietMs: Infinity,
       ...options,
     }),
     sell: (at: unknown, cents: unknown, key: unknown = 'a', id = `${key}-${at}`) =>
@@ -44,7 +45,7 @@ async function logged(node: HoldfastNode, log = 'revenue'): Promise<string[]> {
 it(
   'SW-1: idle partitions hold nothing back, late events are set aside, and silence closes the last window',
   withNode(async ({ node }) => {
-    const { revenue, sell } = shop(node)
+    const { revenue, sell } = shop(node, { quietMs: 4_000 })
     const [results, late] = [received(revenue.group('test')), received(revenue.late)]
     await node.start()
     for (const [at, cents] of [
@@ -67,6 +68,8 @@ it(
       late: 1,
       results: 2,
     })
+    const { watermark, watermarkAgeMs } = (await node.publications.read())['aggregations/revenue']
+    expect(Date.parse(watermark) + watermarkAgeMs - node.runtime.clock.wallMs()).toBeCloseTo(0, -4)
   }),
 )
 
@@ -165,7 +168,7 @@ it(
       })
       await Promise.all([1, 1_001, 2_001, 4_001].map((at) => sell(at, at)))
       await node.start()
-      await passMs(node)
+      await passMs(node, 4_000)
       expect(await logged(node, 'total')).toEqual([' 0 2000 1002'])
     },
     { secrets: ['s'.repeat(32)] },
@@ -173,20 +176,57 @@ it(
 )
 
 it(
-  'SW-4, SW-5: a snapshot spans records, a replaced writer commits none, and its remains are removed',
+  'SW-1: a partition that lags holds the watermark for as long as it sends',
   withNode(async ({ node }) => {
-    const records = await node.port('records')
-    const rows = ['🌊'.repeat(130_000), { line: 'a\nb' }]
-    const old = await claimSnapshots(records, 'x', 'old')
-    await old.commit([1])
-    await old.commit(rows)
-    const next = await claimSnapshots(records, 'x', 'next')
-    await expect(old.commit([2])).rejects.toMatchObject({ code: 'lease-lost' })
-    const restored: unknown[] = []
-    await next.restore((row) => restored.push(row))
-    expect(restored).toEqual(rows)
-    await next.commit([3])
-    expect(await records.list('aggregation/x', { limit: 10 })).toHaveLength(1)
+    const { sell } = shop(node, { quietMs: 2_000, window: tumbling({ sizeMs: 10_000 }) })
+    const placeOf = (key: string) => partitionOf({ key, id: key, body: '' }, 3)
+    const ahead = [...'bcdef'].find((key) => placeOf(key) !== placeOf('a'))
+    await node.start()
+    for (let second = 0; second < 6; second++) {
+      await sell(second, 1, 'a')
+      await sell(60_000 + second, 1, ahead)
+      await passMs(node, 1_000)
+    }
+    expect(await logged(node)).toEqual([])
+    await passMs(node, 4_000)
+    expect(await logged(node)).toEqual(['a 0 10000 6'])
+  }),
+)
+
+it(
+  'where excludes events of any shape, and a fold that throws for a value rejects its event in all summaries',
+  withNode(async ({ node }) => {
+    const plus = (one: number, other: number) => one + other
+    const add = (total: number, cents: number) => total + Number(BigInt(cents))
+    const whole = fold({ name: 'whole', empty: () => 0, add, merge: plus, result: String })
+    const where = ({ cents }: Sale) => cents > 0
+    const { revenue, sell } = shop(node, { where, summary: { count: count(), whole } })
+    const [results, rejected] = [received(revenue.group('test')), received(revenue.rejected)]
+    await Promise.all([sell(1, 2), sell(2, 0.5), sell(3, -1), sell('never', null), sell(5_000, 0)])
+    await node.start()
+    await passMs(node)
+    expect(results.map(({ value }) => value)).toEqual([{ count: 1, whole: '2' }])
+    expect(rejected).toMatchObject([
+      { id: 'a-2', reason: expect.stringContaining('add of the fold "whole" failed') },
+    ])
+  }),
+)
+
+it(
+  'a fold whose result throws loses nothing, and continues once it is corrected',
+  withNode(async ({ node, another }) => {
+    const plus = (one: number, other: number) => one + other
+    const own = { name: 'own', empty: () => 0, add: plus, merge: plus }
+    const broken = another()
+    const { sell } = shop(broken, { summary: fold({ ...own, result: () => JSON.parse('{') }) })
+    await Promise.all([sell(1, 2), sell(5_000, 1)])
+    await broken.start()
+    await passMs(node)
+    await broken.stop()
+    shop(node, { summary: fold({ ...own, result: Number }) })
+    await node.start()
+    await passMs(node)
+    expect(await logged(node)).toEqual(['a 0 1000 2'])
   }),
 )
 

@@ -3,27 +3,35 @@ import {
   average,
   count,
   distinct,
+  fold,
+  max,
+  min,
   quantiles,
   sessionWindow,
   sliding,
   sum,
   top,
   tumbling,
+  type Window,
 } from '../../../src/compute/index.ts'
-import { createOpenWindows } from '../../../src/compute/windows/open-windows.ts'
-import { getAccumulator } from '../../../src/compute/windows/summary.ts'
+import { createOpenWindows } from '../../../src/compute/windows/operator/open-windows.ts'
+import { getAccumulator } from '../../../src/compute/windows/summaries/summary.ts'
 import { createDraws } from '../../../src/testing/simulator/seeded-random.ts'
 import { batchResult } from '../../scenarios/windows/batch-result.sim.ts'
 
 const range = (length: number): number[] => [...Array(length).keys()]
 const sums = getAccumulator('', sum())
+const operatorOf = (window: Window, windowsMax = 1_000) =>
+  createOpenWindows({ window, accumulator: sums, windowsMax }, { closedMs: -1e9, importedMs: -1e9 })
+const linesOf = (rows: readonly (readonly [string, number, number, unknown])[]): string[] =>
+  rows.map(([key, start, end, state]) => `${key} ${start} ${end} ${sums.result(state)}`)
 
 it.each([
   tumbling({ sizeMs: 10, offsetMs: -3 }),
   sliding({ sizeMs: 10, everyMs: 4 }),
   sessionWindow({ gapMs: 6 }),
 ])(
-  'SW-2, SW-3, SW-4: $window gives the batch answer in any order within the lateness, also when restored',
+  'SW-2, SW-3, SW-4: $window gives the batch answer in any order within the lateness',
   (window) => {
     for (const seed of range(100)) {
       const draws = createDraws(seed)
@@ -38,36 +46,52 @@ it.each([
           arrival: at + draws.below(lateMaxMs + 1),
         }
       })
-      let windows = createOpenWindows(window, sums, 1_000)
-      let watermarkMs = -Infinity
+      const windows = operatorOf(window)
       const results = []
       for (const { key, at, cents } of sales.sort((one, other) => one.arrival - other.arrival)) {
-        windows.add(key, at, cents, watermarkMs)
-        watermarkMs = Math.max(watermarkMs, at - lateMaxMs)
-        results.push(...windows.close(watermarkMs))
-        if (draws.happens(0.9)) continue
-        const saved = JSON.stringify([...windows.save()])
-        windows = createOpenWindows(window, sums, 1_000)
-        for (const row of JSON.parse(saved)) windows.load(row)
+        windows.add(key, at, cents)
+        results.push(...linesOf(windows.close(at - lateMaxMs, Infinity)))
       }
-      results.push(...windows.close(Infinity))
-      expect(results.map((row) => row.join(' ')).sort(), `seed ${seed}`).toEqual(
-        batchResult(window, sales),
-      )
+      const open = linesOf([...(windows.saveWindows() ?? [])])
+      const last = linesOf(windows.close(1e9, Infinity))
+      expect([...results, ...last].sort(), `seed ${seed}`).toEqual(batchResult(window, sales))
+      expect(open.sort(), `seed ${seed}`).toEqual(last.sort())
       expect(windows.size()).toBe(0)
     }
   },
 )
 
-it('SW-1, SW-6: an event that is late for one window, or has no room in one, counts in none', () => {
-  const windows = createOpenWindows(sliding({ sizeMs: 10, everyMs: 5 }), sums, 2)
-  expect([
-    windows.add('a', 7, 1, 9),
-    windows.add('a', 8, 2, 9),
-    windows.add('a', 7, 4, 10),
-  ]).toEqual([true, true, false])
-  expect(() => windows.add('a', 12, 8, 0)).toThrow('windowsMax is 2')
-  expect(windows.close(15).map(([, , , value]) => value)).toEqual([3, 3])
+it('SW-1, SW-6: an event counts in its open windows, and takes one slice of windowsMax', () => {
+  const windows = operatorOf(sliding({ sizeMs: 15, everyMs: 5 }), 2)
+  windows.add('a', 7, 1)
+  expect(linesOf(windows.close(15, Infinity))).toEqual(['a -5 10 1', 'a 0 15 1'])
+  expect([windows.add('a', 8, 2), windows.add('a', 4, 4), windows.add('b', 9, 8)]).toEqual([
+    true,
+    false,
+    true,
+  ])
+  expect(() => windows.add('a', 12, 16)).toThrow('windowsMax is 2')
+  expect(linesOf(windows.close(99, Infinity)).sort()).toEqual(['a 5 20 3', 'b 5 20 8'])
+})
+
+it('SW-6: a leap of the watermark closes a bounded number of windows at a time', () => {
+  const windows = operatorOf(sliding({ sizeMs: 100, everyMs: 1 }))
+  for (const key of 'abc') windows.add(key, 0, 1)
+  expect([windows.close(999, 4).length, windows.time.closedMs]).toEqual([6, 2])
+  expect([windows.close(999, 999).length, windows.time.closedMs]).toEqual([294, 999])
+})
+
+it('a fold refuses a state that JSON would change, and several summaries are checked by name', () => {
+  const list = { name: 'list', merge: (one) => one, result: (state) => state }
+  const add = (state, value) => [...state, value]
+  expect(() => fold({ ...list, add, empty: () => new Set() })).toThrow('state of the fold "list"')
+  expect(() => fold({ ...list, add, empty: () => ({ low: Infinity }) })).toThrow('has Infinity')
+  expect(() => fold({ ...list, add, empty: () => [] }).summary([new Date()])).toThrow('plain')
+  expect(() => fold({ ...list, add: () => {}, empty: () => [] }).summary([1])).toThrow('undefined')
+  expect(() => getAccumulator('summary', { low: min })).toThrow('low in summary is')
+  expect(getAccumulator('', { b: max(), a: min() }).name).toBe(
+    getAccumulator('', { a: min(), b: max() }).name,
+  )
 })
 
 it('SW-3: a sum is the exact sum, rounded once', () => {
@@ -84,7 +108,16 @@ it('SW-3: a sum is the exact sum, rounded once', () => {
 
 it('SW-2, SW-4: states that were stored and merged give the result of one state', () => {
   const values = range(900).map((index) => ((index * index) % 1_009) / 10)
-  for (const made of [sum(), count(), average(), top<number>(3), distinct(), quantiles([0.5])]) {
+  for (const made of [
+    sum(),
+    count(),
+    min(),
+    max(),
+    average(),
+    top<number>(3),
+    distinct(),
+    quantiles([0.5]),
+  ]) {
     const { input, empty, add, merge, result, save, load } = getAccumulator('', made)
     function stored(part: number[]): unknown {
       const state = part.reduce((folded, value) => add(folded, input(value)), empty())

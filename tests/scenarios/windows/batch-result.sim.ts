@@ -20,11 +20,19 @@ export const ofSales = {
 export const lineOf = ({ key, start, end, value }: WindowResult<unknown>): string =>
   `${key} ${new Date(start).getTime()} ${new Date(end).getTime()} ${value}`
 
-/** @returns lines as from `lineOf`, sorted. */
-export function batchResult(window: Window, sales: readonly Sale[]): string[] {
+/**
+ * @param firstStartOf the start of the first window that was still open for a sale.
+ * @returns lines as from `lineOf`, sorted.
+ */
+export function batchResult(
+  window: Window,
+  sales: readonly Sale[],
+  firstStartOf = (_: Sale): number => -Infinity,
+): string[] {
   const sums = new Map<string, number>()
   for (const sale of sales) {
     for (const [start, end] of spansOf(window, sale, sales)) {
+      if (start < firstStartOf(sale)) continue
       const name = `${sale.key} ${start} ${end}`
       sums.set(name, (sums.get(name) ?? 0) + sale.cents)
     }

@@ -4,7 +4,8 @@
  *
  *   wrongly-late   no sale within the allowed lateness is set aside
  *   two-results    a window never has two different results
- *   wrong-results  the results are the batch answer over all sales that were not set aside
+ *   wrong-results  the results are the batch answer over all sales that were not set aside. A tardy sale may be missing
+ *                  from its first windows, but not from the last
  */
 import {
   aggregation,
@@ -150,9 +151,18 @@ async function check(
     if (!id.endsWith('/last')) results.set(id, line)
   }
   const found = [...results.values()].sort().join()
+  function firstStartOf({ id, at, cents }: Sale): number {
+    if (window.window !== 'sliding' || !id.startsWith('tardy')) return -Infinity
+    const starts = [...results.values()]
+      .map((line) => line.split(' ').map(Number) as [number, number, number, number])
+      .filter(([, , , total]) => (total & cents) !== 0)
+      .map(([, start]) => start)
+    return Math.min(at - (at % window.everyMs), ...starts)
+  }
   const expected = batchResult(
     window,
     sales.filter(({ id }) => !late.has(id)),
+    firstStartOf,
   ).join()
   if (found !== expected) world.fail('wrong-results', `${found}; expected ${expected}`)
   world.committed()

@@ -42,6 +42,7 @@ interface OpenLog {
   shape(): Promise<LogShape>
   /** Like `shape`, but recounts the partitions if this one may have been added since. */
   shapeWith(partition: number): Promise<LogShape>
+  recount(): Promise<LogShape>
   setShape(shape: LogShape): void
   /** Deletes expired entries in the background, unless this process has done so recently. */
   sweep(): void
@@ -66,6 +67,9 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
   const store: ClosableLogStore = {
     capabilities: engine.capabilities,
     ...(engine.isExisting && { isExisting: engine.isExisting }),
+    ...(engine.countPartitions && {
+      countPartitions: async (name: string) => (await open(name).recount()).partitions,
+    }),
     ...(engine.isMoveTarget && {
       translate: async (name: string, partition: number, position: Position) =>
         engine.positionPattern.test(position)
@@ -242,6 +246,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
       engine.countPartitions === undefined
         ? shape()
         : shape().then((current) => (partition < current.partitions ? current : recount())),
+    recount,
     setShape(newShape) {
       declared = Promise.resolve(newShape)
     },

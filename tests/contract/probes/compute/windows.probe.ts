@@ -75,6 +75,5 @@ export const probes = [
         check(costs[1] <= 2 * costs[0], `bytes for one output grew from ${costs.join(' to ')}`)
       },
     },
-    failing: { 'cost/state': 'Each output stores the open windows of all keys again.' },
   }),
 ]

@@ -1,6 +1,7 @@
 /**
- * Count, sum and average. A sum is kept without rounding, as a floating-point expansion (Shewchuk, "Adaptive Precision
- * Floating-Point Arithmetic", 1997), and is rounded once. So the order of the events does not change its last digit.
+ * Count, sum, average, minimum and maximum. A sum is kept without rounding, as a floating-point expansion (Shewchuk,
+ * "Adaptive Precision Floating-Point Arithmetic", 1997), and is rounded once. So the order of the events does not change
+ * its last digit.
  */
 import { createSummary, numberInput, type Summary } from './summary.ts'
 
@@ -73,4 +74,26 @@ export function average(): Summary<number, number> {
     merge: (state, other) => [state[0] + other[0], other[1].reduce(grow, state[1])],
     result: (state) => round(state[1]) / state[0],
   })
+}
+
+function extreme(name: 'min' | 'max', none: number): Summary<number, number> {
+  const pick = (one: number, other: number): number => Math[name](one, other)
+  return createSummary<number, number, number>({
+    name,
+    input: numberInput,
+    empty: () => none,
+    add: pick,
+    merge: pick,
+    result: (state) => state,
+  })
+}
+
+/** The smallest value of a window. */
+export function min(): Summary<number, number> {
+  return extreme('min', Infinity)
+}
+
+/** The largest value of a window. */
+export function max(): Summary<number, number> {
+  return extreme('max', -Infinity)
 }

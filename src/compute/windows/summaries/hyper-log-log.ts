@@ -3,7 +3,7 @@
  * the hashes. The estimate is Ertl's ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), which needs
  * no table of corrections. Few values are kept as the list of their hashes.
  */
-import { textHash } from '../../services/hashing/half-sip-hash.ts'
+import { textHash } from '../../../services/hashing/half-sip-hash.ts'
 import { createSummary, jsonInput, type Summary } from './summary.ts'
 
 /** A hash has 44 bits: 12 choose the register, and the zeros are counted in 32. */
@@ -29,7 +29,9 @@ function add(sketch: Sketch, hash: number): Sketch {
 function merge(sketch: Sketch, other: Sketch): Sketch {
   if (Array.isArray(other)) return other.reduce<Sketch>(add, sketch)
   if (Array.isArray(sketch)) return merge(other.slice(), sketch)
-  return sketch.map((rank, index) => Math.max(rank, other[index] as number))
+  for (let index = 0; index < registers; index++)
+    sketch[index] = Math.max(sketch[index] as number, other[index] as number)
+  return sketch
 }
 
 function estimate(sketch: Sketch): number {

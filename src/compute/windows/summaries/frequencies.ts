@@ -3,8 +3,8 @@
  * a histogram with logarithmic buckets (DDSketch: Masson, Rim and Lee, 2019).
  */
 
-import { requireInteger, requireList, requireNumber } from '../../ports/arguments.ts'
-import type { AsJson, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
+import { requireInteger, requireList, requireNumber } from '../../../ports/arguments.ts'
+import type { AsJson, OnlyIfJsonChanges } from '../../../ports/values/codec.ts'
 import { createSummary, jsonInput, numberInput, type Summary } from './summary.ts'
 
 const countersMax = 10_000

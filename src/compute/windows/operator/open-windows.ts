@@ -1,0 +1,139 @@
+/**
+ * The window operator: keeps the state of each key, and closes the windows that the watermark has passed. An event counts
+ * in those of its windows that are open.
+ */
+import type { Accumulator } from '../summaries/summary.ts'
+import { firstStartMs, gridOf, type Window } from '../window.ts'
+import { createDueQueue } from './due-queue.ts'
+import { createSessionRules, isOpen } from './sessions.ts'
+import { createSliceRules } from './slices.ts'
+import {
+  createSpanTracker,
+  type KeyState,
+  type Span,
+  type SpanTracker,
+  type WindowRow,
+} from './spans.ts'
+
+export interface OperatorOptions {
+  readonly window: Window
+  readonly accumulator: Accumulator
+  readonly windowsMax: number
+}
+
+export interface OperatorTime {
+  /** All windows that end at or before this have closed, and no other. */
+  closedMs: number
+  /** The watermark of the last snapshot of 0.5. */
+  readonly importedMs: number
+}
+
+export interface OpenWindows extends Pick<SpanTracker, 'markChanged' | 'takeChanged'> {
+  readonly time: Readonly<OperatorTime>
+  /** The number of open sessions, windows or slices. */
+  size(): number
+  /** No window ends before this. */
+  earliestEndMs(): number
+  /** No window that has yet to close starts before this. For sessions, it visits every key. */
+  earliestStartMs(): number
+  /**
+   * Returns `false`, and changes nothing, if the event is late.
+   * @throws {LimitExceededError} if the event needs a new span and `windowsMax` are open. Nothing changes then either.
+   */
+  add(key: string, atMs: number, input: unknown): boolean
+  /**
+   * Closes windows up to the watermark, but stops at the first end after `countMax` of them.
+   * @returns the windows with their states, in the order of their ends.
+   */
+  close(watermarkMs: number, countMax: number): WindowRow[]
+  save(span: Span): WindowRow
+  /** Rows must be loaded in the order of their commits. @param home gets the span, unless it has expired. */
+  load(row: WindowRow, home: Set<Span>): void
+  /** A row for each open window, with its slices merged. `undefined` if there are more than `windowsMax`. */
+  saveWindows(): Iterable<WindowRow> | undefined
+}
+
+export function createOpenWindows(
+  { window, accumulator, windowsMax }: OperatorOptions,
+  time: OperatorTime,
+): OpenWindows {
+  const tracker = createSpanTracker(windowsMax)
+  const rules =
+    window.window === 'session'
+      ? createSessionRules(window.gapMs, accumulator, tracker, time.importedMs)
+      : createSliceRules(window, accumulator, tracker)
+  const { save = (state) => state, load = (saved) => saved } = accumulator
+  const byKey = new Map<string, KeyState>()
+  const queue = createDueQueue<KeyState>()
+  const stateOf = (key: string): KeyState => byKey.get(key) ?? { key, spans: [], dueMs: Infinity }
+
+  /** A key that becomes due later keeps its place in the queue, and is scheduled again from there. */
+  function schedule(of: KeyState, afterMs: number): void {
+    const dueMs = rules.dueMs(of, afterMs)
+    if (dueMs >= of.dueMs) return
+    of.dueMs = dueMs
+    byKey.set(of.key, of)
+    queue.push(dueMs, of)
+  }
+
+  function* windowRows(): Iterable<WindowRow> {
+    for (const of of byKey.values()) {
+      const rows: WindowRow[] = []
+      for (const [key, startMs, endMs, state] of rules.windows(of, time.closedMs))
+        rows.push([key, startMs, endMs, JSON.parse(JSON.stringify(save(state)))])
+      yield* rows.reverse()
+    }
+  }
+
+  return {
+    time,
+    markChanged: tracker.markChanged,
+    takeChanged: tracker.takeChanged,
+    size: () => tracker.counts.open + tracker.counts.imported,
+    earliestEndMs: queue.firstMs,
+    earliestStartMs() {
+      let startMs = firstStartMs(gridOf(window), time.closedMs)
+      if (window.window !== 'session') return startMs
+      for (const { spans } of byKey.values())
+        startMs = Math.min(startMs, spans.find(isOpen)?.startMs ?? Infinity)
+      return startMs
+    },
+    add(key, atMs, input) {
+      const of = stateOf(key)
+      if (!rules.add(of, atMs, input, time.closedMs)) return false
+      if (atMs < of.dueMs) schedule(of, time.closedMs)
+      return true
+    },
+    close(watermarkMs, countMax) {
+      const closed: WindowRow[] = []
+      for (let dueMs = queue.firstMs(); dueMs <= watermarkMs; dueMs = queue.firstMs()) {
+        if (closed.length >= countMax && dueMs > time.closedMs) return closed
+        time.closedMs = dueMs
+        const of = queue.pop()
+        if (of.dueMs !== dueMs) continue
+        const row = rules.close(of, dueMs)
+        if (row !== undefined) closed.push(row)
+        of.dueMs = Infinity
+        schedule(of, dueMs)
+        if (of.dueMs === Infinity) byKey.delete(of.key)
+      }
+      time.closedMs = Math.max(time.closedMs, watermarkMs)
+      return closed
+    },
+    save: (span) => [span.key, span.startMs, span.endMs, isOpen(span) ? save(span.state) : null],
+    load([key, startMs, endMs, saved], home) {
+      const of = stateOf(key)
+      const state = saved === null ? undefined : load(saved)
+      rules.load(of, { key, startMs, endMs, state, home }, time.closedMs)
+      schedule(of, time.closedMs)
+    },
+    saveWindows() {
+      let count = 0
+      for (const of of byKey.values()) {
+        count += rules.countWindows(of, time.closedMs)
+        if (count > windowsMax) return undefined
+      }
+      return windowRows()
+    },
+  }
+}
