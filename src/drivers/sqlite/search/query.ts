@@ -116,9 +116,10 @@ function hitsSql(plan: Plan, bind: Bind): string {
   })
   const { orderBy, isAfter } = orderSql(query, bind)
   const ranks = `CROSS JOIN ${table}_rank r ON r.position = f.rowid`
-  const best = `SELECT * FROM (
-    SELECT r.position, r.id, r.version, ${scoreSql(query, bind)} AS score ${keys.join('')}
-    FROM ${matchesSql(plan, bind, ranks, sort.length + optionalWords.length > 0)})
+  const found = plan.terms && `SELECT count(*) FROM ${table}_fts(${bind(toMatchQuery(plan.terms))})`
+  const best = `WITH found (count) AS MATERIALIZED (${found ?? 'SELECT 0'}) SELECT * FROM (
+    SELECT r.position, r.id, r.version, ${scoreSql(plan, bind)} AS score ${keys.join('')}
+    FROM ${matchesSql(plan, bind, ranks, sort.length > 0 || optionalWords.some(isPrefix))})
     WHERE ${isAfter} ORDER BY ${orderBy} LIMIT ${bind(limit)} + 0`
   if (!wantsBodies) return best
   return `SELECT *, (SELECT body FROM ${table} WHERE position = best.position) AS body
@@ -132,13 +133,25 @@ function facetSql(plan: Plan, field: string, bind: Bind): string {
     GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${bind(plan.query.facetValuesMax)} + 0`
 }
 
-function scoreSql({ words, optionalWords = [], ranking }: ShardQuery, bind: Bind): string {
+/** Reading the row of a match costs about as much as listing this many documents of a word. */
+const rowCost = 20
+
+/** Each subquery without `f` runs at most once. */
+function hasOptionalSql(table: string, word: string, bind: Bind): string {
+  if (isPrefix(word)) return hasTermSql(word, bind)
+  const isRare = `SELECT coalesce((SELECT documents FROM ${table}_word WHERE word = ${bind(word)}), 0) <= ${rowCost} * count FROM found`
+  return `iif((${isRare}), +f.rowid IN (SELECT rowid FROM ${table}_fts(${bind(toMatchQuery(word))})),
+    (SELECT ${hasTermSql(word, bind)} FROM ${table} d WHERE d.position = f.rowid))`
+}
+
+function scoreSql({ table, query }: Plan, bind: Bind): string {
+  const { words, optionalWords = [], ranking } = query
   if (words.length + optionalWords.length === 0) return '0.0'
   const norm = `(${bind(ranking.base)} * 1.0 + ${bind(ranking.slope)} * r.length)`
   const parts = [...words, ...optionalWords].map((word, index) => {
     const occurrences = isPrefix(word) ? prefixCountSql(word, bind) : wordCountSql(word, bind)
     const score = `${bind(ranking.weights[index] ?? 0)} / (1 + ${norm} / ${occurrences})`
-    return index < words.length ? score : `iif(${hasTermSql(word, bind)}, ${score}, 0.0)`
+    return index < words.length ? score : `iif(${hasOptionalSql(table, word, bind)}, ${score}, 0.0)`
   })
   return parts.join(' + ')
 }
