@@ -72,8 +72,11 @@ it('the words of format 2 stay as they are stored', async () => {
   const analysis = await loadAnalysis(2, 'english')
   const stored = analysis.index([{ text: 'Running WH-1000XM5 绿茶叶 A4', weight: 1 }])
   expect(passagesOf(stored)).toEqual([
-    ...['run wh 1000 xm 5 绿 茶 叶 a4', '绿茶 茶叶'],
-    ...['running\u02bc', 'wh1000xm5', '1000xm5'],
+    'run wh 1000 xm 5 绿 茶 叶 a4',
+    '绿茶 茶叶',
+    'running\u02bc',
+    'wh1000xm5',
+    '1000xm5',
   ])
 })
 

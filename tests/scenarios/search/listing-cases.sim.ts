@@ -25,8 +25,17 @@ async function named(node: HoldfastNode, name: string, names: readonly string[],
 
 export async function expectJoinedAndSplitWords(node: HoldfastNode): Promise<void> {
   const find = await named(node, 'joined', [
-    ...['Wi-Fi router', 'wifi plug', 'Card 128GB', 'Disk 128 GB', '128 cards of 1 GB', '3.5 mm'],
-    ...['Sony WH-1000XM5', 'Mens socks', 'Men’s hats', 'iPhone 15 Pro', '978-3-16-148410-0'],
+    'Wi-Fi router',
+    'wifi plug',
+    'Card 128GB',
+    'Disk 128 GB',
+    '128 cards of 1 GB',
+    '3.5 mm',
+    'Sony WH-1000XM5',
+    'Mens socks',
+    'Men’s hats',
+    'iPhone 15 Pro',
+    '978-3-16-148410-0',
     ...[
       '龙井绿茶',
       '上海特产',
