@@ -87,7 +87,8 @@ export const metricSections = {
     aggregateConflicts: 'Attempts of a command that met a concurrent change.',
     projectionCommands: 'Commands whose events a projection applied.',
     projectionLagMs: 'The age of the first event in each batch of a projection.',
-    backupLagMs: 'How far the archived log is behind the present, after each upload.',
+    backupLagMs:
+      'How far the archived log is behind the present. It is measured every `logEveryMs`, also while uploads fail.',
     backupDrillMs: 'The duration of a test restore.',
     backupFailures: 'Steps of a backup that failed.',
   },

@@ -5,7 +5,8 @@
  * A generation ships its log until the next one is complete, so there is no gap between them.
  */
 
-import { CorruptDataError } from '../../errors.ts'
+import { CorruptDataError, UnavailableError } from '../../errors.ts'
+import type { LogFollower } from '../../ports/data/backup-engine.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -37,6 +38,13 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   let current: (CompleteGeneration & LogShipper) | undefined
   /** After a secret rotation, take a new base backup so that the old secret can be retired soon. */
   let isRotated = false
+  let archivedMs: number | undefined
+
+  /** Also called while nothing is shipped, so that an alert on the lag fires. */
+  function measureLag(): void {
+    if (archivedMs === undefined) return
+    node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - archivedMs), { name })
+  }
 
   async function attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
     try {
@@ -54,7 +62,9 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     const last = (await archive.generations()).findLast(isComplete)
     const end = last && (await archive.readLogEnd(last.number))
     if (last === undefined || end === undefined) return
-    status.update({ untilMs: end.untilMs })
+    archivedMs = end.untilMs
+    status.update({ untilMs: archivedMs })
+    measureLag()
     const follower = await engine.resume(last.number, end.position)
     if (follower) await archive.markCompleted(last.number)
     isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
@@ -65,10 +75,9 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     const shipper = current
     if (shipper === undefined) return
     try {
-      const untilMs = await status.watch(shipper.ship())
-      status.update({ untilMs })
+      archivedMs = await status.watch(shipper.ship())
+      status.update({ untilMs: archivedMs })
       status.onSuccess('log')
-      node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - untilMs), { name })
     } catch (error) {
       if (shipper !== current) return
       status.onFailure('log', error)
@@ -86,7 +95,34 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     }
   }
 
+  /** A database retains only so much log, so that of the new generation is shipped during the copy. */
+  async function uploadBaseAndLog(number: number, follower: LogFollower, shipper: LogShipper) {
+    const ended = new AbortController()
+    const copying = anySignal([signal, ended.signal])
+    async function shipMeanwhile(): Promise<void> {
+      for (;;) {
+        await sleep(timers, logEveryMs, { signal: copying }).catch(() => {})
+        if (copying.aborted) return
+        try {
+          await status.watch(shipper.ship())
+          if (current === undefined) status.onSuccess('log')
+        } catch (error) {
+          if (error instanceof CorruptDataError) throw error
+          status.onFailure('log', error)
+        }
+      }
+    }
+    const [base, log] = await Promise.allSettled([
+      uploadBase(archive, number, follower, copying).finally(() => ended.abort()),
+      shipMeanwhile().finally(() => ended.abort()),
+    ])
+    if (log.status === 'rejected') throw log.reason
+    if (base.status === 'rejected') throw base.reason
+    return base.value
+  }
+
   async function createGeneration(): Promise<void> {
+    await engine.requirePrimary?.()
     const source = await engine.identify()
     const requireStillSole = await requireSoleSource(backup, source, signal)
     const number = await archive.claim(random.id('backup'))
@@ -95,9 +131,12 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     const shipper = createLogShipper(archive, number, follower)
     const previous = current
     try {
-      const { sinceMs, facts, pieces } = await uploadBase(archive, number, follower, signal)
+      const { sinceMs, facts, pieces } = await uploadBaseAndLog(number, follower, shipper)
       while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal })
       await ship()
+      if ((await engine.identify()).branch !== source.branch) {
+        throw new UnavailableError('the database was replaced during its base backup')
+      }
       await requireStillSole()
       signal.throwIfAborted()
       const manifest: Manifest = { engine: engine.name, pieces, facts, source, logEveryMs }
@@ -170,6 +209,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     for (let isLast = false; !isLast && !broken.signal.aborted; await pause(logEveryMs)) {
       isLast = signal.aborted
       await ship()
+      measureLag()
     }
   }
 

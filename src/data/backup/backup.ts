@@ -63,6 +63,8 @@ export interface Restored {
    * systems hold.
    */
   readonly epoch: bigint
+  /** Postgres: the unlogged tables of the pool's database, as `public.visits`. They are empty. */
+  readonly unloggedTables: readonly string[]
 }
 
 export interface Backup extends Running {
@@ -76,11 +78,13 @@ export interface Backup extends Running {
    * Runs a restore drill: restores into a scratch folder and has the database read everything. Without `at`, it also
    * compares the rows with those of the live database. A drill without the comparison runs after each base backup.
    * @throws {CorruptDataError} the archive is damaged, or the rows differ.
+   * @throws {UnavailableError} `from` is fenced or a standby, so there is nothing to compare with.
    */
   verify(options?: VerifyOptions): Promise<Verified>
   /**
    * Waits until the archive has all that was committed before the call. @returns a moment that can be restored.
    * @throws {ConfigurationError} the archive is receiving another database than `from`.
+   * @throws {UnavailableError} `from` is fenced or no longer the primary.
    */
   wait(options?: Waiting): Promise<Date>
   /** Lists the time ranges that can be restored, oldest first. */
@@ -195,6 +199,8 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
     }
     return call(options, async (open, signal) => {
       const shouldCompare = atMs === undefined && compare !== false
+      // A node that was not started may be verifying the archive of a database that is gone.
+      if (shouldCompare && running) await open.refuseFormerPrimary(signal)
       return (
         (shouldCompare && (await open.compare(signal, compare === true))) ||
         open.drill(atMs, signal)
@@ -247,11 +253,11 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
         )
       }
       const atMs = parseTargetTime(options.at)
-      const reached = await observer.span('backup.restore', { attributes: { name } }, () =>
+      const restored = await observer.span('backup.restore', { attributes: { name } }, () =>
         call(options, (open, signal) => open.restore(into, atMs, signal)),
       )
       epochMs = Math.max(epochMs + 1, Math.floor(clock.wallMs()))
-      return { reached, epoch: BigInt(epochMs) }
+      return { ...restored, epoch: BigInt(epochMs) }
     },
     async wait(options) {
       requireOptions('options of wait', options)

@@ -19,7 +19,7 @@ import {
 } from './archive.ts'
 import { createObjectFormat } from './object-format.ts'
 import type { BackupSettings } from './options.ts'
-import { readNewest } from './ownership.ts'
+import { readNewest, refuseFormerPrimary } from './ownership.ts'
 import { formatTime, planRecovery, type RecoveryPlan } from './recovery-plan.ts'
 import type { BackupStatus, Progress } from './status.ts'
 import { waitUntilArchived } from './wait-until-archived.ts'
@@ -55,7 +55,11 @@ export interface OpenBackup {
   readonly keyId: string
   /** The keys of a generation's base backup and of the end of its log. */
   readKeyIds(generation: CompleteGeneration): Promise<readonly string[]>
-  restore(into: BackupSource | string, atMs: number | undefined, signal: AbortSignal): Promise<Date>
+  restore(
+    into: BackupSource | string,
+    atMs: number | undefined,
+    signal: AbortSignal,
+  ): Promise<{ readonly reached: Date; readonly unloggedTables: readonly string[] }>
   /** @param before leaves out the generations from this number on. */
   drill(atMs: number | undefined, signal: AbortSignal, before?: number): Promise<Verified>
   /**
@@ -63,6 +67,8 @@ export interface OpenBackup {
    * @param isRequired fails if no process is archiving, instead of returning `undefined`.
    */
   compare(signal: AbortSignal, isRequired: boolean): Promise<Verified | undefined>
+  /** Throws if the source is known to be no longer the primary. */
+  refuseFormerPrimary(signal: AbortSignal): Promise<void>
   windows(): AsyncIterable<RecoveryWindow>
   /** The latest moment that can be restored, or 0. */
   latestMs(): Promise<number>
@@ -87,7 +93,20 @@ export async function openBackup(
   const keys = keyring(runtime, node.namespace, settings.secrets)
   const archive = openArchive(await to.objectStore(), prefix, createObjectFormat(keys, name))
   const unbounded = (setting: string) => observer.event('backupUnbounded', { name, setting })
-  const context = { runtime, id: archive.location, scratchFolder, unloggedTables, unbounded }
+  const onUnlogged = (tables: readonly string[]) =>
+    observer.event('backupTablesUnlogged', {
+      name,
+      count: tables.length,
+      tables: tables.slice(0, 20).join(', '),
+    })
+  const context = {
+    runtime,
+    id: archive.location,
+    scratchFolder,
+    unloggedTables,
+    unbounded,
+    onUnlogged,
+  }
   const engine = await from.backupEngine(context)
   const listComplete = async () => (await archive.generations()).filter(isComplete)
   const readUntilMs = async (number: number) => (await archive.readLogEnd(number))?.untilMs
@@ -154,16 +173,18 @@ export async function openBackup(
         return undefined
       })
     },
+    refuseFormerPrimary: (signal) => read(signal, () => refuseFormerPrimary(open)),
     async restore(into, atMs, signal) {
       const isPath = typeof into === 'string'
       const target = isPath ? engine : await into.backupEngine(context)
       const plan = await read(signal, () => planRecovery(archive, atMs, signal))
+      const emptied: string[] = []
       const reachedMs = await requireSameEngine(plan, target).restore(
-        plan,
+        { ...plan, onUnlogged: (tables) => emptied.push(...tables) },
         isPath ? into : undefined,
       )
       observer.event('backupRestored', { name, reached: formatTime(reachedMs) })
-      return new Date(reachedMs)
+      return { reached: new Date(reachedMs), unloggedTables: emptied }
     },
     async drill(atMs, signal, before) {
       const beganMs = runtime.clock.monotonicMs()

@@ -14,7 +14,7 @@ import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import { requireSecrets } from '../../primitives/encryption/keyring.ts'
 
 export interface BackupOptions {
-  /** `sqlite(path)`, `sqlite(connection)` or `postgres(pool)`. */
+  /** `sqlite(path)`, `sqlite(connection)`, `postgres(pool)`, `postgres(url)` with one or several hosts, or what `replication()` returns. */
   readonly from: BackupSource
   /** `s3(client, { bucket })` or `files(folder)`. */
   readonly to: ObjectStorage
@@ -38,7 +38,7 @@ export interface BackupOptions {
    * @defaultValue the system's temporary folder
    */
   readonly scratchFolder?: string
-  /** Postgres: unlogged tables that may come back empty, as `public.visits`. Any other is refused. */
+  /** Postgres: unlogged tables that are meant to come back empty, as `public.visits`. Any other causes a warning. */
   readonly unloggedTables?: readonly string[]
   /**
    * Encrypts the archive with AES-256-GCM: 32 to 1_000 random characters. In a list, the first encrypts and all decrypt,

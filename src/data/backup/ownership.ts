@@ -3,7 +3,7 @@
  * the database itself after a failover or a restore. A copy is detected because the original still ships its log, or its file
  * still exists.
  */
-import { ConfigurationError, CorruptDataError } from '../../errors.ts'
+import { ConfigurationError, CorruptDataError, isHoldfastError } from '../../errors.ts'
 import type { BackupEngine, SourceIdentity } from '../../ports/data/backup-engine.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { sleep } from '../../runtime/sleep.ts'
@@ -89,6 +89,30 @@ export async function requireOwner(
   throw wrongOwnerError(context, owner, id)
 }
 
+/** Otherwise a former primary would take the archive back, and retention would delete the generations of its successor. */
+async function refuseDeposed(context: ArchiveContext): Promise<void> {
+  const newest = await readNewest(context)
+  const owner = newest?.source?.id
+  if (owner === context.settings.replaces) return
+  if ((await relationTo(context, newest)) !== 'deposed') return
+  throw new ConfigurationError(
+    `this server is a former primary: ${context.archive.location} has a later generation of a server that was promoted or restored. ` +
+      `Give from the current primary. If this server is the right one, pass replaces: '${owner}'`,
+    { details: { owner, isFormerPrimary: true } },
+  )
+}
+
+/** Throws only if the source is known to be a former primary. The archiver reports a source that cannot be reached. */
+export async function refuseFormerPrimary(context: ArchiveContext): Promise<void> {
+  if (context.engine.requirePrimary === undefined) return
+  try {
+    await context.engine.requirePrimary()
+    await refuseDeposed(context)
+  } catch (error) {
+    if (isHoldfastError(error) && error.details?.isFormerPrimary) throw error
+  }
+}
+
 /** Makes this database the owner if that is allowed. If two race, one is rejected. */
 async function takeOwnership(context: ArchiveContext, source: SourceIdentity): Promise<void> {
   const owners = await requireOwner(context, source)
@@ -129,6 +153,7 @@ export async function requireSoleSource(
 ): Promise<() => Promise<void>> {
   const { clock, timers } = context.node.runtime
   await requireOwner(context, source)
+  await refuseDeposed(context)
   const first = await readNewest(context)
   async function requireQuiet(): Promise<void> {
     const newest = await readNewest(context)

@@ -12,6 +12,7 @@ import { elect } from './election.ts'
 import type { ServerStatuses } from './quorum.ts'
 import { createRejoiner } from './rejoin.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
+import { stalledMs } from './standby-health.ts'
 
 export interface ClusterView {
   readonly statuses: ServerStatuses
@@ -91,9 +92,6 @@ export function createCoordinator(
     },
   }
 }
-
-/** Well above the five seconds after which a standby of Postgres tries its connection again. */
-const stalledMs = 15_000
 
 /** Takes one server a step towards following the primary. */
 function createRepairer(

@@ -41,6 +41,11 @@ export async function switchOver(
   if (primary === undefined || chosen[0]?.logTerm !== term) {
     throw new UnavailableError(`"${target}" does not follow a primary of "${group.name}"`)
   }
+  if (!primary.streamsTo.includes(target)) {
+    throw new UnavailableError(
+      `"${target}" does not stream from "${primary.name}", and was not promoted`,
+    )
+  }
   requireWinner(group, statuses)
 
   /** All waits together stay below `ttlMs`, after which the coordinator would begin an election of its own. */

@@ -9,9 +9,10 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { type Notifier, notifier, type Subscribers, subscribers } from '../../runtime/notifier.ts'
 import { type Coordinator, createCoordinator } from './coordinator.ts'
-import { findPrimary, newestTerm, type ServerStatuses } from './quorum.ts'
+import { findPrimary, newestTerm, type ServerStatuses, votesNeeded } from './quorum.ts'
 import { createRoute, type Route } from './route.ts'
 import type { ServerGroup, ServerStatus } from './server.ts'
+import { watchStandbys } from './standby-health.ts'
 import { createStatusPoller, type PollResult } from './status-poller.ts'
 
 export class PrimaryMonitor<Tx> {
@@ -25,6 +26,9 @@ export class PrimaryMonitor<Tx> {
   readonly #node: HoldfastNode
   readonly #group: ServerGroup<Tx>
   readonly #coordinator: Coordinator
+  readonly #checkStandbys: ReturnType<typeof watchStandbys>
+  /** By server, from its last response: a failed primary cannot be asked. */
+  readonly #logicalSlots = new Map<string, readonly string[]>()
   readonly #wake: Notifier
   readonly #rounds = subscribers()
   readonly #stopping = new AbortController()
@@ -38,6 +42,7 @@ export class PrimaryMonitor<Tx> {
     this.#group = group
     this.#wake = notifier(node.runtime.timers)
     this.#coordinator = createCoordinator(node, group, lease, this.#wake.notify)
+    this.#checkStandbys = watchStandbys(node, group)
     this.poll = createStatusPoller(node, group, this.#stopping.signal)
   }
 
@@ -90,6 +95,18 @@ export class PrimaryMonitor<Tx> {
     }
   }
 
+  /** Asks the servers anew. Unless enough are silent to have held an election, one of them knows of any newer term. */
+  async requireElected(server: string): Promise<void> {
+    const { statuses } = await this.poll()
+    const { name, names } = this.#group
+    const primary = findPrimary(this.#group, statuses, Math.max(this.#term, newestTerm(statuses)))
+    if (primary?.name === server && names.length - statuses.length < votesNeeded(this.#group))
+      return
+    throw new UnavailableError(
+      `the ${statuses.length} of ${names.length} servers of "${name}" that answer do not confirm "${server}" as the primary`,
+    )
+  }
+
   async close(): Promise<void> {
     this.#stopping.abort()
     this.#rounds.notify()
@@ -117,6 +134,8 @@ export class PrimaryMonitor<Tx> {
     if (primary === undefined) this.#vacantSinceMs ??= nowMs
     this.#term = term
     this.statuses = statuses
+    for (const { name, logicalSlots } of statuses) this.#logicalSlots.set(name, logicalSlots)
+    if (primary !== undefined) this.#checkStandbys(statuses, primary)
     this.isUsable = primary !== undefined && primary.confirming >= this.#group.confirmedBy
     this.#unusableSinceMs = this.isUsable ? undefined : (this.#unusableSinceMs ?? nowMs)
     if (nowMs - (this.#unusableSinceMs ?? nowMs) >= this.#group.ttlMs) this.route?.abort()
@@ -126,7 +145,7 @@ export class PrimaryMonitor<Tx> {
     this.#coordinator.reconcile({ statuses, term, primary, vacantMs })
   }
 
-  #moveTo({ name: to, logTerm }: ServerStatus): void {
+  #moveTo({ name: to, logTerm, logicalSlots }: ServerStatus): void {
     const from = this.route?.primary
     this.route?.abort()
     this.route = createRoute(this.#node.runtime, this.#group, to, logTerm)
@@ -135,6 +154,9 @@ export class PrimaryMonitor<Tx> {
     if (from === undefined) return
     const event = { name: this.#group.name, from, to }
     this.#node.observer.event('primaryChanged', event)
+    const left = this.#logicalSlots.get(from)?.filter((slot) => !logicalSlots.includes(slot)) ?? []
+    if (left.length > 0)
+      this.#node.observer.event('logicalSlotsLost', { ...event, slots: left.join(', ') })
     this.#node.emit('primaryChanged', event)
   }
 }

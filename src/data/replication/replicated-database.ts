@@ -4,6 +4,7 @@
 
 import { backgroundLock } from '../../coordination/lock/lock.ts'
 import { requireFunction, requireOneOf, requireOptions } from '../../ports/arguments.ts'
+import type { BackupSource } from '../../ports/data/backup-engine.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import {
@@ -22,11 +23,12 @@ import type { ServerGroup } from './server.ts'
 export interface Replication<Tx>
   extends Running,
     Database<Tx>,
+    BackupSource,
     Observed<{ readonly primary: string }> {
   /**
    * Switchover: makes this server the primary without losing a commit, even with `confirmedBy: 0`. The former primary
-   * stays read-only until it is rewound, by you or by the option `rejoin`.
-   * @throws {UnavailableError} the server is unavailable or lags.
+   * stays read-only until it is rewound, by you or by the option `rejoin`. Logical replication slots do not move.
+   * @throws {UnavailableError} the server is unavailable, lags or does not stream.
    * @throws {OutcomeUnknownError} the switchover was interrupted.
    */
   switchTo(server: string): Promise<void>
@@ -54,10 +56,18 @@ export function createReplicatedDatabase<Tx>(
     await Promise.all([monitor.close(), observed.stop()])
   })
   const observed = observePrimary(node, name, monitor)
+  const isStreaming = (server: string): boolean =>
+    monitor.statuses.some(
+      (status) => status.name === monitor.route?.primary && status.streamsTo.includes(server),
+    )
   const unpublish = observer.snapshot(`replication/${name}`, () => ({
     primary: monitor.route?.primary,
     isUsable: monitor.isUsable,
-    servers: monitor.statuses.map((status) => ({ ...status, position: String(status.position) })),
+    servers: monitor.statuses.map((status) => ({
+      ...status,
+      position: String(status.position),
+      isStreaming: isStreaming(status.name),
+    })),
   }))
   /** Long enough for a failover. */
   const deadlineMs = (): number => runtime.clock.monotonicMs() + 3 * ttlMs
@@ -87,10 +97,13 @@ export function createReplicatedDatabase<Tx>(
         const { primary } = await monitor.waitForRoute(deadlineMs(), signal)
         return group.server(primary).database.session()
       }),
+    backupEngine: async (context) =>
+      (await import('./backup-source.ts')).replicatedBackup(group, monitor, context),
     async switchTo(server) {
       requireOneOf(`server of "${name}"`, server, group.names)
       return calls.run(undefined, async (signal) => {
         const follows = (): boolean =>
+          isStreaming(server) &&
           monitor.statuses.some(
             (status) => status.name === server && status.following === 'confirming',
           )

@@ -29,14 +29,18 @@ export interface ServerStatus {
   /** A `fenced` server was a primary, and takes no writes. Only a rewind makes it a standby. */
   readonly role: 'primary' | 'standby' | 'fenced'
   /**
-   * A standby's state in the promised term. A `joining` standby receives the log, and a `confirming` one also counts towards
+   * What a standby is set to do in the promised term. A `joining` standby receives the log, and a `confirming` one also counts towards
    * `confirmedBy`.
    */
   readonly following: 'nobody' | 'joining' | 'confirming'
-  /** `false` if a primary's settings were changed after its election. Another election restores them. */
+  /** `false` if a primary's settings were changed after its election, as by a restore. Another election restores them. */
   readonly isAsElected: boolean
   /** The number of confirming standbys that are connected to a primary. */
   readonly confirming: number
+  /** The standbys that have caught up with a primary, and are still connected to it. */
+  readonly streamsTo: readonly string[]
+  /** The names of its permanent logical replication slots. */
+  readonly logicalSlots: readonly string[]
 }
 
 export interface ReplicationProgress {

@@ -67,6 +67,9 @@ export const backups: Section = {
     '{name}: the backup has a gap; no time between {after} and {before} can be restored',
   ),
   backupUnbounded: warn('{name}: if the backup stops, the log fills the disk; set {setting}'),
+  backupTablesUnlogged: warn(
+    '{name}: a restore leaves unlogged tables empty: {tables} ({count} in all); make them logged, or list them in unloggedTables',
+  ),
   backupFailed: error('{name}: the step {step} of the backup failed[: {error}]; retrying'),
 }
 
@@ -79,6 +82,13 @@ export const replicas: Section = {
   ),
   serverDiverged: error(
     '{name}: {server} cannot follow {primary}; run pg_rewind on it, or recreate it from the primary',
+  ),
+  standbyStalled: error(
+    '{name}: {server} does not stream from the primary[: {error}]; read its server log, and recreate it if the WAL that it needs is gone',
+  ),
+  standbyResumed: recovery('{name}: {server} streams from the primary again'),
+  logicalSlotsLost: warn(
+    '{name}: the new primary {to} lacks the logical replication slots {slots} of {from}; create them again, and resynchronize their consumers',
   ),
   serverLost: warn('{name}: {server} fails its health check[: {error}]; the checks continue'),
   serverFound: recovery('{name}: {server} passes its health check again'),

@@ -9,7 +9,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 /** Base backups and logs travel in pieces of about this size, so memory does not grow with the database. */
 export const pieceBytes: number = 4 * 2 ** 20
 
-/** Implemented by `sqlite()` and `postgres()`. */
+/** Implemented by `sqlite()`, `postgres()` and `replication()`. */
 export interface BackupSource {
   /** Does not connect: a restore must work when the database is gone. */
   backupEngine(context: BackupContext): Promise<BackupEngine>
@@ -20,26 +20,35 @@ export interface BackupContext {
   /** Distinguishes this backup from others of the same database. */
   readonly id: string
   readonly scratchFolder: string | undefined
-  /** Tables whose rows may be missing after a restore. */
+  /** Unlogged tables that need no warning. */
   readonly unloggedTables: readonly string[]
   /** Called if the server would retain its log for this backup without a limit. */
   unbounded(setting: string): void
+  /** Called with the other unlogged tables, at the start and for each generation. */
+  onUnlogged?(tables: readonly string[]): void
+  /** Set by a failover manager. It throws unless this server was still the elected primary at the time of the call. */
+  requireElected?(): Promise<void>
 }
 
 export interface BackupEngine {
   readonly name: string
   /** Throws an `invalid` error that names what cannot be backed up faithfully. */
   check(): Promise<void>
+  /**
+   * Throws if commits may be going to another server. `LogFollower.read` makes the same check before it advances `untilMs`.
+   * @throws {UnavailableError} with `details.isFormerPrimary` if the source leads to a standby or a fenced server.
+   */
+  requirePrimary?(): Promise<void>
   /** Returns the current identity of the database. */
   identify(): Promise<SourceIdentity>
   /** The identity in a position of the log, for archives whose manifests have none. */
   identityAt(position: string): SourceIdentity | undefined
   /**
    * Distinguishes databases with the same identity, such as servers from one machine image.
-   * @returns `feeds` if this one retains its log for the generation, `behind` if it has never reached the position, and
-   * otherwise `apart`.
+   * @returns `feeds` if this one retains its log for the generation, `behind` if it has never reached the position,
+   * `deposed` if it fed an earlier generation and the position is that of a server promoted since, and otherwise `apart`.
    */
-  relationTo?(generation: number, position: string): Promise<'feeds' | 'behind' | 'apart'>
+  relationTo?(generation: number, position: string): Promise<SourceRelation>
   /** Whether `original`, which has the same id, still exists beside this database, and this one was not created by a restore. */
   isCopyOf?(original: SourceIdentity): Promise<boolean>
   /** Starts retaining the log for a new generation. */
@@ -65,6 +74,8 @@ export interface BackupEngine {
   ): Promise<Comparison & { readonly reachedMs: number }>
 }
 
+export type SourceRelation = 'feeds' | 'behind' | 'deposed' | 'apart'
+
 export interface SourceIdentity {
   /** Unchanged by failovers and restores, so a physical copy has the same id. */
   readonly id: string
@@ -86,7 +97,7 @@ export interface Comparison {
 }
 
 export interface LogFollower {
-  /** Copies the database while it is written to. */
+  /** Copies the database while it is written to, and while `read` is called. */
   copyBase(write: (piece: Uint8Array) => Promise<void>, signal: AbortSignal): Promise<BaseBackup>
   /**
    * Reads the next piece, also on an idle database. Calls must not overlap.
@@ -123,4 +134,6 @@ export interface Recovery {
   readonly log: AsyncIterable<Uint8Array>
   readonly atMs: number
   readonly signal: AbortSignal
+  /** A restore calls it with the tables that came back empty because their rows are not logged. */
+  onUnlogged?(tables: readonly string[]): void
 }

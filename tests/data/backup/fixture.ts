@@ -24,8 +24,12 @@ export function defined(
 ) {
   const folder = freshFolder()
   const events: Record<string, unknown>[] = []
+  const lagsMs: number[] = []
   const observe = [
-    { event: (event: string, fields = {}) => void events.push({ event, ...fields }) },
+    {
+      event: (event: string, fields = {}) => void events.push({ event, ...fields }),
+      measure: (name: string, value: number) => void (name === 'backupLagMs' && lagsMs.push(value)),
+    },
   ]
   const node = holdfast({
     namespace: 'bank',
@@ -39,6 +43,7 @@ export function defined(
     node,
     folder,
     events,
+    lagsMs,
     stop,
     nightly: backup(node, 'ledger', { from, to: files(folder), ...timing, ...options }),
     archive: join(folder, 'holdfast/backups/bank/ledger'),

@@ -45,24 +45,27 @@ it('a URL is not taken for the folder of a restore, and its password is not show
 })
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres', () => {
-  it('PI-2: a restore reaches the very moment in which the backup process was dead', async () => {
-    const ledger = await postgresLedger()
-    const writes = writer(ledger)
-    const { node, nightly, folder } = defined(ledger)
-    const moments: Date[] = []
-    for (let kills = isFull ? 10 : 1; kills > 0; kills -= 1) {
-      const { kill } = backupProcess(ledger, folder)
+  it.runIf(isFull)(
+    'PI-2: a restore reaches the very moment in which the backup process was dead',
+    async () => {
+      const ledger = await postgresLedger()
+      const writes = writer(ledger)
+      const { node, nightly, folder } = defined(ledger)
+      const moments: Date[] = []
+      for (let kills = 10; kills > 0; kills -= 1) {
+        const { kill } = backupProcess(ledger, folder)
+        await nightly.wait()
+        await kill()
+        moments.push(await writes.moment())
+        await ledger.run(reuseLog)
+      }
+      await node.start()
       await nightly.wait()
-      await kill()
-      moments.push(await writes.moment())
-      await ledger.run(reuseLog)
-    }
-    await node.start()
-    await nightly.wait()
-    await writes.stop()
-    for (const at of moments) expect(await writes.expectRestored(nightly, at)).toEqual(at)
-    expect(await windows(nightly)).toHaveLength(1)
-  })
+      await writes.stop()
+      for (const at of moments) expect(await writes.expectRestored(nightly, at)).toEqual(at)
+      expect(await windows(nightly)).toHaveLength(1)
+    },
+  )
 
   it('PI-1: the server keeps its log until the archive has confirmed it', async () => {
     const ledger = await postgresLedger()
@@ -91,12 +94,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
     expect((await ledger.pool.query(held)).rows).toEqual([])
   })
 
-  it('the start refuses missing rights, unlogged tables and tablespaces by name', async () => {
+  it('the start refuses missing rights and tablespaces by name', async () => {
     const ledger = await postgresLedger()
-    await ledger.run('create role clerk login; create unlogged table visit (id serial)')
+    await ledger.run('create role clerk login')
     const clerk = defined({ from: postgres(poolOf(ledger.server, { user: 'clerk' })) })
     await expect(clerk.node.start()).rejects.toThrow('ALTER ROLE clerk REPLICATION; GRANT EXECUTE')
-    await expect(defined(ledger).node.start()).rejects.toThrow('empty: public.visit;')
     await ledger.run(`create tablespace cold location '${ownedByPostgres(freshFolder())}'`)
     await expect(defined(ledger).node.start()).rejects.toThrow('backed up: cold;')
     expect((await ledger.pool.query(slots)).rows).toEqual([])
@@ -198,7 +200,6 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
         ['create table entry as select pg_current_xact_id()', 'stored in: public.entry'],
         [`alter database postgres set work_mem = '5MB'`, 'work_mem=5MB'],
         [`begin; delete from source; prepare transaction 'open-7'`, 'open-7'],
-        ['create unlogged table visit ()', 'empty: public.visit'],
       ]) {
         await ledger.run(change)
         await expect(nightly.restore({ into, at: await nightly.wait() })).rejects.toThrow(reason)

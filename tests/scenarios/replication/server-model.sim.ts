@@ -46,6 +46,8 @@ export class ServerModel {
       position: BigInt(log.length),
       following: upstream ? (upstream.counts ? 'confirming' : 'joining') : 'nobody',
       confirming: this.reported.size,
+      streamsTo: [...this.reported.keys()],
+      logicalSlots: [],
     }
   }
 

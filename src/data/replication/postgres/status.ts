@@ -50,6 +50,9 @@ const statusQuery = `SELECT pg_is_in_recovery() AS standby, ${promisedTerm} AS p
   current_setting('synchronous_standby_names') AS synchronous,
   substring(current_setting('primary_conninfo') FROM 'application_name=(holdfast_[^ ]+)') AS following,
   cardinality(${confirmedPositions}) AS confirming,
+  ARRAY(SELECT application_name FROM pg_stat_get_wal_senders() sender, pg_stat_get_activity(sender.pid)
+    WHERE sender.state = 'streaming') AS streaming,
+  ARRAY(SELECT slot_name::text FROM pg_get_replication_slots() WHERE slot_type = 'logical' AND NOT temporary) AS slots,
   to_regclass('holdfast_replication') IS NOT NULL AS adopted`
 
 export async function readStatus(query: RunQuery, settings: MemberSettings): Promise<ServerStatus> {
@@ -68,7 +71,7 @@ export async function readStatus(query: RunQuery, settings: MemberSettings): Pro
     throw new ConfigurationError(`server "${name}" is on a Unix socket; expected it in addresses`)
   }
   const [promised, logTerm] = [Number(row.promised), Number(last?.term ?? 0)]
-  const isAsElected = row.synchronous === synchronousNames(settings, logTerm)
+  const isAsElected = row.synchronous === synchronousNames(settings, logTerm) && promised >= logTerm
   const states = ['joining', 'confirming'] as const
   return {
     name,
@@ -83,6 +86,12 @@ export async function readStatus(query: RunQuery, settings: MemberSettings): Pro
     following:
       states.find((state) => row.following === standbyName(state, promised, name)) ?? 'nobody',
     confirming: Number(row.confirming),
+    streamsTo: settings.names.filter((other) =>
+      states.some((state) =>
+        (row.streaming as string[]).includes(standbyName(state, promised, other)),
+      ),
+    ),
+    logicalSlots: row.slots as string[],
   }
 }
 

@@ -21,18 +21,20 @@ import {
   pieceBytes,
   type Recovery,
   type SourceIdentity,
+  type SourceRelation,
 } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { createPostgresConnection, digest, type PostgresClient } from '../client.ts'
 import { type Checksums, compareChecksums, horizonSql, readChecksums } from './comparison.ts'
 import {
+  listUnlogged,
   type QueryColumn,
   refuseTablespaces,
-  refuseUnlogged,
   requireEmpty,
   requirePortable,
   requireServer,
 } from './preflight.ts'
+import { followPrimary, requireStandbys, requireWritable } from './primary-check.ts'
 import {
   buildEnvironment,
   findProgramFolder,
@@ -57,6 +59,9 @@ const currentTimelineSql = `select system_identifier || '/' || left(pg_walfile_n
 const relationSql = `select case when pg_current_wal_flush_lsn() - '0/0' < $1::numeric then 'behind'
   when exists (select from pg_replication_slots where slot_name like $2) then 'feeds' else 'apart' end as relation`
 
+/** Holdfast's cache is meant to be empty after a restore. */
+const cacheTables = /\.holdfast_cache(_space|_change)?$/
+
 /** A position begins with the server's system identifier and its timeline. */
 function identityAt(position: string): SourceIdentity | undefined {
   const [system, timeline] = position.split('/')
@@ -76,7 +81,8 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   })
   const queryColumn: QueryColumn = async (sql) =>
     (await connection.queryUnprepared<object>(sql)).map((row) => String(Object.values(row)[0]))
-  const slotName = (generation: number): string => `holdfast_backup_${digest(id)}_${generation}`
+  const slotPrefix = `holdfast_backup_${digest(id)}_`
+  const slotName = (generation: number): string => `${slotPrefix}${generation}`
   const findPrograms = async () =>
     findProgramFolder((await queryColumn(`select ${majorVersion}`)).join())
 
@@ -93,9 +99,34 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       return { sinceMs: Number(endedMs) + 1, facts }
     })
 
+  const requirePrimary = async (): Promise<void> => {
+    await followPrimary(pool)
+    await context.requireElected?.()
+    await requireWritable(connection)
+    await requireStandbys(runtime, connection)
+  }
+
+  async function warnOfUnlogged(): Promise<void> {
+    const tables = (await listUnlogged(queryColumn)).filter(
+      (name) => !unloggedTables.includes(name) && !cacheTables.test(name),
+    )
+    if (tables.length > 0) context.onUnlogged?.(tables)
+  }
+
+  /** A restored server can be on an older timeline too, but has no slot of an earlier generation. */
+  async function hasEarlierSlot(generation: number): Promise<boolean> {
+    const slots = await queryColumn('select slot_name::text from pg_replication_slots')
+    return slots.some(
+      (slot) => slot.startsWith(slotPrefix) && Number(slot.slice(slotPrefix.length)) < generation,
+    )
+  }
+
   async function follow(generation: number, position?: string): Promise<LogFollower | undefined> {
-    const checkRound = () => refuseTablespaces(queryColumn)
-    const reader = await openWalReader(connection, slotName(generation), position, checkRound)
+    await requireWritable(connection)
+    const reader = await openWalReader(connection, slotName(generation), position, {
+      beforeHeartbeat: () => requireWritable(connection),
+      afterHeartbeat: () => requirePrimary().then(() => refuseTablespaces(queryColumn)),
+    })
     return reader && { ...reader, copyBase, close: async () => {} }
   }
 
@@ -112,7 +143,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     }
     await inScratchFolder(dirname(path), async (folder) => {
       await recover(recovery, { folder, isKept: true }, (server) =>
-        refuseUnlogged(server.queryColumn, unloggedTables),
+        reportUnlogged(recovery, server),
       )
       await rename(join(folder, 'data'), path)
       await syncFolder(path)
@@ -129,7 +160,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       const { facts, signal } = recovery
       const dump = join(folder, 'dump')
       await recover(recovery, { folder, isKept: false }, async (server) => {
-        await refuseUnlogged(server.queryColumn, unloggedTables)
+        await reportUnlogged(recovery, server)
         await requirePortable(server.queryColumn, queryColumn)
         await server.runClient(
           'pg_dump',
@@ -156,7 +187,6 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
   const drill = (recovery: Recovery, inspect?: (server: RecoveredServer) => Promise<unknown>) =>
     inScratchFolder(scratchFolder, async (folder) => {
       await recover(recovery, { folder, isKept: false }, async (server) => {
-        await refuseUnlogged(server.queryColumn, unloggedTables)
         // A prepared transaction keeps its locks for ever.
         await server.runClient(
           'pg_dump',
@@ -191,13 +221,18 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     identityAt,
     drill,
     compare,
+    requirePrimary,
     async relationTo(generation, position) {
-      const [system, timeline, byte] = position.split('/')
-      if ((await queryColumn(currentTimelineSql)).join() !== `${system}/${timeline}`) return 'apart'
-      const [row] = await connection.query<{ relation: 'feeds' | 'behind' | 'apart' }>(
-        relationSql,
-        [byte ?? '0', `holdfast_backup_%\\_${generation}`],
-      )
+      const [system, timeline = '', byte] = position.split('/')
+      const [ownSystem, ownTimeline = ''] = (await queryColumn(currentTimelineSql))
+        .join()
+        .split('/')
+      if (ownSystem !== system || ownTimeline > timeline) return 'apart'
+      if (ownTimeline < timeline) return (await hasEarlierSlot(generation)) ? 'deposed' : 'apart'
+      const [row] = await connection.query<{ relation: SourceRelation }>(relationSql, [
+        byte ?? '0',
+        `holdfast_backup_%\\_${generation}`,
+      ])
       return row?.relation ?? 'apart'
     },
     async identify() {
@@ -208,7 +243,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     async check() {
       await requireServer(queryColumn)
       await refuseTablespaces(queryColumn)
-      await refuseUnlogged(queryColumn, unloggedTables)
+      await warnOfUnlogged()
       await findPrograms()
       const setting = 'max_slot_wal_keep_size'
       const [limit] = await queryColumn(`select current_setting('${setting}')`)
@@ -216,6 +251,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     },
     async begin(generation) {
       const slot = slotName(generation)
+      await warnOfUnlogged()
       await release(generation) // An emptied archive numbers its generations from 1 again.
       await connection.query('select pg_create_physical_replication_slot($1, true)', [slot])
       const follower = await follow(generation)
@@ -229,6 +265,10 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       return recovery.atMs
     },
   }
+}
+
+async function reportUnlogged(recovery: Recovery, server: RecoveredServer): Promise<void> {
+  recovery.onUnlogged?.(await listUnlogged(server.queryCanonical))
 }
 
 async function writeInChunks(

@@ -42,20 +42,10 @@ export async function refuseTablespaces(queryColumn: QueryColumn): Promise<void>
   )
 }
 
-export async function refuseUnlogged(
-  queryColumn: QueryColumn,
-  accepted: readonly string[],
-): Promise<void> {
-  // A sequence that belongs to a table is covered by the check of that table.
-  const unlogged =
-    await queryColumn(`${relationsSql} and c.relpersistence = 'u' and (c.relkind = 'r' or
-    c.relkind = 'S' and not exists (select from pg_depend where objid = c.oid and deptype in ('a', 'i')))`)
-  const names = unlogged.filter((name) => !accepted.includes(name))
-  if (names.length === 0) return
-  throw new CapabilityMissingError(
-    `unlogged tables are restored empty: ${formatNames(names)}; make them logged, or name them in unloggedTables`,
-  )
-}
+/** A sequence that belongs to a table is covered by the name of that table. */
+export const listUnlogged = (queryColumn: QueryColumn): Promise<readonly string[]> =>
+  queryColumn(`${relationsSql} and c.relpersistence = 'u' and (c.relkind = 'r' or
+    c.relkind = 'S' and not exists (select from pg_depend where objid = c.oid and deptype in ('a', 'i'))) order by 1`)
 
 export async function requireEmpty(target: QueryColumn): Promise<void> {
   const names = await target(`${relationsSql} and c.relkind <> 'i'

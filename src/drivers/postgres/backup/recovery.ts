@@ -3,7 +3,7 @@
  * timeline. It has no TCP port and none of the source's settings, so it archives nothing and subscribes to nothing.
  */
 import { createWriteStream, existsSync } from 'node:fs'
-import { chown, mkdir, rename, truncate, writeFile } from 'node:fs/promises'
+import { chown, mkdir, readFile, rename, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
@@ -96,7 +96,20 @@ export async function recover(
     }
     await server.ended
   })
-  if (existsSync(savedAutoConf)) await rename(savedAutoConf, autoConf)
+  if (!existsSync(savedAutoConf)) return
+  await removeReplicationSettings(savedAutoConf)
+  await rename(savedAutoConf, autoConf)
+}
+
+/** What `replication` writes with ALTER SYSTEM. It always begins with `holdfast.term`. */
+const replicationSettings =
+  /^(holdfast\.(term|reload)|primary_conninfo|synchronous_standby_names|default_transaction_read_only) *=.*\n?/gm
+
+/** A restored server is in no group, and would wait for its standbys at every commit. */
+async function removeReplicationSettings(path: string): Promise<void> {
+  const text = await readFile(path, 'latin1') // Keeps the bytes of any encoding.
+  if (!/^holdfast\.term *=/m.test(text)) return
+  await writeFile(path, text.replace(replicationSettings, ''), { encoding: 'latin1', flush: true })
 }
 
 async function unpack({ base, signal }: Recovery, data: string): Promise<void> {

@@ -18,6 +18,14 @@ export interface WalHeader {
   readonly history?: string | undefined
 }
 
+/** Both throw if a round must not be archived. */
+export interface RoundChecks {
+  /** Keeps the heartbeat out of the log of a former primary. */
+  beforeHeartbeat(): Promise<void>
+  /** Only this one proves anything about the time of the heartbeat. */
+  afterHeartbeat(): Promise<void>
+}
+
 interface SlotState {
   readonly system: string
   readonly timeline: string
@@ -43,14 +51,13 @@ const hex = (value: bigint): string => value.toString(16).toUpperCase().padStart
 
 /**
  * @param position `system/timeline/byte`. Default: the beginning of the oldest file that the slot holds.
- * @param checkRound throws if the log up to now must not be archived.
  * @returns `undefined` if this server does not hold that log.
  */
 export async function openWalReader(
   { query }: PostgresConnection,
   slot: string,
   position: string | undefined,
-  checkRound: () => Promise<void>,
+  checks: RoundChecks,
 ): Promise<WalReader | undefined> {
   const [first] = await query<SlotState>(slotStateSql, [slot])
   if (first === undefined) return undefined
@@ -85,9 +92,10 @@ export async function openWalReader(
   return {
     async read() {
       if (round === undefined) {
+        await checks.beforeHeartbeat()
         const [beat] = await query<{ ms: string }>(heartbeatSql)
         const end = await readFlushedLsn()
-        await checkRound()
+        await checks.afterHeartbeat()
         round = { end, untilMs: Number(beat?.ms) }
       }
       const { end, untilMs } = round

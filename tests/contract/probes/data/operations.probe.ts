@@ -109,9 +109,6 @@ export const probes = [
         check(wait.value === undefined, 'wait() vouched for a former primary')
       },
     },
-    failing: {
-      'visibility/former primary': 'After a switchover, `wait()` vouches for the former primary.',
-    },
   }),
   probe({
     name: 'replication',

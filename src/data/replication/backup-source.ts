@@ -1,0 +1,95 @@
+/**
+ * A replicated database as the source of a backup. Each call goes to the backup engine of the current primary. A
+ * generation belongs to one server, and ends when the primary moves.
+ */
+import { CorruptDataError, outcomeOf, UnavailableError } from '../../errors.ts'
+import type {
+  BackupContext,
+  BackupEngine,
+  BackupSource,
+  LogFollower,
+} from '../../ports/data/backup-engine.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { requireSource } from '../backup/options.ts'
+import type { PrimaryMonitor } from './primary-monitor.ts'
+import type { ServerGroup } from './server.ts'
+
+const retryMs = 200
+
+export async function replicatedBackup<Tx>(
+  group: ServerGroup<Tx>,
+  monitor: PrimaryMonitor<Tx>,
+  context: BackupContext,
+): Promise<BackupEngine> {
+  const { clock, timers } = context.runtime
+  const engines = new Map<string, BackupEngine>()
+  for (const server of group.names) {
+    const source = group.server(server).database as unknown as BackupSource
+    requireSource(`server "${server}" of the replication "${group.name}"`, source)
+    const requireElected = () => monitor.requireElected(server)
+    engines.set(server, await source.backupEngine({ ...context, requireElected }))
+  }
+  const engineOf = (server: string) => engines.get(server) as BackupEngine
+  /** For the calls that need no server. */
+  const offline = engineOf(group.names[0] ?? '')
+  const deadlineMs = (): number => clock.monotonicMs() + 3 * group.ttlMs
+  const findPrimary = async (endMs = deadlineMs()): Promise<string> =>
+    (await monitor.waitForRoute(endMs, undefined)).primary
+
+  /** Does not wait for a server that has been replaced, because it may be frozen. */
+  function whilePrimary<Result>(
+    server: string,
+    Failure: new (message: string) => Error,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
+    const movedError = () =>
+      new Failure(`the primary of "${group.name}" has moved from "${server}"`)
+    if (monitor.route?.primary !== server) return Promise.reject(movedError())
+    return new Promise((resolve, reject) => {
+      const unsubscribe = monitor.changes.add(() => reject(movedError()))
+      work().finally(unsubscribe).then(resolve, reject)
+    })
+  }
+
+  /** Repeats the work through a failover, so it must be idempotent. */
+  async function onPrimary<Result>(
+    work: (engine: BackupEngine, server: string) => Promise<Result>,
+  ): Promise<Result> {
+    for (const endMs = deadlineMs(); ; await sleep(timers, retryMs)) {
+      const server = await findPrimary(endMs)
+      try {
+        return await whilePrimary(server, UnavailableError, () => work(engineOf(server), server))
+      } catch (error) {
+        if (outcomeOf(error) === 'invalid' || clock.monotonicMs() + retryMs >= endMs) throw error
+      }
+    }
+  }
+
+  const bind = (follower: LogFollower, server: string): LogFollower => ({
+    ...follower,
+    read: () => whilePrimary(server, CorruptDataError, follower.read),
+    confirm: (position) => whilePrimary(server, CorruptDataError, () => follower.confirm(position)),
+  })
+
+  return {
+    name: offline.name,
+    identityAt: offline.identityAt,
+    drill: offline.drill,
+    check: () => onPrimary((engine) => engine.check()),
+    identify: () => onPrimary((engine) => engine.identify()),
+    requirePrimary: () => onPrimary(async (engine) => engine.requirePrimary?.()),
+    relationTo: (generation, position) =>
+      onPrimary(async (engine) => (await engine.relationTo?.(generation, position)) ?? 'feeds'),
+    begin: (generation) =>
+      onPrimary(async (engine, server) => bind(await engine.begin(generation), server)),
+    resume: (generation, position) =>
+      onPrimary(async (engine, server) => {
+        const follower = await engine.resume(generation, position)
+        return follower && bind(follower, server)
+      }),
+    release: (generation) => onPrimary((engine) => engine.release(generation)),
+    restore: async (recovery, path) =>
+      (path === undefined ? engineOf(await findPrimary()) : offline).restore(recovery, path),
+    compare: async (archived, signal) => engineOf(await findPrimary()).compare(archived, signal),
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * Checks that a server is still the primary. A former primary keeps its slot and accepts the heartbeat, so its log
+ * would otherwise seem to cover times at which the commits went to another server.
+ */
+import { errorMessage } from '../../../errors/describe-error.ts'
+import { UnavailableError } from '../../../errors.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { PgPool, PostgresConnection } from '../client.ts'
+import { sqlStateOf } from '../server/errors.ts'
+import { unwrapPool } from '../server/url-pool.ts'
+
+const readOnlyState = '25006'
+
+/**
+ * It raises the error of a read-only server, after which the driver reconnects, and so follows a proxy or a DNS name.
+ *
+ * A session does not see a later ALTER DATABASE. A setting of its role or client is no fence, but hides ALTER SYSTEM.
+ */
+const requireWritableSql = `do $$ declare fence text; begin
+  if pg_is_in_recovery() then
+    raise sqlstate '${readOnlyState}' using message = 'the server is a standby';
+  end if;
+  select coalesce((select split_part(entry, '=', 2) from pg_db_role_setting, unnest(setconfig) entry
+      where setrole = 0 and setdatabase in (0, (select oid from pg_database where datname = current_database()))
+        and starts_with(entry, name || '=') order by setdatabase desc limit 1), setting)
+    into fence from pg_settings
+    where name = 'default_transaction_read_only' and source not in ('user', 'database user', 'client', 'session');
+  if fence is null then
+    fence := substring(encode(pg_read_binary_file('postgresql.auto.conf', 0, 1000000, true), 'escape')
+      from '(?n)^default_transaction_read_only = ''([a-zA-Z0-9]+)''');
+  end if;
+  if fence::boolean then
+    raise sqlstate '${readOnlyState}' using message = 'the server is fenced by default_transaction_read_only';
+  end if;
+end $$`
+
+const quorumSql = `select pg_current_wal_flush_lsn()::text as position,
+    coalesce(substring(names from '(?i)^ *(?:any|first)? *([0-9]+) *[(]'), '1')::int as needed
+  from current_setting('synchronous_standby_names') names
+  where names <> '' and current_setting('synchronous_commit') not in ('off', 'local')`
+
+/** A role without `pg_read_all_stats` sees only the names of the standbys that are connected. */
+const confirmingSql = `select count(*)::int as count
+  from pg_stat_replication, lower(current_setting('synchronous_standby_names')) names
+  where case when state is not null then sync_priority > 0 and write_lsn >= $1::pg_lsn
+    else application_name <> 'pg_basebackup' and (strpos(names, '*') > 0 or strpos(names, lower(application_name)) > 0) end`
+
+const confirmWithinMs = 5_000
+
+/** @throws {UnavailableError} with `details.isFormerPrimary`, if the server is a standby or fenced. */
+export async function requireWritable(connection: PostgresConnection): Promise<void> {
+  await connection.queryUnprepared(requireWritableSql).catch((error: Error) => {
+    if (sqlStateOf(error) !== readOnlyState) throw error
+    throw new UnavailableError(
+      `${errorMessage(error.cause)}, so its log may lack the latest commits; ` +
+        'give from the primary, a URL with all hosts, or the result of replication()',
+      { cause: error.cause, details: { isFormerPrimary: true } },
+    )
+  })
+}
+
+/**
+ * With a URL of several hosts, this closes the connections to any server but the newest primary.
+ * @throws {UnavailableError} none of the hosts is the primary.
+ */
+export async function followPrimary(pool: PgPool): Promise<void> {
+  const { options } = (await unwrapPool(pool)) as {
+    readonly options?: { readonly Client?: { primaryUrl?(): Promise<string> } }
+  }
+  await options?.Client?.primaryUrl?.()
+}
+
+/** A deposed primary that nothing has fenced yet shows only in this: its synchronous standbys have left. */
+export async function requireStandbys(
+  { clock, timers }: Runtime,
+  { query }: PostgresConnection,
+): Promise<void> {
+  const [quorum] = await query<{ position: string; needed: number }>(quorumSql)
+  if (quorum === undefined) return
+  const endMs = clock.monotonicMs() + confirmWithinMs
+  for (let delayMs = 2; ; delayMs = Math.min(2 * delayMs, 250)) {
+    const [{ count = 0 } = {}] = await query<{ count?: number }>(confirmingSql, [quorum.position])
+    if (count >= quorum.needed) return
+    if (clock.monotonicMs() >= endMs) {
+      throw new UnavailableError(
+        `the server may have been deposed: ${count} of the ${quorum.needed} synchronous standbys that it needs confirm its log`,
+      )
+    }
+    await sleep(timers, delayMs)
+  }
+}
