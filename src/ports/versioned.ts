@@ -3,14 +3,20 @@
  * new processes can run side by side during a rolling deploy.
  */
 import { errorMessage } from '../errors/describe-error.ts'
-import { FormatTooNewError, isHoldfastError, SchemaMismatchError } from '../errors.ts'
-import { requireInteger } from './arguments.ts'
+import {
+  FormatTooNewError,
+  InvalidArgumentError,
+  isHoldfastError,
+  SchemaMismatchError,
+} from '../errors.ts'
+import { requireFunction, requireInteger } from './arguments.ts'
 import type { MisuseContext } from './options/misuse.ts'
 import { parseWith, requireSchema, type Versioned } from './schema.ts'
-import { checkedEncoder } from './values/checked-encoder.ts'
+import { checkedEncoder, type EncodedValue } from './values/checked-encoder.ts'
 import { type Codec, requireCodec } from './values/codec.ts'
+import { isSameValue } from './values/same-value.ts'
 import { createSerializer } from './values/serializer.ts'
-import { requireUpgrade, resolveUpgrades } from './values/upgrades.ts'
+import { canUpgrade, requireUpgrade, resolveUpgrades } from './values/upgrades.ts'
 
 export interface StoredValue {
   readonly version: number
@@ -23,6 +29,24 @@ export interface StoredValue {
 export interface VersionedOptions<Value, Input = unknown> extends Versioned<Value, Input> {
   /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: JSON. */
   readonly codec?: Codec | undefined
+}
+
+/** For features whose values every process must be able to read. */
+export interface WriteVersionOptions<Value> {
+  /**
+   * The version in which values are stored. Keep the previous one until no process of that version runs or may be rolled back
+   * to. Default: `version`.
+   */
+  readonly writeVersion?: number | undefined
+  /** Converts a value to the form of `writeVersion`. Default: it is stored as given. */
+  downgrade?(value: Value): unknown
+}
+
+interface ValueOptions<Value, Input>
+  extends VersionedOptions<Value, Input>,
+    WriteVersionOptions<Value> {
+  /** Values that were read are never written back, so one that is stored as given can be taken to have the older form. */
+  readonly isAppendOnly?: boolean
 }
 
 export interface VersionedValues<Value, Input = Value> {
@@ -38,29 +62,36 @@ export interface VersionedValues<Value, Input = Value> {
 const versionMax = 1_000_000
 
 /** @param subject for messages: `the configuration "pricing"`. @throws {InvalidArgumentError} */
-export function requireVersioned(subject: string, options: VersionedOptions<unknown>): void {
-  const { schema, codec, version = 1, upgrade } = options
+export function requireVersioned(subject: string, options: ValueOptions<unknown, unknown>): void {
+  const { schema, codec, version = 1, upgrade, writeVersion = version, downgrade } = options
   requireCodec(`codec of ${subject}`, codec)
   requireSchema(`schema of ${subject}`, schema)
   requireInteger(`version of ${subject}`, version, 1, versionMax)
   requireUpgrade(subject, version, upgrade)
+  requireInteger(`writeVersion of ${subject}`, writeVersion, 1, version)
+  if (downgrade !== undefined) requireFunction(`downgrade of ${subject}`, downgrade)
+  if (writeVersion === version || canUpgrade(upgrade, writeVersion)) return
+  throw new InvalidArgumentError(
+    `writeVersion of ${subject} is ${writeVersion}; expected a version that \`upgrade\` has a function for`,
+  )
 }
 
 /** The options must have passed `requireVersioned`. */
 export function versionedValues<Value, Input = Value>(
   context: MisuseContext,
   subject: string,
-  options: VersionedOptions<Value, Input>,
+  options: ValueOptions<Value, Input>,
 ): VersionedValues<Value, Input>
 export function versionedValues(
   context: MisuseContext,
   subject: string,
-  options: VersionedOptions<unknown>,
+  options: ValueOptions<unknown, unknown>,
 ): VersionedValues<unknown> {
-  const { schema, codec, version: currentVersion = 1 } = options
+  const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
   const upgrades = resolveUpgrades(context, subject, options)
   const values = createSerializer(context, subject, codec)
   const encode = checkedEncoder(context, subject, options)
+  const encodeOlder = checkedEncoder(context, subject, { codec })
 
   function decodeAndUpgrade(stored: StoredValue): unknown {
     const { version, value } = stored
@@ -76,24 +107,50 @@ export function versionedValues(
     throw new SchemaMismatchError(`${message}, and \`upgrade\` has no function for it`)
   }
 
-  return {
-    async store(value) {
-      const { text, needsCodec } = await encode(value)
-      return {
-        version: currentVersion,
-        value: JSON.parse(text),
-        ...(needsCodec && { codec: true }),
-      }
-    },
-    async read(stored) {
-      try {
-        return await parseWith(schema, decodeAndUpgrade(stored), subject)
-      } catch (cause) {
-        if (isHoldfastError(cause)) throw cause
-        throw new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, {
-          cause,
-        })
-      }
-    },
+  async function read(stored: StoredValue): Promise<unknown> {
+    try {
+      return await parseWith(schema, decodeAndUpgrade(stored), subject)
+    } catch (cause) {
+      if (isHoldfastError(cause)) throw cause
+      throw new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, { cause })
+    }
   }
+
+  const store = async (value: unknown): Promise<StoredValue> =>
+    toStored(currentVersion, await encode(value))
+
+  async function storeOlder(value: unknown): Promise<StoredValue> {
+    const { downgrade, isAppendOnly } = options
+    const older = downgrade === undefined ? value : downgrade(await read(await store(value)))
+    const stored = toStored(writeVersion, await encodeOlder(older))
+    await read(stored)
+    if (downgrade !== undefined || isAppendOnly) return stored
+    // The value may have the present form, as after an update, and would then be converted twice.
+    if (isContained(values.decode(stored.value), decodeAndUpgrade(stored))) return stored
+    throw new InvalidArgumentError(
+      `${subject} would be changed by \`upgrade\` when it is read; with writeVersion ${writeVersion}, expected the option downgrade`,
+    )
+  }
+
+  return { store: writeVersion === currentVersion ? store : storeOlder, read }
+}
+
+const toStored = (version: number, { text, needsCodec }: EncodedValue): StoredValue => ({
+  version,
+  value: JSON.parse(text),
+  ...(needsCodec && { codec: true }),
+})
+
+/** Whether `whole` differs from `part` only by further properties, at any depth. */
+function isContained(part: unknown, whole: unknown): boolean {
+  if (isSameValue(part, whole)) return true
+  const isComparable = Array.isArray(part)
+    ? Array.isArray(whole) && whole.length === part.length
+    : [part, whole].every((value) => Object.prototype.toString.call(value) === '[object Object]')
+  return (
+    isComparable &&
+    Object.entries(part as object).every(([key, member]) =>
+      isContained(member, Reflect.get(whole as object, key)),
+    )
+  )
 }

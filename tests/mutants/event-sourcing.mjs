@@ -9,9 +9,9 @@ export const eventSourcing = [
   ],
   [
     'repeat-decides-again',
-    'aggregate.ts',
-    'if (current.repeated)',
-    'if (current.repeated && !isRefusal(decide(current.state)))',
+    'commands.ts',
+    'if (repeated)',
+    'if (repeated && !isRefusal(decide(current.state)))',
     'a stored command is refused when it comes again',
   ],
   [

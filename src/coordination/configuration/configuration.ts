@@ -24,6 +24,7 @@ import {
   type VersionedOptions,
   type VersionedValues,
   versionedValues,
+  type WriteVersionOptions,
 } from '../../ports/versioned.ts'
 import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
 import { orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
@@ -46,11 +47,21 @@ import { deepCopy } from './deep-copy.ts'
 import { encodeUpdate } from './schema-input.ts'
 
 const names = optionNames<ConfigurationOptions<unknown>>(
-  { initial: true, schema: true, version: true, upgrade: true, codec: true },
+  {
+    initial: true,
+    schema: true,
+    version: true,
+    upgrade: true,
+    writeVersion: true,
+    downgrade: true,
+    codec: true,
+  },
   { default: 'initial', defaults: 'initial' },
 )
 
-export interface ConfigurationOptions<Value> extends VersionedOptions<Value> {
+export interface ConfigurationOptions<Value>
+  extends VersionedOptions<Value>,
+    WriteVersionOptions<NoInfer<Value>> {
   /** The value until the first `update`. It must be JSON, unless there is a `codec`. */
   readonly initial: Value
 }

@@ -53,7 +53,6 @@ export async function afterRestore(
 /** `floor` comes from the clock, so that a second restore of the same backup does not repeat positions either. */
 async function advanceEvents(database: DatabaseStore, floor: number): Promise<void> {
   const run = (text: string, ...values: bigint[]) => database.run({ text, values })
-  if (database.dialect === 'mysql') return
   try {
     await run('SELECT 1 FROM holdfast_event LIMIT 1')
   } catch (error) {
@@ -66,6 +65,16 @@ async function advanceEvents(database: DatabaseStore, floor: number): Promise<vo
       `SELECT setval(${sequence}, greatest(nextval(${sequence}), ?::bigint))`,
       BigInt(floor),
     )
+    return
+  }
+  if (database.dialect === 'mysql') {
+    // Unlike ALTER TABLE, a row moves the counter without DDL rights. No aggregate has a path without a slash.
+    const row =
+      "(seq, aggregate, `key`, revision, id, events, at) VALUES (?, '-', '-', 0, '-', '[]', 0)"
+    const remove = () => run("DELETE FROM holdfast_event WHERE aggregate = '-'")
+    await remove() // left by an interrupted call
+    await run(`INSERT IGNORE INTO holdfast_event ${row}`, BigInt(floor))
+    await remove()
     return
   }
   const isOurs = "name = 'holdfast_event'"

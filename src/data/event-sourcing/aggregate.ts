@@ -6,46 +6,53 @@
  * no guarantees across keys, `decide` can run more than once, and refusals are not stored.
  */
 
-import {
-  CancelledError,
-  InvalidArgumentError,
-  isRefusal,
-  OutcomeUnknownError,
-  type Refusal,
-} from '../../errors.ts'
+import { InvalidArgumentError } from '../../errors.ts'
+import { getTopicInternals, type Topic } from '../../messaging/topic/topic.ts'
 import {
   requireFunction,
   requireInteger,
+  requireLength,
   requireNode,
   requireObject,
   requireOptions,
   requireText,
   shownValue,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
+import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
-import { requireVersioned, type VersionedOptions } from '../../ports/versioned.ts'
-import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import {
+  requireVersioned,
+  type VersionedOptions,
+  type WriteVersionOptions,
+} from '../../ports/versioned.ts'
+import { limitListing, limitRead } from '../../primitives/calls/limited-reads.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
-import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
-import { createWriteQueue } from '../sessions/write-queue.ts'
-import { createEventStore, type EventStore } from './event-store.ts'
-import { createReplayer, fold, type StateDefinition } from './replay.ts'
+import { type CommandOptions, createWriter, type Decide, type Decided } from './commands.ts'
+import { createEventStore, type EventMetadata, type EventStore } from './event-store.ts'
+import { erasurePrefix } from './event-tables.ts'
+import { type AggregateEvent, inspectHistory, readHistory } from './history.ts'
+import {
+  createPublisher,
+  type PublishEventsOptions,
+  type PublishedEvent,
+  type Publisher,
+} from './publisher.ts'
+import { createReplayer, type StateDefinition } from './replay.ts'
+
+export type { Decided }
 
 export interface AggregateOptions<State, Event>
   extends StateDefinition<State, Event>,
-    VersionedOptions<Event> {}
+    VersionedOptions<Event>,
+    WriteVersionOptions<NoInfer<Event>> {}
 
-export type Decided<State> =
-  /** `position` is for `wait` of a projection. A repeat gets the position of the first time, and the newest state. */
-  | { readonly status: 'committed'; readonly state: State; readonly position: string }
-  | { readonly status: 'rolled-back'; readonly reason: string }
-
-type Decide<State, Event> = (state: State) => readonly Event[] | Refusal
+export interface EventHistoryOptions extends Waiting {
+  /** Begins after this revision. Default 0. */
+  readonly after?: number | undefined
+}
 
 export interface Aggregate<State, Event> {
   /**
@@ -56,16 +63,38 @@ export interface Aggregate<State, Event> {
    * @throws `outcome-unknown`: repeat the call with the id in `details.id`. `busy`: too many commands compete for this
    * key.
    */
-  run(
-    key: string,
-    decide: Decide<State, Event>,
-    options?: { readonly id?: string } & Waiting,
-  ): Promise<Decided<State>>
+  run(key: string, decide: Decide<State, Event>, options?: CommandOptions): Promise<Decided<State>>
   /** Returns the latest state of a key. */
   get(key: string): Promise<State>
+  /** Returns the latest state of a key with its revision, for `expectedRevision`. */
+  read(
+    key: string,
+    options?: Waiting,
+  ): Promise<{ readonly state: State; readonly revision: number }>
+  /** Yields the events of a key, oldest first, in the present `version`. It reads them in pages. */
+  events(key: string, options?: EventHistoryOptions): AsyncIterable<AggregateEvent<Event>>
+  /**
+   * Sends each event to a topic of the same namespace, at least once and in order for a key. After `node.start()`, one process at a
+   * time does so. A repeat has the same message id.
+   */
+  publish<Payload>(
+    topic: Topic<unknown, Payload>,
+    options: PublishEventsOptions<Event, NoInfer<Payload>> & { readonly map: unknown },
+  ): Running
+  /** Without `map`, each payload is a `PublishedEvent`. */
+  publish(
+    topic: { readonly send: (payload: PublishedEvent<Event>) => unknown },
+    options?: Pick<PublishEventsOptions<Event>, 'from'>,
+  ): Running
+  /**
+   * Removes the events, metadata and snapshots of a key, and tells projections and publishers. The key then has the initial
+   * state. The key itself, and the ids, times and revisions of its commands, are kept.
+   * @returns the position, for `wait` of a projection.
+   * @throws `outcome-unknown`: it may have removed only a part, so call it again.
+   */
+  erase(key: string, options?: Waiting): Promise<{ readonly position: string }>
 }
 
-const eventsMax = 1_000
 const stores = processWide('aggregate.stores', () => new WeakMap<object, unknown>())
 
 const aggregateNames = optionNames<AggregateOptions<unknown, unknown>>(
@@ -73,6 +102,8 @@ const aggregateNames = optionNames<AggregateOptions<unknown, unknown>>(
     schema: true,
     version: true,
     upgrade: true,
+    writeVersion: true,
+    downgrade: true,
     codec: true,
     initial: true,
     apply: true,
@@ -81,10 +112,19 @@ const aggregateNames = optionNames<AggregateOptions<unknown, unknown>>(
   { initialState: 'initial', evolve: 'apply', reducer: 'apply' },
 )
 
-const runNames = optionNames<NonNullable<Parameters<Aggregate<unknown, unknown>['run']>[2]>>(
-  { id: true, signal: true },
-  { commandId: 'id', idempotencyKey: 'id' },
+const runNames = optionNames<CommandOptions>(
+  { id: true, signal: true, expectedRevision: true, metadata: true },
+  { commandId: 'id', idempotencyKey: 'id', expectedVersion: 'expectedRevision' },
 )
+const historyNames = optionNames<EventHistoryOptions>(
+  { after: true, signal: true },
+  { fromRevision: 'after' },
+)
+const publishNames = optionNames<PublishEventsOptions<unknown>>(
+  { from: true, map: true },
+  { start: 'from' },
+)
+const waitingNames = optionNames<Waiting>({ signal: true })
 
 /**
  * Defines an event-sourced aggregate, whose events are stored in the node's `database`.
@@ -146,101 +186,150 @@ function createAggregatePart<State, Event>(
   const { runtime, observer } = node
   const subject = `the aggregate "${name}"`
   const calls = trackCalls(node, subject)
-  const lifecycle = createLifecycle(subject, { drain: calls.drain })
-  const runSubject = `run() of ${subject}`
+  const withdrawals: (() => void)[] = []
+  const lifecycle = createLifecycle(subject, {
+    drain: calls.drain,
+    close() {
+      for (const withdraw of withdrawals) withdraw()
+    },
+  })
   const store = createEventStore(node, name, options)
-  const replay = createReplayer(node, name, store, options)
-  const serialize = createWriteQueue(runtime, `a key of ${subject}`)
+  const replay = createReplayer(node, store, options)
+  const publishers = new Map<string, Publisher>()
+  const writer = createWriter(node, {
+    store,
+    replay,
+    apply: options.apply,
+    calls,
+    async ready() {
+      lifecycle.signal.throwIfAborted()
+      // A publisher that begins `now` must not miss a command that runs before it has started.
+      for (const publisher of publishers.values()) await publisher.register()
+    },
+  })
 
-  async function attempt(
-    key: string,
-    id: string,
-    decide: Decide<State, Event>,
-    signal: AbortSignal | undefined,
-    progress: { mayBeStored: boolean },
-  ): Promise<Decided<State> | 'conflict'> {
-    lifecycle.signal.throwIfAborted()
-    const current = await replay(key, id)
-    if (current.repeated)
-      return { status: 'committed', state: current.state, position: current.repeated }
-    if (signal?.aborted) throw abortedWaitError(signal)
-    const decided = callDecide(decide, current.state)
-    if (isRefusal(decided)) return { status: 'rolled-back', reason: decided.message }
-    const revision = current.revision + 1
-    const command = { key, revision, id, events: await store.encode(key, revision, decided) }
-    // Apply the decoded events before appending them, because an event that cannot be applied would block its key forever.
-    const state = fold(options.apply, current.state, await store.decode(command))
-    if (signal?.aborted)
-      throw new CancelledError('aborted before the append', { cause: signal.reason })
-    progress.mayBeStored = true
-    const position = await store.append(command)
-    if (position !== undefined) return { status: 'committed', state, position }
-    progress.mayBeStored = false
-    observer.count('aggregateConflicts', { aggregate: name })
-    return 'conflict'
+  function checkCall(method: string, key: string, callOptions: object, names = waitingNames): void {
+    requireKey(`key of ${subject}`, key)
+    requireOptions('options', callOptions)
+    checkOptionNames(node, `${method}() of ${subject}`, callOptions, names)
   }
 
-  async function runCommand(
-    key: string,
-    id: string,
-    decide: Decide<State, Event>,
-    signal: AbortSignal | undefined,
-  ): Promise<Decided<State>> {
-    const progress = { mayBeStored: false }
-    try {
-      return await limitCall(runtime, { subject: runSubject, signal, outcome: 'not-applied' }, () =>
-        calls.run(() => serialize(key, () => attempt(key, id, decide, signal, progress))),
-      )
-    } catch (cause) {
-      if (!signal?.aborted || !progress.mayBeStored) throw cause
-      const message = `${runSubject} was aborted during its append; run it again with the id "${id}"`
-      throw new OutcomeUnknownError(message, { cause, details: { id } })
-    }
+  async function read(key: string, readOptions: Waiting = {}) {
+    checkCall('read', key, readOptions)
+    lifecycle.signal.throwIfAborted()
+    const { state, revision } = await limitRead(node, readOptions.signal, () =>
+      calls.run(() => replay(key)),
+    )
+    return { state, revision }
   }
 
   const part: Aggregate<State, Event> & Part = {
     async run(key, decide, runOptions = {}) {
-      requireKey(`key of ${subject}`, key)
+      checkCall('run', key, runOptions, runNames)
       requireFunction('decide', decide)
-      requireOptions('options', runOptions)
-      checkOptionNames(node, runSubject, runOptions, runNames)
-      const { id = runtime.random.id('command'), signal } = runOptions
-      requireKey('id', id)
+      const { id = runtime.random.id('command'), expectedRevision, signal } = runOptions
+      requireId(id)
+      if (expectedRevision !== undefined) requireRevision('expectedRevision', expectedRevision)
+      const metadata = copyMetadata(runOptions.metadata)
+      const hasOwnId = runOptions.id !== undefined
       const result = await observer.span(`aggregate ${name}`, { attributes: { key, id } }, () =>
-        runCommand(key, id, decide, signal),
+        writer.run({ key, decide, id, hasOwnId, expectedRevision, metadata, signal }),
       )
       observer.count('aggregateCommands', { aggregate: name, status: result.status })
       return result
     },
-    async get(key) {
-      requireKey(`key of ${subject}`, key)
+    get: async (key) => (await read(key)).state,
+    read,
+    async *events(key, historyOptions = {}) {
+      checkCall('events', key, historyOptions, historyNames)
+      const { after = 0, signal } = historyOptions
+      requireRevision('after', after)
       lifecycle.signal.throwIfAborted()
-      return (await calls.run(() => replay(key))).state
+      yield* limitListing(node, signal, readHistory(store, key, after))
+    },
+    publish(target: object, publishOptions: PublishEventsOptions<Event, unknown> = {}) {
+      const topic = target as Topic<unknown>
+      requirePublishing(node, `publish() of ${subject}`, topic, publishOptions)
+      const { from = 'now', map } = publishOptions
+      const publisher = node.part(
+        'event publisher',
+        `${name.length}:${name}/${topic.name}`,
+        { from, map, send: topic.send, run: part.run },
+        () => createPublisher(node, store, topic, publishOptions),
+      )
+      publishers.set(topic.name, publisher)
+      return publisher
+    },
+    async erase(key, eraseOptions = {}) {
+      checkCall('erase', key, eraseOptions)
+      return writer.erase(key, eraseOptions.signal)
     },
     ...lifecycle.running,
     async start() {
       await store.open()
+      if (lifecycle.stopping.aborted || withdrawals.length > 0) return
+      const { version = 1, writeVersion = version, snapshotVersion } = options
+      withdrawals.push(
+        observer.snapshot(`aggregates/${name}`, () => ({ version, writeVersion, snapshotVersion })),
+        // Events are the application's data, so viewing rights are not enough.
+        observer.command(`aggregates/${name}/events`, { access: 'act' }, (input) =>
+          inspectHistory(store, input),
+        ),
+      )
     },
   }
   stores.set(part, store)
   return part
 }
 
-function callDecide<State, Event>(
-  decide: Decide<State, Event>,
-  state: State,
-): readonly Event[] | Refusal {
-  try {
-    const events = decide(state)
-    if (isRefusal(events) || (Array.isArray(events) && events.length <= eventsMax)) return events
-    catchRejection(events, () => {}) // the caller gets the error below
+function requirePublishing<Event>(
+  node: HoldfastNode,
+  subject: string,
+  topic: Topic<unknown>,
+  options: PublishEventsOptions<Event, unknown>,
+): void {
+  if (
+    getTopicInternals(`the first argument of ${subject}`, topic).log.node.namespace !==
+    node.namespace
+  ) {
     throw new InvalidArgumentError(
-      `decide returned ${shownValue(events)}; expected a list of at most ${eventsMax} events or a refusal, and no promise`,
+      `${subject} got a topic of another namespace; expected one of "${node.namespace}"`,
     )
-  } catch (error) {
-    if (isRefusal(error)) return error
-    throw error
   }
+  requireOptions(`options of ${subject}`, options)
+  checkOptionNames(node, subject, options, publishNames)
+  const { from = 'now', map } = options
+  if (map !== undefined) requireFunction(`map of ${subject}`, map)
+  if (from === 'now' || from === 'oldest') return
+  throw new InvalidArgumentError(
+    `from of ${subject} is ${shownValue(from)}; expected 'now' or 'oldest'`,
+  )
+}
+
+function copyMetadata(metadata: CommandOptions['metadata']): EventMetadata | undefined {
+  if (metadata === undefined) return undefined
+  if (Object.prototype.toString.call(metadata) !== '[object Object]') {
+    throw new InvalidArgumentError(
+      `metadata is ${shownValue(metadata)}; expected an object of texts`,
+    )
+  }
+  const entries = Object.entries(metadata).filter(
+    (entry): entry is [string, string] => entry[1] !== undefined,
+  )
+  for (const [field, text] of entries)
+    requireLength(`${shownValue(field)} of metadata`, text, 8_000)
+  requireInteger('the number of fields in metadata', entries.length, 0, 30)
+  requireInteger('the number of characters in metadata', entries.flat().join('').length, 0, 8_000)
+  return Object.fromEntries(entries)
+}
+
+const requireRevision = (subject: string, revision: number): void =>
+  requireInteger(subject, revision, 0, Number.MAX_SAFE_INTEGER)
+
+function requireId(id: string): void {
+  requireKey('id', id)
+  if (!id.startsWith(erasurePrefix)) return
+  throw new InvalidArgumentError(`id begins with "${erasurePrefix}", which marks an erasure`)
 }
 
 /** Postgres refuses NUL, and some libraries for SQLite cut the text there, which would join two keys. */

@@ -12,15 +12,29 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import { requireLength } from '../../ports/arguments.ts'
+import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { PartAnswer, PartValue, SqlDialect } from '../../ports/transaction.ts'
-import { type StoredValue, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
+import {
+  type StoredValue,
+  type VersionedOptions,
+  versionedValues,
+  type WriteVersionOptions,
+} from '../../ports/versioned.ts'
 import { textOf } from '../../primitives/join/runner.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { subscribers } from '../../runtime/notifier.ts'
 import { assignAllPositions, assignPositions, hasLostRace } from './event-order.ts'
-import { erasurePrefix, eventSchema, pageMax, statements } from './event-tables.ts'
+import {
+  erasurePrefix,
+  eventSchema,
+  pageMax,
+  readLast,
+  type Statements,
+  statements,
+} from './event-tables.ts'
 
 /** What the caller of `run` has attached to a command, such as the user or a correlation id. */
 export type EventMetadata = Readonly<Record<string, string>>
@@ -59,7 +73,9 @@ export interface EventStore<Event> {
   readonly name: string
   /** The name of the aggregate in its stored rows. */
   readonly path: string
-  open(): Promise<unknown>
+  open(): Promise<{ readonly database: DatabaseStore; readonly sql: Statements }>
+  /** Applies further migrations. */
+  migrate(schema: SqlSchema): Promise<unknown>
   /** Runs a statement that appends no events, so its failures never have an unknown outcome. */
   query(text: string, ...values: PartValue[]): Promise<PartAnswer['rows']>
   encode(
@@ -68,6 +84,8 @@ export interface EventStore<Event> {
     events: readonly Event[],
     metadata?: EventMetadata,
   ): Promise<string>
+  /** The events in their stored form. */
+  parse(command: Omit<Command, 'id'>): readonly StoredValue[]
   decode(command: Omit<Command, 'id'>): Promise<readonly Event[]>
   /** Empty if the command has none, has no events, or was erased. */
   metadataOf(command: Omit<Command, 'id'>): EventMetadata
@@ -76,6 +94,10 @@ export interface EventStore<Event> {
   read(after: Cursor): Promise<CommandPage>
   /** The commands of one key that have a position, in their order. */
   readKey(key: string, afterRevision: number, throughPosition?: number): Promise<CommandPage>
+  /** The latest command of a key. Without one, `revision` and `seq` are 0. */
+  lastOf(
+    key: string,
+  ): Promise<{ readonly revision: number; readonly seq: string; readonly isErasure: boolean }>
   /** The latest position, which covers every command that has committed before the call. */
   head(): Promise<Cursor>
   /** Whether this command is at this position. */
@@ -101,7 +123,7 @@ export function supportedDialect(
 export function createEventStore<Event>(
   node: HoldfastNode,
   name: string,
-  options: VersionedOptions<Event>,
+  options: VersionedOptions<Event> & WriteVersionOptions<Event>,
 ): EventStore<Event> {
   const { clock, timers } = node.runtime
   const subject = `the aggregate "${name}"`
@@ -109,7 +131,10 @@ export function createEventStore<Event>(
   const topic = `events/${path}`
   // Events are permanent, so one that JSON would damage is refused.
   const strictContext = { observer: node.observer, strict: true }
-  const values = versionedValues(strictContext, `an event of ${subject}`, options)
+  const values = versionedValues(strictContext, `an event of ${subject}`, {
+    ...options,
+    isAppendOnly: true,
+  })
   const cipherContext = (key: string, revision: number) => ['event', name, key, String(revision)]
   const appended = subscribers()
   let isNotifying = false
@@ -145,6 +170,9 @@ export function createEventStore<Event>(
     path,
     open,
     query,
+    parse,
+    migrate: async (schema) =>
+      ensureSchema(node, (await open()).database, schema).catch(throwNotApplied),
     async encode(key, revision, events, metadata) {
       const stored: StoredEvent[] = await Promise.all(events.map(values.store))
       if (metadata && stored[0]) stored[0] = { ...stored[0], metadata }
@@ -192,6 +220,11 @@ export function createEventStore<Event>(
       const rows = await query(sql.readKey, path, key, afterRevision, throughPosition)
       return { commands: rows.map(parseCommand), isLast: rows.length < pageMax }
     },
+    async lastOf(key) {
+      const [row = { revision: 0, seq: 0, id: '' }] = await query(readLast, path, key)
+      const isErasure = textOf(row.id).startsWith(erasurePrefix)
+      return { revision: Number(row.revision), seq: String(row.seq), isErasure }
+    },
     async head() {
       const { database, sql } = await open()
       await assignAllPositions(database.dialect, query, path)
@@ -203,6 +236,7 @@ export function createEventStore<Event>(
       return row !== undefined && textOf(row.id) === id && Number(row.position) === position
     },
     async positionOf(seq) {
+      if (seq === '0') return 0
       const [row] = await query((await open()).sql.positionOf, BigInt(seq))
       if (row && textOf(row.aggregate) === path)
         return row.position === null ? undefined : Number(row.position)

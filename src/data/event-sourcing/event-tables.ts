@@ -7,10 +7,13 @@
  */
 
 import type { PartTables, SqlDialect } from '../../ports/transaction.ts'
-import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import type { SqlMigration, SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline-event-store.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline-event-store.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline-event-store.sqlite.sql'
+import { statements as mysqlPublishers } from './migrations/002-publishers.mysql.sql'
+import { statements as postgresPublishers } from './migrations/002-publishers.postgres.sql'
+import { statements as sqlitePublishers } from './migrations/002-publishers.sqlite.sql'
 
 /** `revision` counts the commands of a key from 1. The sequence of `seq` must keep CACHE 1. */
 export const eventTables: PartTables = {
@@ -19,21 +22,39 @@ export const eventTables: PartTables = {
   mysql: mysqlBaseline,
 }
 
-export const eventSchema: SqlSchema = { name: 'event-store', baseline: eventTables, migrations: [] }
+const publishers: SqlMigration = {
+  name: 'publishers',
+  postgres: postgresPublishers,
+  mysql: mysqlPublishers,
+  sqlite: sqlitePublishers,
+}
+
+export const eventSchema: SqlSchema = {
+  name: 'event-store',
+  baseline: eventTables,
+  migrations: [{ ...publishers, isOptional: true }],
+}
+
+/** What `publish` needs. An aggregate without it starts on the tables of 0.5. */
+export const publisherSchema: SqlSchema = { ...eventSchema, migrations: [publishers] }
 
 /** The most commands in one page. */
 export const pageMax = 256
 
 /** Stored: the id of every row that `erase` appends begins with it. The row has no events, which any release can read. */
 export const erasurePrefix = 'holdfast:erasure'
+export const isErasureSql: string = `substr(e.id, 1, ${erasurePrefix.length}) = '${erasurePrefix}'`
 
 /** The statements that the dialects do not share. `key` is reserved on MySQL, unless it follows a table's alias. */
-interface Statements {
+export interface Statements {
   readonly append: string
   readonly readFrom: string
   readonly readKey: string
   readonly head: string
   readonly positionOf: string
+  readonly deleteSnapshots: string
+  /** Takes `count` pairs of a revision and its events, the stream, and the range of the revisions without its lower end. */
+  replaceEvents(count: number): string
 }
 
 const insert = `INSERT INTO holdfast_event (aggregate, key, revision, id, events, at)
@@ -42,8 +63,19 @@ const columns = 'e.key, e.revision, e.id, e.events, e.at'
 const keyPage = (position: string): string =>
   `WHERE e.aggregate = ? AND e.key = ? AND e.revision > ? AND ${position} <= ? ORDER BY e.revision LIMIT ${pageMax}`
 
+const keyWrites = (
+  key: string,
+  index = '',
+): Pick<Statements, 'deleteSnapshots' | 'replaceEvents'> => ({
+  deleteSnapshots: `DELETE FROM holdfast_event_snapshot WHERE aggregate = ? AND ${key} = ?`,
+  replaceEvents: (count) => `UPDATE holdfast_event ${index}
+    SET events = CASE revision ${'WHEN ? THEN ? '.repeat(count)} END
+    WHERE aggregate = ? AND ${key} = ? AND revision > ? AND revision <= ?`,
+})
+
 export const statements: Readonly<Record<SqlDialect, Statements>> = {
   postgres: {
+    ...keyWrites('key'),
     append: `WITH added AS (${insert})
       INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`,
     readFrom: `SELECT o.position, e.* FROM holdfast_event_order o, LATERAL
@@ -57,6 +89,7 @@ export const statements: Readonly<Record<SqlDialect, Statements>> = {
       LEFT JOIN holdfast_event_order o ON o.seq = e.seq WHERE e.seq = ?`,
   },
   mysql: {
+    ...keyWrites('`key`', 'FORCE INDEX (by_revision)'),
     append:
       'INSERT INTO holdfast_event (aggregate, `key`, revision, id, events, at) VALUES (?, ?, ?, ?, ?, ?)',
     readFrom: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_position)
@@ -67,6 +100,7 @@ export const statements: Readonly<Record<SqlDialect, Statements>> = {
     positionOf: 'SELECT position, aggregate FROM holdfast_event WHERE seq = ?',
   },
   sqlite: {
+    ...keyWrites('key'),
     append: insert,
     readFrom: `SELECT seq AS position, key, revision, id, events, at FROM holdfast_event
       WHERE aggregate = ? AND seq >= ? ORDER BY seq LIMIT ${pageMax}`,
@@ -81,15 +115,12 @@ const snapshot =
 
 /** A key's snapshot, the commands after it, and the command of an id. One statement, so that they agree. */
 export const readStream: string = `SELECT 'snapshot' AS kind, revision AS number, state AS body ${snapshot}
-  UNION ALL SELECT * FROM (SELECT 'command' AS kind, revision, events FROM holdfast_event e
+  UNION ALL SELECT * FROM (
+    SELECT CASE WHEN ${isErasureSql} THEN 'erasure' ELSE 'command' END AS kind, revision, events FROM holdfast_event e
     WHERE aggregate = ? AND e.key = ? AND revision > coalesce((SELECT revision ${snapshot}), ?)
     ORDER BY revision LIMIT ${pageMax}) AS page
   UNION ALL SELECT 'repeat', seq, '' FROM holdfast_event e WHERE aggregate = ? AND e.key = ? AND id = ?
   ORDER BY number`
 
-export const saveSnapshot = `INSERT INTO holdfast_event_snapshot VALUES (?, ?, ?, ?, ?)
-  ON CONFLICT (aggregate, key, version)
-  DO UPDATE SET revision = excluded.revision, state = excluded.state`
-
-export const deleteOlderSnapshots =
-  'DELETE FROM holdfast_event_snapshot WHERE aggregate = ? AND key = ? AND version < ?'
+export const readLast = `SELECT revision, seq, id FROM holdfast_event e
+  WHERE e.aggregate = ? AND e.key = ? ORDER BY revision DESC LIMIT 1`

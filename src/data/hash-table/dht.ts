@@ -19,7 +19,12 @@ import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { checkSignalOption } from '../../ports/options/signal-option.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
-import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
+import {
+  requireVersioned,
+  type VersionedOptions,
+  versionedValues,
+  type WriteVersionOptions,
+} from '../../ports/versioned.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
@@ -29,7 +34,9 @@ import type { HashTableMember } from './member.ts'
 
 const loadMember = lazyModule(() => import('./member.ts'))
 
-export interface DhtOptions<Value, Input = unknown> extends VersionedOptions<Value, Input> {
+export interface DhtOptions<Value, Input = unknown>
+  extends VersionedOptions<Value, Input>,
+    WriteVersionOptions<NoInfer<Value>> {
   /** The replication factor: the number of processes that keep each value, 1 to 16. */
   readonly copies: number
   /**
@@ -56,7 +63,16 @@ export interface Dht<Value, Input = Value> extends Running {
 }
 
 const dhtNames = optionNames<DhtOptions<unknown>>(
-  { schema: true, version: true, upgrade: true, codec: true, copies: true, retainMs: true },
+  {
+    schema: true,
+    version: true,
+    upgrade: true,
+    writeVersion: true,
+    downgrade: true,
+    codec: true,
+    copies: true,
+    retainMs: true,
+  },
   { ttl: 'retainMs', ttlMs: 'retainMs', replicas: 'copies' },
 )
 

@@ -22,7 +22,12 @@ import {
 import type { HoldfastNode, Part, Running, Waiting } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
-import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
+import {
+  requireVersioned,
+  type VersionedOptions,
+  versionedValues,
+  type WriteVersionOptions,
+} from '../../ports/versioned.ts'
 import type { CallResult, Consistency } from '../../protocols/keyspace/types.ts'
 import { isVector, type Vector } from '../../protocols/keyspace/vector.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -33,6 +38,7 @@ export type { Consistency }
 
 export interface KeyspaceOptions<Value, Input = unknown>
   extends VersionedOptions<Value, Input>,
+    WriteVersionOptions<NoInfer<Value>>,
     ReplicaPlacement {
   /** The directory in which each member keeps its file. It must survive restarts. */
   readonly folder: string
@@ -97,6 +103,8 @@ const keyspaceNames = optionNames<KeyspaceOptions<unknown>>(
     schema: true,
     version: true,
     upgrade: true,
+    writeVersion: true,
+    downgrade: true,
     codec: true,
     members: true,
     copies: true,

@@ -33,6 +33,8 @@ const sessionsNames = optionNames<SessionsOptions<unknown>>(
     schema: true,
     version: true,
     upgrade: true,
+    writeVersion: true,
+    downgrade: true,
     codec: true,
     idleMs: true,
     ageMaxMs: true,

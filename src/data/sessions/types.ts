@@ -1,7 +1,7 @@
 /**
  * The public types of sessions.
  */
-import type { VersionedOptions } from '../../ports/versioned.ts'
+import type { VersionedOptions, WriteVersionOptions } from '../../ports/versioned.ts'
 import type { SessionStore } from './session-store.ts'
 
 /** The middleware's method for a `renew` that has lost to an equal one, as when a login form is submitted twice. */
@@ -28,7 +28,9 @@ export interface SessionSummary<Data> {
   readonly usedAtMs: number
 }
 
-export interface SessionsOptions<Data, Input = unknown> extends VersionedOptions<Data, Input> {
+export interface SessionsOptions<Data, Input = unknown>
+  extends VersionedOptions<Data, Input>,
+    WriteVersionOptions<NoInfer<Data>> {
   /** Idle timeout: the session ends after this long without use, or up to 10 % later. 1_000 to 400 days. */
   readonly idleMs: number
   /**

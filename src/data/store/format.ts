@@ -7,7 +7,11 @@ import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { SchemaMismatchError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
-import { type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
+import {
+  type VersionedOptions,
+  versionedValues,
+  type WriteVersionOptions,
+} from '../../ports/versioned.ts'
 
 const headLength = 440
 /** U+0001 starts an escape, and U+10FFFF ends a range. */
@@ -51,11 +55,17 @@ export interface EntryFormat<Value> {
 export function createEntryFormat<Value>(
   node: HoldfastNode,
   subject: string,
-  options: VersionedOptions<Value>,
+  options: VersionedOptions<Value> & WriteVersionOptions<Value>,
 ): EntryFormat<Value> {
-  const { schema, codec, version: currentVersion = 1 } = options
+  const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
   const values = versionedValues(node, subject, options)
-  const encodeValue = checkedEncoder(node, subject, options)
+  const encodeValue =
+    writeVersion === currentVersion ? checkedEncoder(node, subject, options) : encodeOlder
+
+  async function encodeOlder(value: unknown): Promise<EncodedValue> {
+    const stored = await values.store(value as Value)
+    return { text: JSON.stringify(stored.value), needsCodec: stored.codec === true }
+  }
 
   function parse(text: string): [version: number, needsCodec: 0 | 1, value: unknown, key: string] {
     try {
@@ -70,7 +80,7 @@ export function createEntryFormat<Value>(
     encode(key, storedKey, value) {
       const tail = isTruncated(storedKey) ? `,${JSON.stringify(key)}]` : ']'
       const toText = ({ text, needsCodec }: EncodedValue): string =>
-        `[${currentVersion},${needsCodec ? 1 : 0},${text}${tail}`
+        `[${writeVersion},${needsCodec ? 1 : 0},${text}${tail}`
       const encoded = encodeValue(value)
       return encoded instanceof Promise ? encoded.then(toText) : toText(encoded)
     },

@@ -39,6 +39,8 @@ const storeNames = optionNames<StoreOptions<unknown>>({
   schema: true,
   version: true,
   upgrade: true,
+  writeVersion: true,
+  downgrade: true,
   codec: true,
 })
 const writeNames = optionNames<StoreWriteOptions>(

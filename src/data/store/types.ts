@@ -4,8 +4,11 @@
 import type { Page, Waiting } from '../../ports/node.ts'
 import type { Versioned } from '../../ports/schema.ts'
 import type { Codec } from '../../ports/values/codec.ts'
+import type { WriteVersionOptions } from '../../ports/versioned.ts'
 
-export interface StoreOptions<Value, Input = unknown> extends Versioned<Value, Input> {
+export interface StoreOptions<Value, Input = unknown>
+  extends Versioned<Value, Input>,
+    WriteVersionOptions<NoInfer<Value>> {
   /** The TTL of writes that give none, 1 ms to 100 years. Default: entries are kept until they are deleted. */
   readonly ttlMs?: number | undefined
   /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */

@@ -29,6 +29,10 @@ export function requireUpgrade(subject: string, version: number, upgrade: unknow
   }
 }
 
+/** `upgrade` must have passed `requireUpgrade`, and `version` must be older than the present one. */
+export const canUpgrade = (upgrade: object | undefined, version: number): boolean =>
+  upgrade !== undefined && (isChain(upgrade) || version in upgrade)
+
 /** For each older version that can be read, the function that gives the present form. */
 export function resolveUpgrades(
   { observer }: MisuseContext,

@@ -83,7 +83,7 @@ test('CQ-1: a snapshot replaces those of earlier versions', async ({ node, anoth
   )
   for (let count = 0; count < 33; count += 1) await old.run('ann', book(1))
   await next.get('ann')
-  expect(ask('SELECT version FROM holdfast_event_snapshot')).toEqual([{ version: 2 }])
+  expect(ask('SELECT version FROM holdfast_event_snapshot')).toEqual([{ version: 2_000_002 }])
 })
 
 /** The stored format: rows like these must stay readable. */

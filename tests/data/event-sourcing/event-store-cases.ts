@@ -1,27 +1,41 @@
 /** What the event store must do on each server. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterRestore } from '../../../src/data/backup/after-restore.ts'
 import { aggregate, getEventStore } from '../../../src/data/event-sourcing/aggregate.ts'
 import { statements } from '../../../src/data/event-sourcing/event-tables.ts'
-import { holdfast } from '../../../src/node/index.ts'
+import { topic } from '../../../src/messaging/topic/topic.ts'
+import { reencrypt } from '../../../src/node/encryption/rotation/reencrypt.ts'
+import { type HoldfastOptions, holdfast } from '../../../src/node/index.ts'
 import type { Driver } from '../../../src/ports/driver.ts'
 import type { Database } from '../../../src/ports/transaction.ts'
 
-const list = { initial: [] as string[], apply: (all: string[], event: string) => [...all, event] }
+const list = {
+  snapshotVersion: 1,
+  initial: [] as string[],
+  apply: (all: string[], event: string) => [...all, event],
+}
 const start = { position: 0, id: '' }
 
+/** @returns a function that gives the address of the server. */
 export function eventStoreCases(
   startServer: () => Promise<{ url: string; stop(): Promise<unknown> }>,
   driver: (url: string) => Driver<'database'> & Database<unknown>,
-): void {
+): () => string {
   let server: Awaited<ReturnType<typeof startServer>>
   beforeAll(async () => {
     server = await startServer()
   })
   afterAll(() => server?.stop())
 
-  function open(namespace: string) {
+  function open(namespace: string, options: Partial<HoldfastOptions> = {}) {
     const database = driver(server.url)
-    const node = holdfast({ namespace, otherwise: database, observe: [], singleton: false })
+    const node = holdfast({
+      namespace,
+      otherwise: database,
+      observe: [],
+      singleton: false,
+      ...options,
+    })
     onTestFinished(() => node.stop({ drainMs: 0 }))
     const notes = aggregate(node, '笔记', list)
     return { node, database, notes, store: getEventStore('notes', notes) }
@@ -62,6 +76,47 @@ export function eventStoreCases(
     expect(ofAnn.map(({ revision }) => String(revision - 1))).toEqual(await notes.get('ann'))
   })
 
+  test('CQ-5: an erased key leaves no body or snapshot, and its publisher says so', async () => {
+    const failures: string[] = []
+    const event = (name: string) => void (/Failed/.test(name) && failures.push(name))
+    const { node, notes, store } = open('erase', { observe: [{ event }] })
+    const published = topic(node, 'published')
+    const got: unknown[] = []
+    published.group('all').consume((payload) => void got.push(payload))
+    await notes.run('茶', () => ['before'])
+    notes.publish(published, {
+      map: ({ event }) => (event === 'secret' ? undefined : (event ?? 'erased')),
+    })
+    for (let count = 0; count < 66; count += 1) await notes.run('茶', () => ['secret'])
+    await notes.run('other', () => ['kept'], { metadata: { user: '李' } })
+    const stored = (table: string, body: string) =>
+      store.query(`SELECT revision FROM ${table} WHERE ${body} LIKE '%secret%'`)
+    expect(await stored('holdfast_event_snapshot', 'state')).toHaveLength(1)
+    await node.start()
+    await notes.erase('茶')
+    expect(await stored('holdfast_event_snapshot', 'state')).toEqual([])
+    expect(await stored('holdfast_event', 'events')).toEqual([])
+    expect(await notes.run('茶', () => ['new'])).toMatchObject({ state: ['new'], revision: 69 })
+    const history: unknown[] = []
+    for (const key of ['茶', 'other'])
+      for await (const each of notes.events(key)) history.push(each)
+    expect(history).toMatchObject([{ event: 'new' }, { event: 'kept', metadata: { user: '李' } }])
+    await expect.poll(() => got.length).toBe(3)
+    expect(got.filter((payload) => payload !== 'kept')).toEqual(['erased', 'new'])
+    expect(failures).toEqual([])
+  })
+
+  test('SC-5, OB-7: secrets are rotated, and positions are moved after a restore', async () => {
+    const [old, next] = ['o'.repeat(32), 'n'.repeat(32)]
+    const { notes } = open('rotate', { secrets: [old] })
+    for (let count = 0; count < 33; count += 1) await notes.run('茶', () => ['x'])
+    const { node } = open('rotate', { secrets: [next, old] })
+    await reencrypt(node)
+    await afterRestore(node)
+    const end = await open('rotate', { secrets: [next] }).notes.run('茶', () => [], { id: 'last' })
+    expect(end).toMatchObject({ revision: 34, position: expect.stringMatching(/^\d{16}$/) })
+  })
+
   test('CQ-2: a command that commits late holds up nobody, and is not skipped', async () => {
     const { database, notes, store } = open('late')
     await store.open()
@@ -75,4 +130,6 @@ export function eventStoreCases(
     await ask('COMMIT')
     expect((await store.read(head)).commands).toMatchObject([{ position: 2, key: 'slow' }])
   })
+
+  return () => server.url
 }

@@ -58,7 +58,9 @@ async function* scan(
         )
         .join(' OR ')
     : `(${keyColumns}) > (${keyColumns.map(() => '?')})`
-  const update = `UPDATE ${table} SET ${column} = ? WHERE ${[...keys, column].map((key) => `${key} = ?`).join(' AND ')}`
+  // A column may have a name that MySQL reserves, such as `key`.
+  const matches = [...keys, column].map((key) => (isMysql ? `\`${key}\` = ?` : `${key} = ?`))
+  const update = `UPDATE ${table} SET ${column} = ? WHERE ${matches.join(' AND ')}`
   for (let last: PartValue[] | undefined; ; ) {
     const after = isMysql ? last?.flatMap((_, index, all) => all.slice(0, index + 1)) : last
     const { rows } = await database.run({

@@ -8,12 +8,12 @@
 import { InvalidArgumentError, SchemaMismatchError } from '../../../errors.ts'
 import { type MisuseContext, reportMisuse } from '../../../ports/options/misuse.ts'
 import { parseWith, type Schema } from '../../../ports/schema.ts'
+import { isSameValue } from '../../../ports/values/same-value.ts'
 import {
   type CheckedInput,
   checkedOutput,
   checkInput,
 } from '../../../transactions/steps/checked-input.ts'
-import { isSameValue } from '../../core/same-value.ts'
 import { decodeValue, encodeValue, valueLengthMax } from '../../core/values.ts'
 import type { ContinueOptions } from '../flow-types.ts'
 import type { RunRules } from '../rule-types.ts'

@@ -2,7 +2,7 @@
  * `continueAsNew` takes the schema's output, but programs for release 0.4 pass what the schema accepts. This tells the two apart, by
  * comparing what the function passed with what it got, and with what the schema would make of it.
  */
-import { isSameValue } from '../../core/same-value.ts'
+import { isSameValue } from '../../../ports/values/same-value.ts'
 import type { InputFacts, InputVerdict, RunRules } from '../rule-types.ts'
 import { ignores, normalizes, type ParseMember } from './schema-probes.ts'
 

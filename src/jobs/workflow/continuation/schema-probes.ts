@@ -2,7 +2,7 @@
  * A schema does not say what it does with a member. These functions find that out by parsing copies of an input in which that
  * member has other values.
  */
-import { isSameValue } from '../../core/same-value.ts'
+import { isSameValue } from '../../../ports/values/same-value.ts'
 
 /** The schema's output for the member, if its input is `value`. `undefined` if the schema rejects that. */
 export type ParseMember = (value: unknown) => Promise<unknown>

@@ -19,10 +19,10 @@ import {
   type StoredJob,
   type StoredStatus,
 } from '../../../ports/jobs/stored-job.ts'
+import { isSameValue } from '../../../ports/values/same-value.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { resolveAlias } from '../../core/outbox/aliases.ts'
 import { prepareJob } from '../../core/producer.ts'
-import { isSameValue } from '../../core/same-value.ts'
 import { parseMeta, toJobError, versionOf } from '../../core/values.ts'
 import { readHistory } from '../client/view.ts'
 import type { Entry } from '../replay/entries.ts'

@@ -1,8 +1,9 @@
 /**
  * Refuses a repair whose child workflows cannot continue with the code of this process. Without that code it checks nothing.
  */
+
+import { isSameValue } from '../../../ports/values/same-value.ts'
 import type { JobClient } from '../../core/internal-types.ts'
-import { isSameValue } from '../../core/same-value.ts'
 import { decodeValue } from '../../core/values.ts'
 import { readCurrentInput } from '../continuation/current-input.ts'
 import type { StoredRun } from '../fork/shared-steps.ts'

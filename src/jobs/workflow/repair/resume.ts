@@ -5,10 +5,10 @@
 
 import { isHoldfastError } from '../../../errors.ts'
 import { hasEnded, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+import { isSameValue } from '../../../ports/values/same-value.ts'
 import { lazyModule } from '../../../runtime/lazy-module.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { endIdOf } from '../../core/parent-notifier.ts'
-import { isSameValue } from '../../core/same-value.ts'
 import { type ChildEntry, parseMeta } from '../../core/values.ts'
 import { isAttachedChild, skipIfKeyHeld, writeRetry } from '../../job/commands.ts'
 import { inBatches, type StoredChild, withChildren } from '../children/child-client.ts'

@@ -48,7 +48,7 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
   log: { ...rewritten('entries of topics', ...messages), until: "the topic's retainMs is over" },
   job: rewritten('values of jobs and workflows', 'jobs/core/values.ts'),
   event: rewritten('events of aggregates', 'data/event-sourcing/event-store.ts'),
-  snapshot: rewritten('snapshots of aggregates', 'data/event-sourcing/replay.ts'),
+  snapshot: rewritten('snapshots of aggregates', 'data/event-sourcing/snapshots.ts'),
   outbox: rewritten('messages of outboxes', 'messaging/outbox/outbox.ts'),
   answer: rewritten('results of idempotency keys', 'transactions/idempotency/response-table.ts'),
   effect: rewritten('results of participants', 'transactions/participant/node-participant.ts'),

@@ -143,8 +143,6 @@ async function* tableValues(
   const tableKinds = new Map<string, boolean>()
   for (const database of databases) {
     for (const [kind, columns] of Object.entries(featureColumns(node.namespace))) {
-      // Aggregates do not run there, and their column `key` is a reserved word.
-      if (database.dialect === 'mysql' && (kind === 'event' || kind === 'snapshot')) continue
       try {
         // An outbox message under the current secret may hold a job input under an older one.
         const values = columnValues(database, columns)(kind === 'outbox' ? undefined : current)

@@ -10,20 +10,27 @@ export const probes = [
   probe({
     name: 'event sourcing',
     covers: ['aggregate'],
-    engines: ['postgres'],
+    engines: ['postgres', 'mysql'],
     keys: 'repeatable',
     define: ({ node, version }) =>
       aggregate(node, 'account', {
         ...counting,
-        ...(version === 2 && { version, upgrade: [String] }),
+        ...(version === 2 && { version, upgrade: [String], writeVersion: 1 }),
       }),
     run: (accounts, { key, id }, { observe }) =>
       accounts.run(key, () => {
         observe(id)
         return [id]
       }),
-    waits: { 'run: signal': (accounts, key, limit) => accounts.run(key, () => ['paid'], limit) },
-    reads: { get: (accounts, key) => accounts.get(key) },
+    waits: {
+      'run: signal': (accounts, key, limit) => accounts.run(key, () => ['paid'], limit),
+      'events: signal': (accounts, key, limit) => first(accounts.events(key, limit)),
+      'erase: signal': (accounts, key, limit) => accounts.erase(key, limit),
+    },
+    reads: {
+      get: (accounts, key) => accounts.get(key),
+      events: (accounts, key) => first(accounts.events(key)),
+    },
     cases: {
       'context/queued': checkQueuedContexts,
       'shutdown/command': (scene) => checkFinishesAtStop(scene, (own) => own.run('warm')),
@@ -51,7 +58,6 @@ export const probes = [
         )
       },
     },
-    failing: { 'deploys/rolling': 'Old processes cannot read a key after a new event version.' },
   }),
   probe({
     name: 'event sourcing',

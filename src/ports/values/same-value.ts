@@ -1,5 +1,5 @@
 /**
- * Whether two decoded inputs are the same. The order of properties, and of the members of a `Map` or `Set` with primitive keys,
+ * Whether two decoded values are the same. The order of properties, and of the members of a `Map` or `Set` with primitive keys,
  * does not matter; a property that is `undefined` equals an absent one.
  */
 
