@@ -4,19 +4,23 @@
  */
 import type { Clock } from '../runtime/clock.ts'
 import type { TimeZone } from '../runtime/text/time-zone.ts'
-import type { FileCheckpoint } from './checkpoints.ts'
-import { byteText, type FileReader } from './file-reader.ts'
-import type { Tail } from './file-tracker.ts'
+import type { FileCheckpoint, Intent } from './checkpoints.ts'
+import { beginAlike, beginningOf, fingerprintBytes, lastBytesLength } from './files/content.ts'
+import { byteText, type FileReader } from './files/file-reader.ts'
+import { type LogSource, serviceOf } from './files/sources.ts'
+import type { Tail } from './files/tails.ts'
 import {
   continuationMs,
   type Entry,
+  type EntryRules,
   firstPendingPosition,
   type LineReader,
   lineReader,
   splitEntries,
+  startsWithTimes,
 } from './formats/entries.ts'
-import type { LocalTime } from './formats/times.ts'
 import { type ParsedLine, parseLine } from './line-parser.ts'
+import { credibleTimes, orderTimes } from './line-times.ts'
 
 export interface CollectedLine {
   readonly raw: string
@@ -29,6 +33,8 @@ export interface CollectedLine {
 export interface Batch {
   readonly stream: string
   readonly file: string
+  /** If it is not the name of the file. */
+  readonly service?: string | undefined
   readonly atMs: number
   readonly lines: readonly CollectedLine[]
   /** What to save before the lines are sent, and after they are stored. */
@@ -39,15 +45,14 @@ export interface Batch {
 
 /** A longer line is split. */
 export const batchBytesMax = 524_288
-/** How far the clocks of collectors and readers may differ. */
-export const clockSkewMaxMs = 300_000
 /** How long a rotated file must be unchanged to count as closed by its writer. */
 const closedAfterMs = 5_000
-const lastBytesLength = 256
 
 export interface ReadOptions {
   readonly clock: Clock
   readonly zone: TimeZone | undefined
+  readonly retainMs: number
+  readonly source: LogSource | undefined
   /** A flush does not wait for a continuation. A `final` one does not wait for the last line end either. */
   readonly flush: 'none' | 'lines' | 'final'
 }
@@ -60,6 +65,7 @@ function completeEntries(
   reader: LineReader,
   bytes: Uint8Array,
   wait: 'nothing' | 'line' | 'entry',
+  rules: EntryRules,
 ): { readonly entries: readonly Entry[]; readonly length: number } {
   const ends = reader.ends(bytes)
   const whole = ends.at(-1) ?? 0
@@ -68,6 +74,7 @@ function completeEntries(
     reader,
     bytes,
     isUnfinished && wait !== 'entry' ? [...ends, bytes.length] : ends,
+    rules,
   )
   if (wait === 'nothing' || (wait === 'line' && !isUnfinished))
     return { entries, length: bytes.length }
@@ -76,37 +83,40 @@ function completeEntries(
     return { entries: entries.filter(({ start }) => start < length), length }
   let end = bytes.length - reader.unit
   while (reader.unit === 1 && end > bytes.length - 4 && (bytes[end] as number) >> 6 === 2) end -= 1
-  return completeEntries(reader, bytes.subarray(0, whole || end), 'nothing')
+  return completeEntries(reader, bytes.subarray(0, whole || end), 'nothing', rules)
 }
 
 function parseEntries(
   entries: readonly Entry[],
   checkpoint: FileCheckpoint,
-  atMs: number,
-  local: LocalTime | undefined,
+  intent: Intent,
+  zone: TimeZone | undefined,
 ): CollectedLine[] {
-  const lines = entries.map(({ start, raw }) => ({
-    raw,
-    position: checkpoint.position + start,
-    parsed: parseLine(raw, local),
-    orderMs: 0,
-  }))
-  // A clock that was far ahead once must not keep all later lines in the future.
-  let orderMs = checkpoint.lastMs > atMs + clockSkewMaxMs ? 0 : checkpoint.lastMs
-  const firstMs = lines.find(({ parsed }) => parsed.atMs !== undefined)?.parsed.atMs ?? atMs
-  for (const line of lines) {
-    orderMs = Math.max(orderMs, Math.min(atMs, line.parsed.atMs ?? firstMs))
-    line.orderMs = orderMs
-  }
-  return lines
+  const local = zone && { zone, nowMs: intent.atMs }
+  const all = entries.map(({ raw }) => parseLine(raw, local))
+  const times = credibleTimes(all, intent)
+  const order = orderTimes(times, checkpoint.lastMs, intent)
+  return entries.map(({ start, raw }, index) => {
+    const parsed = all[index] as ParsedLine
+    const isData = parsed.isTimeGuessed && times[index] === undefined
+    return {
+      raw,
+      position: checkpoint.position + start,
+      parsed: isData ? { ...parsed, atMs: undefined } : parsed,
+      orderMs: order[index] as number,
+    }
+  })
 }
 
-/** @returns without a batch: `waiting` for the rest of a line or for a scan, at the `end`, or at the end of a `closed` file. */
+/**
+ * @returns without a batch: `waiting` for the rest of a line or for a scan, at the `end`, at the end of a `closed` file, or
+ * that the open file was `overwritten` where no scan sees it.
+ */
 export async function readBatch(
   tail: Tail,
   reader: FileReader,
-  { clock, zone, flush }: ReadOptions,
-): Promise<Batch | 'waiting' | 'end' | 'closed'> {
+  { clock, zone, retainMs, source, flush }: ReadOptions,
+): Promise<Batch | 'waiting' | 'end' | 'closed' | 'overwritten'> {
   const { checkpoint } = tail
   const { position, lastBytes, intent } = checkpoint
   const startedMs = clock.monotonicMs()
@@ -118,26 +128,33 @@ export async function readBatch(
   }
   const hasMore = bytes.length === requestedBytes
   const quietMs = startedMs - tail.readEnd.sinceMs
-  const isClosed = !hasMore && quietMs >= closedAfterMs && tail.file?.isRotated !== false
+  const file = tail.file?.id === reader.id ? tail.file : undefined
+  const isClosed = !hasMore && quietMs >= closedAfterMs && file?.role !== 'followed'
   if (bytes.length === 0) return isClosed ? 'closed' : 'end'
 
   // Checked after the read, because the file may have been truncated and written again since the scan.
-  const fingerprint = await reader.fingerprint()
+  const head = await reader.head()
   const isSame =
-    fingerprint.startsWith(tail.fingerprint.slice(0, position + bytes.length)) &&
+    head.length >= Math.min(fingerprintBytes, position + bytes.length) &&
+    beginAlike(beginningOf(head), tail.beginning) &&
     byteText(all.subarray(0, lastBytes.length)) === lastBytes
-  if (!isSame) return tail.file === undefined ? 'closed' : 'waiting'
+  if (!isSame) return file === undefined ? 'overwritten' : 'waiting'
 
   const isQuiet = !hasMore && (flush !== 'none' || quietMs >= continuationMs)
   const isWhole = isClosed || (hasMore ? intent !== undefined : flush === 'final')
-  const head = Uint8Array.from(fingerprint, (byte) => byte.charCodeAt(0))
   const wait = isWhole ? 'nothing' : isQuiet ? 'line' : 'entry'
-  const { entries, length } = completeEntries(lineReader(head), bytes, wait)
+  const start = head.subarray(0, fingerprintBytes)
+  const text = lineReader(start, source?.encoding)
+  const isTimed = intent ? intent.evidence?.isTimed === true : startsWithTimes(text, start)
+  const entryStart = intent && !intent.evidence ? undefined : source?.entryStart
+  const { entries, length } = completeEntries(text, bytes, wait, { entryStart, isTimed })
   if (length === 0) return 'waiting'
   const end = position + length
   const atMs = intent?.atMs ?? Math.floor(clock.wallMs())
-  const lines = parseEntries(entries, checkpoint, atMs, zone && { zone, nowMs: atMs })
-  const before = { ...checkpoint, intent: intent ?? { end, atMs } }
+  const writtenMs = hasMore ? undefined : (file?.modifiedMs ?? 0)
+  const evidence = { expiredMs: atMs - retainMs, newSinceMs: tail.newSinceMs, writtenMs, isTimed }
+  const before = { ...checkpoint, intent: intent ?? { end, atMs, evidence } }
+  const lines = parseEntries(entries, checkpoint, before.intent, zone)
   const after = {
     ...checkpoint,
     position: end,
@@ -145,5 +162,10 @@ export async function readBatch(
     lastMs: lines.at(-1)?.orderMs ?? checkpoint.lastMs,
     intent: end < before.intent.end ? intent : undefined,
   }
-  return { stream: checkpoint.stream, file: checkpoint.name, atMs, lines, before, after, hasMore }
+  const origin = {
+    stream: checkpoint.stream,
+    file: tail.name,
+    service: serviceOf(source, tail.name),
+  }
+  return { ...origin, atMs, lines, before, after, hasMore }
 }

@@ -7,6 +7,23 @@
 import { FormatTooNewError } from '../errors.ts'
 import type { RecordStore } from '../ports/record-store.ts'
 
+/** All that a batch depends on, besides the file and the options. This is a stored format. */
+export interface Intent {
+  readonly end: number
+  readonly atMs: number
+  /** What was known when the batch was first read. Release 0.5 wrote none, and its batches are repeated by its rules. */
+  readonly evidence?: {
+    /** Lines before this time are past their retention. */
+    readonly expiredMs: number
+    /** The lines were written after this time. */
+    readonly newSinceMs?: number | undefined
+    /** If the batch reaches the end of its file: when that was last written. */
+    readonly writtenMs?: number | undefined
+    /** The first entries of the file all start with a time. */
+    readonly isTimed: boolean
+  }
+}
+
 /** This is a stored format. */
 export interface FileCheckpoint {
   readonly format: 1
@@ -17,7 +34,9 @@ export interface FileCheckpoint {
   readonly name: string
   /** Device and inode. Empty after a truncation, until a copy is found. */
   readonly fileId: string
+  /** These two are a `Beginning`. */
   readonly fingerprint: string
+  readonly outline?: string | undefined
   /** The store has all lines before this byte. */
   readonly position: number
   /** The bytes just before `position`: they differ in a file that was truncated and has grown again. */
@@ -25,9 +44,11 @@ export interface FileCheckpoint {
   /** The `orderMs` of the last line before `position`. */
   readonly lastMs: number
   /** Write-ahead intent: the batch that the store may have. After a crash the same batch is made again, with the same ids. */
-  readonly intent?: { readonly end: number; readonly atMs: number } | undefined
+  readonly intent?: Intent | undefined
   /** The revision of a gzip file that was read to its end, so that a restart need not decompress it. */
   readonly finished?: string | undefined
+  /** The file was read to its end after a rotation, so its deletion loses nothing. */
+  readonly isDrained?: boolean | undefined
   /** Since when no file holds the stream, by the wall clock. */
   readonly goneAtMs?: number | undefined
 }

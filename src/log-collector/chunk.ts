@@ -16,6 +16,7 @@ export interface StoredLine {
   readonly raw: string
   readonly machine: string
   readonly file: string
+  readonly process: string
   readonly position: number
 }
 
@@ -33,7 +34,7 @@ export interface ChunkSummary {
 
 /** Time and position are deltas from the previous line. */
 type Row = [laterMs: number, furtherBytes: number, level: number, length: number]
-type Header = [machine: string, file: string, stream: string, rows: Row[]]
+type Header = [machine: string, file: string, stream: string, rows: Row[], service?: string]
 /** The three strings at the start of a header. */
 const headerNames = /^\[(?:"(?:[^"\\]|\\.)*",){3}/
 
@@ -68,7 +69,7 @@ export function toChunks(batch: Batch, machine: string): IndexedDocument[] {
   return groups.map((lines) => toChunk({ ...batch, lines }, machine))
 }
 
-function toChunk({ lines, stream, file, atMs }: Batch, machine: string): IndexedDocument {
+function toChunk({ lines, stream, file, service, atMs }: Batch, machine: string): IndexedDocument {
   let last = { orderMs: 0, position: 0 }
   const rows = lines.map((line): Row => {
     const { orderMs, position } = last
@@ -78,16 +79,18 @@ function toChunk({ lines, stream, file, atMs }: Batch, machine: string): Indexed
   })
   const counts = levels.map((_, level) => rows.filter((row) => row[2] === level).length)
   const texts = lines.map(({ raw }) => raw)
+  const header: Header = [machine, file, stream, rows]
+  if (service !== undefined) header.push(service)
   return {
     id: [lineId(last.orderMs, stream, last.position), lines[0]?.orderMs, ...counts].join('.'),
     version: atMs * 1_000,
-    body: [JSON.stringify([machine, file, stream, rows] satisfies Header), ...texts].join('\n'),
+    body: [JSON.stringify(header), ...texts].join('\n'),
     // Values, unlike words, are not ranked: the engine keeps no statistics of them, and hits come in the order of their ids.
     words: [],
     values: {
       w: extractTerms(texts),
       level: levels.filter((_, level) => counts[level] !== 0),
-      process: [hashTerm(processOf(file))],
+      process: [...new Set([processOf(file), service ?? []].flat().map((name) => hashTerm(name)))],
       period: [periodOf(last.orderMs, hourMs), periodOf(last.orderMs, dayMs)],
     },
   }
@@ -121,6 +124,9 @@ export function parseChunk(body: string, trace = ''): StoredLine[] {
   let end = body.indexOf('\n')
   const [names = ''] = headerNames.exec(body) ?? []
   const [machine, file, stream]: Header = JSON.parse(`${names}[]]`)
+  const service =
+    body[end - 2] === '"' ? body.slice(body.indexOf(']],', names.length) + 3, end - 1) : ''
+  const process: string = service === '' ? processOf(file) : JSON.parse(service)
   const next = numberReader(body, names.length)
   // U+0130 is the one letter whose lower case is longer.
   const folded = trace === '' ? body : body.replaceAll('\u0130', 'i').toLowerCase()
@@ -135,7 +141,16 @@ export function parseChunk(body: string, trace = ''): StoredLine[] {
     end = start + next()
     if (matchAt >= end) continue
     const id = lineId(orderMs, stream, position)
-    lines.push({ id, orderMs, level, raw: body.slice(start, end), machine, file, position })
+    lines.push({
+      id,
+      orderMs,
+      level,
+      raw: body.slice(start, end),
+      machine,
+      file,
+      process,
+      position,
+    })
     matchAt = folded.indexOf(trace, end)
   }
   return lines

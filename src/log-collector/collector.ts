@@ -10,13 +10,16 @@ import { trackOutage } from '../runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../runtime/lifecycle/retry-loop.ts'
 import { type Batch, batchBytesMax, type ReadOptions, readBatch } from './batch-reader.ts'
 import { type FileCheckpoint, type FileCheckpoints, fileCheckpoints } from './checkpoints.ts'
-import { type FilePatterns, filePatterns } from './file-patterns.ts'
-import { type FileTracker, fileTracker, isHeld, type Tail } from './file-tracker.ts'
+import { type FilePatterns, filePatterns } from './files/file-patterns.ts'
+import { type FileTracker, fileTracker } from './files/file-tracker.ts'
+import type { LogSource } from './files/sources.ts'
+import { isHeld, type Tail } from './files/tails.ts'
 
 export interface CollectorOptions {
   readonly name: string
   readonly machine: string
-  readonly files: readonly string[]
+  readonly files: readonly LogSource[]
+  readonly retainMs: number
   readonly everyMs: number
   readonly zone: ReadOptions['zone']
   readonly signal: AbortSignal
@@ -64,14 +67,14 @@ const conflict = Symbol('another collector has written a checkpoint')
 const backoff = { baseMs: 200, capMs: 10_000, jitter: 'equal' } as const
 /** How long the loser of a conflict leaves the files to the other collector. */
 const standbyMs = 5_000
-const goneAfterMs = 10_000
 /** A file that comes back later than this is read again. */
 const forgottenAfterMs = 86_400_000
 
 const lagOf = ({ sizeBytes, checkpoint }: Tail) => Math.max(0, sizeBytes - checkpoint.position)
 
 async function save(session: Session, tail: Tail, next: FileCheckpoint): Promise<void> {
-  const checkpoint = { ...next, fileId: tail.fileId, fingerprint: tail.fingerprint }
+  const { name, fileId, beginning, isDrained } = tail
+  const checkpoint = { ...next, ...beginning, name, fileId, isDrained }
   if (!(await session.withRetry(() => session.checkpoints.save(checkpoint)))) throw conflict
   tail.checkpoint = checkpoint
 }
@@ -83,28 +86,46 @@ async function deliver(session: Session, tail: Tail, batch: Batch): Promise<void
   session.node.observer.count('logLinesCollected', { name: session.name }, batch.lines.length)
 }
 
+/** Reports that the stream may have had more than its first `keptBytes`. */
+function reportLoss(session: Session, tail: Tail, keptBytes: number): void {
+  const { node, name } = session
+  const position = Math.max(keptBytes, tail.checkpoint.position)
+  const bytes = tail.sizeBytes - position
+  tail.sizeBytes = position
+  if (bytes > 0) {
+    session.onLost(bytes)
+    node.observer.count('logBytesLost', { name }, bytes)
+    node.observer.event('logFileLost', { name, path: tail.name, bytes })
+  } else if (!tail.isDrained) {
+    node.observer.event('logFileVanished', { name, path: tail.name, position })
+  }
+}
+
 /** Saves that a stream is new, or has another file or none, and forgets it a day after its last file. */
 async function recordIdentity(session: Session, tail: Tail): Promise<void> {
-  const { node, name, checkpoints, tracker, scanDuring } = session
+  const { node, checkpoints, tracker, scanDuring } = session
   const { clock } = node.runtime
-  const { checkpoint } = tail
+  const { checkpoint, copyBytes = tail.sizeBytes } = tail
   const { goneAtMs } = checkpoint
+  const readsCopy = tail.file !== undefined && (tail.reader?.id ?? tail.fileId) === tail.fileId
+  if (readsCopy && copyBytes < tail.sizeBytes && !tail.isDrained) {
+    reportLoss(session, tail, copyBytes)
+    tail.isDrained = copyBytes < checkpoint.position
+  }
   if (isHeld(tail) || !checkpoints.isStored(checkpoint)) {
-    const finished = tail.file?.isCompressed ? tail.finished : undefined
-    const isSame = checkpoint.fileId === tail.fileId && checkpoint.finished === finished
+    const finished = tail.isCompressed ? tail.finished : undefined
+    const isSame =
+      checkpoint.fileId === tail.fileId &&
+      checkpoint.finished === finished &&
+      (checkpoint.isDrained ?? false) === tail.isDrained
     if (isSame && goneAtMs === undefined && checkpoints.isStored(checkpoint)) return
     return scanDuring(save(session, tail, { ...checkpoint, finished, goneAtMs: undefined }))
   }
   // Another process of this machine may collect other files under the same name.
-  if (!session.patterns.matches(checkpoint.name)) return
-  if (clock.monotonicMs() - tail.seenAtMs < goneAfterMs + 2 * session.everyMs) return
+  if (!tail.isMissing || session.patterns.sourceOf(tail.name) === undefined) return
   if (goneAtMs === undefined) {
     await scanDuring(save(session, tail, { ...checkpoint, goneAtMs: clock.wallMs() }))
-    const bytes = lagOf(tail)
-    if (bytes === 0 || isHeld(tail)) return
-    session.onLost(bytes)
-    node.observer.count('logBytesLost', { name }, bytes)
-    node.observer.event('logFileLost', { name, path: checkpoint.name, bytes })
+    if (!isHeld(tail)) reportLoss(session, tail, 0)
   } else if (clock.wallMs() - goneAtMs > forgottenAfterMs && tail !== [...tracker.tails].at(-1)) {
     // The last one stays, because the next number follows from it.
     if (!(await session.withRetry(() => checkpoints.remove(checkpoint)))) throw conflict
@@ -113,22 +134,36 @@ async function recordIdentity(session: Session, tail: Tail): Promise<void> {
 }
 
 async function nextBatch(
-  { tracker, node, zone }: Session,
+  session: Session,
   tail: Tail,
   flush: ReadOptions['flush'],
-) {
+): Promise<Batch | undefined> {
+  const { tracker, node, zone, retainMs, patterns } = session
   const { file, reader, finished } = tail
-  const mayClose = reader !== undefined && file?.isRotated !== false
+  const isDeleted = reader !== undefined && reader.id !== file?.id
+  const isFollowed = !isDeleted && file?.role === 'followed' && !tail.isCompressed
+  const mayClose = reader !== undefined && !isFollowed
   if (!mayClose && (file === undefined || file.revision === finished)) return undefined
   const { clock } = node.runtime
   if (clock.monotonicMs() < (tail.retryAtMs ?? 0)) return undefined
+  const source = patterns.sourceOf(tail.name)
   const read = await tracker.withReader(tail, file, (open) =>
-    readBatch(tail, open, { clock, zone, flush }),
+    readBatch(tail, open, { clock, zone, retainMs, source, flush }),
   )
-  if (typeof read !== 'string') return read
-  if (read !== 'waiting') tail.finished = file?.revision
-  if (read === 'closed') await tracker.release(tail)
-  return undefined
+  if (typeof read !== 'string') {
+    tail.isDrained &&= read === undefined
+    return read
+  }
+  if (read === 'waiting') return undefined
+  if (!isDeleted) tail.finished = file?.revision
+  if (read === 'closed' || (read === 'end' && !isFollowed && flush === 'final'))
+    tail.isDrained = true
+  // A writer that has moved on to a followed copy does not come back.
+  const hasMovedOn =
+    isDeleted && file?.role === 'followed' && file.sizeBytes > tail.checkpoint.position
+  if (read === 'end' && !hasMovedOn) return undefined
+  await tracker.release(tail)
+  return isDeleted ? nextBatch(session, tail, flush) : undefined
 }
 
 /**
@@ -148,13 +183,16 @@ async function collectRound(session: Session, flush: ReadOptions['flush']): Prom
   }
   for (const tail of session.tracker.tails) {
     await recordIdentity(session, tail)
-    const { name, position } = tail.checkpoint
+    const { name, checkpoint } = tail
     const batch = behind.has(name) ? undefined : await nextBatch(session, tail, flush)
-    if (batch === undefined) continue
+    if (batch === undefined) {
+      await recordIdentity(session, tail)
+      continue
+    }
     if (batch.hasMore) behind.add(name)
     if (group.has(name) || group.size === 32 || groupBytes > batchBytesMax) await deliverGroup()
     group.set(name, [tail, batch])
-    groupBytes += batch.after.position - position
+    groupBytes += batch.after.position - checkpoint.position
   }
   if (group.size > 0) await deliverGroup()
   return behind.size > 0
@@ -164,7 +202,13 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
   const { runtime, observer } = node
   const { clock, timers } = runtime
   const { name, machine, everyMs, signal } = options
-  const patterns = filePatterns(runtime.disk, options.files, reportUnreadable)
+  const reports = {
+    unreadable: reportUnreadable,
+    unmatched: (pattern: string) => observer.event('logPatternUnmatched', { name, pattern }),
+    skipped: (path: string, reason: string) =>
+      observer.event('logFileSkipped', { name, path, reason }),
+  }
+  const patterns = filePatterns(runtime.disk, options.files, reports)
   const sending = trackOutage(node, {
     task: `collection of logs "${name}"`,
     fields: { name },
@@ -199,8 +243,8 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
     signal.throwIfAborted()
   }
 
-  async function scan(): Promise<void> {
-    await tracker?.scan()
+  async function scan(isFlush = false): Promise<void> {
+    await tracker?.scan(isFlush)
     scanAtMs = clock.monotonicMs() + everyMs
   }
 
@@ -233,7 +277,7 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
 
   async function load(): Promise<Session> {
     const checkpoints = fileCheckpoints(await node.port('records'), name, machine)
-    const tracker = fileTracker(runtime, patterns, await checkpoints.load(), reportUnreadable)
+    const tracker = fileTracker(runtime, patterns, await checkpoints.load(), reports)
     const onLost = (bytes: number): void => {
       lostBytes += bytes
     }
@@ -249,7 +293,7 @@ export function createCollector(node: HoldfastNode, options: CollectorOptions): 
       const flushing = flushes.length
       const kind = flushes.some(({ isFinal }) => isFinal) ? 'final' : 'lines'
       behindSinceMs ??= clock.monotonicMs()
-      await scan()
+      await scan(flushing > 0)
       while (await collectRound(session, flushing > 0 ? kind : 'none'));
       behindSinceMs = undefined
       lastError = undefined

@@ -7,7 +7,8 @@ import type { Page } from '../ports/node.ts'
 import type { Clock } from '../runtime/clock.ts'
 import { minuteMs } from './chunk.ts'
 import type { LogStats } from './collector.ts'
-import type { LevelCounts, LogFilter, LogLine } from './line-search.ts'
+import type { LogFilter } from './line-query.ts'
+import type { LevelCounts, LogLine } from './line-search.ts'
 
 export interface FoundLogs extends LogStats {
   readonly lines: readonly (Omit<LogLine, 'at'> & { readonly atMs: number })[]
@@ -36,13 +37,14 @@ const truncate = (text: string): string => (text.length > 4_000 ? `${text.slice(
 
 export function findCommand({ find, byMinute, stats, retainMs, clock }: Source): Command {
   return async (input, { signal }): Promise<FoundLogs> => {
-    const { text = '', level, trace, process, after } = Object(input)
+    const { text = '', level, levelMin, trace, process, machine, where, after } = Object(input)
+    const filter = { level, levelMin, trace, process, machine, where, after, signal }
     // Read before the search, so that zero lag means the result has all that the collector has seen.
     const before = stats()
     const lines: FoundLogs['lines'][number][] = []
     let length = 0
     let next: string | undefined
-    for await (const { at, ...line } of find(text, { level, trace, process, after, signal })) {
+    for await (const { at, ...line } of find(text, filter)) {
       if (lines.length === linesMax || length > pageLengthMax) {
         next = lines.at(-1)?.id
         break

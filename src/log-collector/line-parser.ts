@@ -4,12 +4,14 @@
  */
 import { jsonFields, unwrapLine } from './formats/envelopes.ts'
 import { type LogLevel, levelOfField, levelOfText } from './formats/levels.ts'
-import { type LocalTime, timeOfField, timeOfText } from './formats/times.ts'
+import { isTimeInMessage, type LocalTime, timeOfField, timeOfText } from './formats/times.ts'
 
 export { type LogLevel, levels } from './formats/levels.ts'
 
 export interface ParsedLine {
   readonly atMs: number | undefined
+  /** The time stands where data can stand too. */
+  readonly isTimeGuessed: boolean
   readonly level: LogLevel
   readonly text: string
   readonly trace: string | undefined
@@ -77,15 +79,29 @@ function timeOfInstant(value: unknown): number | undefined {
   return timeOfField(epochSecond * 1_000 + nanoOfSecond / 1e6)
 }
 
+const prefixOf = (text: string): string =>
+  text[0] === '{' ? '' : (relayPrefix.exec(text)?.[0] ?? '')
+
+/** @returns `undefined` if the program did not write JSON. */
+export function fieldsOf(raw: string): Readonly<Record<string, unknown>> | undefined {
+  const { text } = unwrapLine(raw)
+  return jsonFields(text.slice(prefixOf(text).length))
+}
+
 export function parseLine(raw: string, local?: LocalTime): ParsedLine {
   const { text, time } = unwrapLine(raw)
   const writtenMs = time === undefined ? undefined : timeOfText(time)
-  const prefix = text[0] === '{' ? '' : (relayPrefix.exec(text)?.[0] ?? '')
+  const prefix = prefixOf(text)
   const fields = jsonFields(text.slice(prefix.length))
   const trace = tracePattern.exec(text)?.[1]?.toLowerCase()
   if (fields === undefined) {
     const atMs = writtenMs ?? timeOfText(text, local)
-    return { atMs, level: levelOfText(text) ?? 'info', text, trace }
+    const isTimeGuessed =
+      writtenMs === undefined &&
+      atMs !== undefined &&
+      !/^\[?\d{4}-/.test(text) &&
+      isTimeInMessage(text)
+    return { atMs, isTimeGuessed, level: levelOfText(text) ?? 'info', text, trace }
   }
   const nested = (fields.log as { readonly level?: unknown } | null | undefined)?.level
   const message = readFirstField(fields, messageFields, (value) =>
@@ -97,6 +113,9 @@ export function parseLine(raw: string, local?: LocalTime): ParsedLine {
       readFirstField(fields, timeFields, (value) => timeOfField(value, local)) ??
       timeOfInstant(fields.instant) ??
       timeOfText(prefix.replace(/^\[pod\S+ |^\S+ +\| /, ''), local),
+    // Programs also give their own data a `timestamp`, and a logger that writes none does not overwrite it.
+    isTimeGuessed:
+      writtenMs === undefined && fields.time === undefined && fields.timestamp !== undefined,
     level:
       readFirstField(fields, levelFields, levelOfField) ??
       levelOfField(nested) ??

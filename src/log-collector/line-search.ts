@@ -1,38 +1,50 @@
 /**
  * Log search: the index names the chunks that may match, and their lines are filtered and merged by time here.
  */
-import type { Waiting } from '../ports/node.ts'
 import { type ChunkSummary, minuteMs, parseChunk, type StoredLine, timeOfId } from './chunk.ts'
 import type { ChunkQuery, ChunkStore } from './chunk-store.ts'
 import { type LogLevel, levels, processOf } from './line-parser.ts'
-import { hashTerm, wordFilter } from './terms.ts'
+import { hashTerm } from './terms.ts'
 
 export interface LineQuery extends Omit<ChunkQuery, 'equal'> {
+  /** What the index is asked for. */
   readonly words: readonly string[]
+  /** A line must pass them all. */
+  readonly tests: readonly ((raw: string) => boolean)[]
   /** One of the words. */
   readonly trace: string | undefined
-  readonly level: LogLevel | undefined
+  readonly levels: readonly LogLevel[]
   readonly process: string | undefined
+  readonly machine: string | undefined
 }
 
 export type LevelCounts = Record<LogLevel, number>
 
+/** A chunk has the time of its last line, which is in the same minute as its others. */
 function toChunkQuery(query: LineQuery): ChunkQuery {
   const equal = query.words.map((word): [string, string] => ['w', hashTerm(word)])
-  if (query.level !== undefined) equal.push(['level', query.level])
+  if (query.levels.length === 1) equal.push(['level', query.levels[0] as LogLevel])
   if (query.process !== undefined) equal.push(['process', hashTerm(query.process)])
-  const { sinceMs, untilMs, signal, trace } = query
+  const { sinceMs, signal, trace } = query
+  const untilMs = query.untilMs - (query.untilMs % minuteMs) + minuteMs - 1
   return { equal, sinceMs, untilMs, signal, isSelective: trace !== undefined }
 }
 
+const countIn = ({ counts }: ChunkSummary, level: LogLevel): number =>
+  counts[levels.indexOf(level)] ?? 0
+
+const mayMatch = (query: LineQuery, chunk: ChunkSummary): boolean =>
+  chunk.firstMs <= query.untilMs && query.levels.some((level) => countIn(chunk, level) > 0)
+
 /** A chunk without a body has expired since it was listed. */
 function lineFilter(query: LineQuery): (body: string | undefined) => StoredLine[] {
-  const hasWords = wordFilter(query.words)
-  const matches = ({ orderMs, level, file, raw }: StoredLine): boolean =>
+  const matches = ({ orderMs, level, machine, process, file, raw }: StoredLine): boolean =>
     orderMs >= query.sinceMs &&
-    level === (query.level ?? level) &&
-    (query.process === undefined || query.process === processOf(file)) &&
-    hasWords(raw)
+    orderMs <= query.untilMs &&
+    query.levels.includes(level) &&
+    machine === (query.machine ?? machine) &&
+    (process === (query.process ?? process) || query.process === processOf(file)) &&
+    query.tests.every((test) => test(raw))
   return (body) => (body === undefined ? [] : parseChunk(body, query.trace).filter(matches))
 }
 
@@ -43,11 +55,13 @@ export async function* findLines(
   after = '',
 ): AsyncGenerator<StoredLine[]> {
   const matching = lineFilter(query)
-  const afterMs = after === '' ? query.untilMs : timeOfId(after)
-  const untilMs = afterMs - (afterMs % minuteMs) + minuteMs - 1
+  const earlier = {
+    ...query,
+    untilMs: Math.min(query.untilMs, after === '' ? query.untilMs : timeOfId(after)),
+  }
   let held: StoredLine[] = []
-  for await (const listed of store.list(toChunkQuery({ ...query, untilMs }))) {
-    const chunks = listed.filter(({ firstMs }) => firstMs <= afterMs)
+  for await (const listed of store.list(toChunkQuery(earlier))) {
+    const chunks = listed.filter((chunk) => mayMatch(earlier, chunk))
     const bodies = await store.fetch(chunks, query.signal)
     const merged = held
       .concat(chunks.flatMap(({ id }) => matching(bodies.get(id)).reverse()))
@@ -67,10 +81,14 @@ export async function countLines(
   query: LineQuery,
 ): Promise<Map<number, LevelCounts>> {
   const matching = lineFilter(query)
-  const needsLines = ({ firstMs }: ChunkSummary): boolean =>
-    query.words.length > 0 || query.process !== undefined || firstMs < query.sinceMs
+  const needsLines = ({ firstMs, lastMs }: ChunkSummary): boolean =>
+    query.tests.length > 0 ||
+    (query.process ?? query.machine) !== undefined ||
+    firstMs < query.sinceMs ||
+    lastMs > query.untilMs
   const minutes = new Map<number, LevelCounts>()
-  for await (const chunks of store.list(toChunkQuery(query))) {
+  for await (const listed of store.list(toChunkQuery(query))) {
+    const chunks = listed.filter((chunk) => mayMatch(query, chunk))
     const bodies = await store.fetch(chunks.filter(needsLines), query.signal)
     for (const chunk of chunks) {
       const startMs = chunk.lastMs - (chunk.lastMs % minuteMs)
@@ -78,9 +96,7 @@ export async function countLines(
       minutes.set(startMs, counts)
       for (const { level } of matching(bodies.get(chunk.id))) counts[level] += 1
       if (needsLines(chunk)) continue
-      for (const level of query.level ? [query.level] : levels) {
-        counts[level] += chunk.counts[levels.indexOf(level)] ?? 0
-      }
+      for (const level of query.levels) counts[level] += countIn(chunk, level)
     }
   }
   return minutes
@@ -96,21 +112,10 @@ export interface LogLine {
   readonly text: string
   readonly raw: string
   readonly trace: string | undefined
-  /** The name of the file without folder and extension. */
+  /** The `service` of its file, or else the file's name without folder and extension. */
   readonly process: string
   readonly machine: string
   readonly file: string
   /** In bytes from the start of the file. */
   readonly position: number
-}
-
-export interface LogFilter extends Waiting {
-  /** Only lines from this time on. */
-  readonly since?: Date | undefined
-  /** Only lines of exactly this level. */
-  readonly level?: LogLevel | undefined
-  /** 32 hex digits. */
-  readonly trace?: string | undefined
-  /** Only lines of this process. */
-  readonly process?: string | undefined
 }

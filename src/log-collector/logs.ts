@@ -2,22 +2,17 @@
  * Log collection: follows the log files of this machine, stores their lines, and finds those of all machines.
  *
  * Promised: each complete line is stored once and in the order of its file, through crashes and rotation.
- * Not promised: lines whose file is deleted or truncated before they were read, unless rotation has left a copy beside it.
+ * Not promised: lines whose file is deleted or truncated before they were read, unless rotation has left a copy. A warning names the file.
  */
 
-import { tokenize } from '../data/search/analyzer.ts'
-import { CapabilityMissingError, InvalidArgumentError } from '../errors.ts'
+import { CapabilityMissingError } from '../errors.ts'
 import {
   requireInteger,
-  requireLength,
-  requireList,
   requireNode,
   requireObject,
-  requireOneOf,
   requireOptions,
   requirePage,
   requireText,
-  shownValue,
 } from '../ports/arguments.ts'
 import type { HoldfastNode, Page, Part, Running, Waiting } from '../ports/node.ts'
 import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
@@ -25,23 +20,24 @@ import { createLifecycle } from '../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../runtime/lifecycle/outage.ts'
 import { settledWithin, sleep } from '../runtime/sleep.ts'
 import { loadTimeZone, type TimeZone } from '../runtime/text/time-zone.ts'
-import { clockSkewMaxMs } from './batch-reader.ts'
 import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
 import { type ChunkStore, chunkStore, waitForStore } from './chunk-store.ts'
 import { createCollector, type LogStats } from './collector.ts'
+import { type LogSource, parseSources, refuse } from './files/sources.ts'
 import { findCommand } from './find-command.ts'
-import { levels, parseLine, processOf } from './line-parser.ts'
-import type { LogFilter, LogLine } from './line-search.ts'
-import { countLines, findLines, type LineQuery } from './line-search.ts'
+import { parseLine } from './line-parser.ts'
+import { type LogFilter, parseQuery } from './line-query.ts'
+import { countLines, findLines, type LineQuery, type LogLine } from './line-search.ts'
+import { clockSkewMaxMs } from './line-times.ts'
 import { otlpExporter } from './otlp/exporter.ts'
 import { type OtlpTarget, requireOtlpTarget } from './otlp/target.ts'
 
 export interface LogsOptions {
   /**
-   * The files to follow, with their rotated files. `*` matches any characters except `/`. With an empty list the process
-   * only searches. Range: 0 to 100 patterns.
+   * The files to follow, with their rotated files: patterns, or objects with a `path`. With an empty list the process only
+   * searches. Range: 0 to 100 patterns.
    */
-  readonly files: readonly string[]
+  readonly files: readonly (string | LogSource)[]
   /** Retention. Older lines are not found, and collectors delete them within an hour. Range: 1 minute to 3_650 days. */
   readonly retainMs: number
   /**
@@ -60,12 +56,20 @@ export interface LogsOptions {
    * @defaultValue none: such lines get the time of their collection
    */
   readonly timeZone?: string | undefined
+  /**
+   * The encoding of the files that name none, such as `gbk`.
+   * @defaultValue none: UTF-8, UTF-16 and Windows-1252 are detected
+   */
+  readonly encoding?: string | undefined
   /** Exports the lines to this OTLP/HTTP endpoint instead of storing them. */
   readonly otlp?: OtlpTarget | undefined
 }
 
 export interface Logs extends Running {
-  /** The lines that have all words of `text`, in any field, the newest first. Without `limit`, all of them. */
+  /**
+   * The lines that have all words of `text`, in any field, the newest first. Without `limit`, all of them. Words in quotes,
+   * and the parts of `10.0.1.5`, must be adjacent. Chinese text matches as a substring.
+   */
   find(text: string, options?: LogFilter & Page): AsyncIterable<LogLine>
   /** How many lines `find` would give: a value for `alert()`. */
   count(text: string, options?: LogFilter): Promise<number>
@@ -81,7 +85,15 @@ export interface Logs extends Running {
 }
 
 const logsNames = optionNames<LogsOptions>(
-  { files: true, retainMs: true, everyMs: true, machine: true, timeZone: true, otlp: true },
+  {
+    files: true,
+    retainMs: true,
+    everyMs: true,
+    machine: true,
+    timeZone: true,
+    encoding: true,
+    otlp: true,
+  },
   { paths: 'files', retention: 'retainMs' },
 )
 
@@ -91,8 +103,20 @@ const otlpNames = optionNames<OtlpTarget>(
 )
 
 const findNames = optionNames<LogFilter & Page>(
-  { since: true, level: true, trace: true, process: true, signal: true, after: true, limit: true },
-  { traceId: 'trace', from: 'since' },
+  {
+    since: true,
+    until: true,
+    level: true,
+    levelMin: true,
+    trace: true,
+    process: true,
+    machine: true,
+    where: true,
+    signal: true,
+    after: true,
+    limit: true,
+  },
+  { traceId: 'trace', from: 'since', to: 'until', service: 'process', minLevel: 'levelMin' },
 )
 
 const flushNames = optionNames<NonNullable<Parameters<Logs['flush']>[0]>>({
@@ -118,14 +142,10 @@ export function logs(node: HoldfastNode, name: string, options: LogsOptions): Lo
   requireText('name of the logs', name, 50)
   const of = `of the logs "${name}"`
   requireObject(`options ${of}`, options, ['files', 'retainMs'])
-  const { files, retainMs, everyMs = 500, machine = node.runtime.identity.machine, otlp } = options
+  const { retainMs, everyMs = 500, machine = node.runtime.identity.machine, otlp } = options
   checkOptionNames(node, `the logs "${name}"`, options, logsNames)
   checkOptionNames(node, `otlp ${of}`, otlp, otlpNames)
-  if (!Array.isArray(files) || files.length > 0) requireList(`files ${of}`, files, 100)
-  for (const pattern of files) {
-    requireText(`a file ${of}`, pattern, 1_024)
-    if (pattern.includes('**')) refuse(`a file ${of}`, pattern, 'one * for each level of folders')
-  }
+  const files = parseSources(node, of, options.files, options.encoding)
   requireInteger(`retainMs ${of}`, retainMs, minuteMs, 3_650 * dayMs)
   requireInteger(`everyMs ${of}`, everyMs, 10, minuteMs)
   requireText(`machine ${of}`, machine, 253)
@@ -135,7 +155,8 @@ export function logs(node: HoldfastNode, name: string, options: LogsOptions): Lo
   return node.part('logs', name, options, () => logsPart(node, definition))
 }
 
-interface Definition extends Required<Omit<LogsOptions, 'timeZone'>> {
+interface Definition extends Required<Omit<LogsOptions, 'timeZone' | 'encoding'>> {
+  readonly files: readonly LogSource[]
   readonly name: string
   readonly machine: string
   readonly zone: TimeZone | undefined
@@ -152,41 +173,14 @@ function parseZone(subject: string, name: string | undefined): TimeZone | undefi
   return refuse(subject, name, 'UTC, or an IANA name such as Europe/Berlin')
 }
 
-function refuse(subject: string, value: unknown, expected: string): never {
-  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected ${expected}`)
-}
-
-function parseQuery(text: string, filter: LogFilter, nowMs: number, retainMs: number): LineQuery {
-  requireLength('text', text, 1_000)
-  requireOptions('options of the search', filter)
-  const { since = new Date(0), level, trace, process, signal } = filter
-  if (!(since instanceof Date) || Number.isNaN(+since)) refuse('since', since, 'a valid Date')
-  if (level !== undefined) requireOneOf('level', level, levels)
-  if (process !== undefined) requireText('process', process, 255)
-  if (trace !== undefined && !(typeof trace === 'string' && /^[\da-f]{32}$/i.test(trace))) {
-    refuse('trace', trace, '32 hex digits')
-  }
-  const words = [...new Set(tokenize(`${text} ${trace ?? ''}`))]
-  if (words.length > 32) refuse('text', text, 'at most 32 words')
-  const sinceMs = Math.max(0, +since, nowMs - retainMs)
-  return {
-    words,
-    trace: trace?.toLowerCase(),
-    level,
-    process,
-    sinceMs,
-    untilMs: nowMs + clockSkewMaxMs,
-    signal,
-  }
-}
-
 async function* toLogLines(groups: AsyncIterable<StoredLine[]>, limit = Number.POSITIVE_INFINITY) {
   let left = limit
   for await (const lines of groups) {
-    for (const { id, orderMs, level, raw, machine, file, position } of lines) {
-      const { atMs = orderMs, text, trace } = parseLine(raw)
-      const process = processOf(file)
-      yield { id, at: new Date(atMs), level, text, raw, trace, process, machine, file, position }
+    for (const { id, orderMs, level, raw, process, machine, file, position } of lines) {
+      const { atMs = orderMs, isTimeGuessed, text, trace } = parseLine(raw)
+      const isData = isTimeGuessed && Math.abs(atMs - orderMs) > clockSkewMaxMs
+      const at = new Date(isData ? orderMs : atMs)
+      yield { id, at, level, text, raw, trace, process, machine, file, position }
       if (--left === 0) return
     }
   }

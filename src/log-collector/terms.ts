@@ -6,7 +6,7 @@ import { tokenize } from '../data/search/analyzer.ts'
 
 const termsMax = 36 ** 4
 /** As the analyzer cuts them. */
-const wordLengthMax = 64
+export const wordLengthMax = 64
 
 /** FNV-1a. Setting bit 5 turns ASCII letters into lower case and leaves digits alone. */
 function hashOf(text: string, start = 0, end = text.length): number {
@@ -20,7 +20,7 @@ function hashOf(text: string, start = 0, end = text.length): number {
 export const hashTerm = (word: string): string => hashOf(word).toString(36)
 
 /** In JSON, `\ntimeout` has the word "timeout", as it has behind an escaped colour code. */
-function unescapeJson(raw: string): string {
+export function unescapeJson(raw: string): string {
   if (!raw.includes('\\') || !/^(?:\S+ std\w+ F )?\{/.test(raw)) return raw
   // Docker escapes the program's own JSON once more.
   const once = raw.startsWith('{"log":"{') ? raw.replaceAll('\\\\', '\\') : raw
@@ -50,31 +50,4 @@ export function extractTerms(lines: readonly string[]): string[] {
     }
   }
   return Array.from(hashes, (hash) => hash.toString(36))
-}
-
-/** @param text ASCII in lower case. */
-function hasWord(text: string, word: string): boolean {
-  const isInWord = (at: number): boolean => isAlphanumeric[text.charCodeAt(at) || 0] === 1
-  for (let at = text.indexOf(word); at >= 0; at = text.indexOf(word, at + 1)) {
-    if (!isInWord(at - 1) && (word.length >= wordLengthMax || !isInWord(at + word.length)))
-      return true
-  }
-  return false
-}
-
-/**
- * Returns a test of whether a line has all of these words.
- * @param words the output of the analyzer.
- */
-export function wordFilter(words: readonly string[]): (raw: string) => boolean {
-  if (words.length === 0) return () => true
-  return (raw) => {
-    const text = unescapeJson(raw)
-    if (!/[\u0080-\uffff]/.test(text)) {
-      const folded = text.toLowerCase()
-      return words.every((word) => hasWord(folded, word))
-    }
-    const lineWords = tokenize(text)
-    return words.every((word) => lineWords.includes(word))
-  }
 }

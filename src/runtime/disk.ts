@@ -24,6 +24,8 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>
   /** Follows links. @returns `undefined` if there is no regular file. */
   stat(path: string): Promise<FileStatus | undefined>
+  /** The path at the end of a chain of symbolic links, which need not exist. @returns `undefined` if `path` is no link. */
+  linkTarget?(path: string): Promise<string | undefined>
   /**
    * Creates the folder if necessary, and makes the caller its only owner until `release` or the end of the process. A paused
    * process keeps the lock. The folder may gain the empty files `lock` and `lock.db`. Without this method nothing is locked.
@@ -51,6 +53,8 @@ export interface FileStatus {
   readonly sizeBytes: number
   /** Changes when the file is written. */
   readonly revision: string
+  /** When the file was last written, by the clock of its file system. Absent in the simulator. */
+  readonly modifiedMs?: number
 }
 
 /** `read` and `update` need an existing file. `create` creates a missing file and keeps an existing one. */

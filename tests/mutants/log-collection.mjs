@@ -25,16 +25,16 @@ export const logCollection = [
   ),
   mutant(
     'log-truncation-unnoticed',
-    'file-tracker.ts',
-    'if (isSame !== false) return true',
-    'return true',
+    'files/file-tracker.ts',
+    'if (file.revision === (tail.file?.revision ?? tail.finished)) {',
+    'if (file.id === tail.fileId) {',
     'what is written after a truncation is never read',
   ),
   mutant(
     'log-copy-read-again',
-    'file-tracker.ts',
-    'if (isHeld(tail)) return\n',
-    'if (isHeld(tail)) continue\n',
+    'files/matching.ts',
+    "if (proof === 'time' || !mayBeLive(candidate)) return 'copy'",
+    'if (!mayBeLive(candidate)) return undefined',
     'the copy that logrotate makes is collected as a file of its own',
   ),
 ]

@@ -11,7 +11,10 @@ export function ofLogs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const words = { good: 'timeout', legal: ['empty text', '"__proto__"', 'a lone surrogate'] }
   const filter = {
     since: optional(only(new Date(0))),
+    until: optional(only(new Date(1))),
     level: optional(only('error')),
+    levelMin: optional(only('warn')),
+    machine: optional(text()),
     trace: optional(only('a'.repeat(32))),
     process: optional(text()),
     signal,
@@ -25,6 +28,7 @@ export function ofLogs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         retainMs: only(60_000),
         everyMs: optional(only(500)),
         machine: optional(text()),
+        encoding: optional(only('gbk')),
         otlp: optional(
           options({
             url: only('http://127.0.0.1:4318/v1/logs'),

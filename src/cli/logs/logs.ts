@@ -4,12 +4,17 @@
 
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
-import type { LogFilter } from '../../log-collector/line-search.ts'
+import type { LogSource } from '../../log-collector/files/sources.ts'
+import type { LogFilter } from '../../log-collector/line-query.ts'
 import { type LogsOptions, logs } from '../../log-collector/logs.ts'
 import { createNode, type EngineChoice, withNode } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
-export interface LogsRequest extends EngineChoice, LogFilter, Omit<LogsOptions, 'otlp'> {
+export interface LogsRequest extends EngineChoice, Omit<LogsOptions, 'otlp'> {
+  readonly files: readonly string[]
+  /** For all patterns. */
+  readonly source: Omit<LogSource, 'path'>
+  readonly filter: LogFilter
   readonly namespace: string
   readonly name: string
   readonly otlp: string | undefined
@@ -31,14 +36,15 @@ function readOtlpHeaders(): Record<string, string> {
 /** @returns the exit code. */
 export async function collectLogs(request: LogsRequest): Promise<number> {
   const { name, files, retainMs, machine, timeZone, otlp: url, protocol } = request
-  if (request.find ?? request.level ?? request.trace) {
+  if (request.find || Object.values(request.filter).some(Boolean)) {
     throw new InvalidArgumentError('a PATTERN and a search were given; expected one of them')
   }
   const node = await createNode(request)
   const stopping = stopRequested()
   try {
     const otlp = url === undefined ? undefined : { url, protocol, headers: readOtlpHeaders() }
-    const collector = logs(node, name, { files, retainMs, machine, timeZone, otlp })
+    const sources = files.map((path) => ({ ...request.source, path }))
+    const collector = logs(node, name, { files: sources, retainMs, machine, timeZone, otlp })
     await node.start()
     process.stdout.write(`collecting ${files.join(' ')}\n`)
     if (!request.once) return await stopping.then(() => 0)
@@ -51,12 +57,12 @@ export async function collectLogs(request: LogsRequest): Promise<number> {
 
 /** @returns the exit code. */
 export function printLogs(request: LogsRequest): Promise<number> {
-  const { name, retainMs, find = '', level, trace, limit, json } = request
-  if (request.otlp !== undefined || request.once) {
+  const { name, retainMs, find = '', filter, limit, json } = request
+  if (request.otlp !== undefined || request.once || Object.values(request.source).some(Boolean)) {
     throw new InvalidArgumentError('PATTERN is missing; expected the files to collect')
   }
   return withNode(request, async (node) => {
-    const lines = logs(node, name, { files: [], retainMs }).find(find, { level, trace, limit })
+    const lines = logs(node, name, { files: [], retainMs }).find(find, { ...filter, limit })
     for await (const line of lines) {
       const text = json
         ? JSON.stringify(line)

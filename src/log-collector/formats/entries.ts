@@ -28,6 +28,7 @@ interface OpenEntry {
   text: string
   /** Only empty lines follow its first line so far. */
   isOneLine: boolean
+  hasFrames?: boolean
   /** The kind of stack trace that its last line belongs to, if that has lines without indentation. */
   trace?: 'python' | 'go' | 'message' | undefined
 }
@@ -40,14 +41,24 @@ export interface LineReader {
   decode(bytes: Uint8Array): string
 }
 
+export interface EntryRules {
+  /** Replaces all other rules. */
+  readonly entryStart?: RegExp | undefined
+  /** The entries of the file start with a time, so a line without one continues a warning or an error. */
+  readonly isTimed?: boolean | undefined
+}
+
 const utf8 = new TextDecoder()
 const windows1252 = createDecoder('windows-1252')
 
-/** @param head the first bytes of the file. Where it is not UTF-16, each line is UTF-8 or else Windows-1252. */
-export function lineReader(head: Uint8Array): LineReader {
-  const { encoding } = detectEncoding(head)
+/**
+ * @param head the first bytes of the file.
+ * @param named without it, and where the file is not UTF-16, each line is UTF-8 or else Windows-1252.
+ */
+export function lineReader(head: Uint8Array, named?: string): LineReader {
+  const { encoding } = detectEncoding(head, named)
   if (!isWide(encoding) || encoding.startsWith('utf-32')) {
-    return { unit: 1, ends: narrowEnds, decode: narrowText }
+    return { unit: 1, ends: narrowEnds, decode: encoding === named ? namedText(named) : narrowText }
   }
   const decoder = new TextDecoder(encoding)
   const low = encoding === 'utf-16le' ? 0 : 1
@@ -77,6 +88,12 @@ function narrowEnds(bytes: Uint8Array): number[] {
   return ends
 }
 
+function namedText(encoding: string): LineReader['decode'] {
+  if (encoding === 'windows-1252') return (bytes) => windows1252(bytes) ?? ''
+  const decoder = new TextDecoder(encoding)
+  return (bytes) => decoder.decode(bytes)
+}
+
 function narrowText(bytes: Uint8Array): string {
   const text = utf8.decode(bytes)
   const isOther = text.includes('\ufffd') && !/[\u0080-\ufffc]/.test(text)
@@ -89,14 +106,16 @@ const exception = /^[\w$.]*(?:Error|Exception|Throwable)\b/
 const indentOf = (text: string): number => text.search(/\S/)
 
 /** Also notes which kind of trace the entry is in. */
-function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine): boolean {
+function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine, rules: EntryRules): boolean {
   const head = entry.first.text
   if (entry.last.isPartial === true) return true
   const indent = indentOf(text)
   if (indent < 0) return true
+  if (rules.entryStart !== undefined) return text.search(rules.entryStart) < 0
   if (frame.test(text)) {
     if (text.startsWith('Caused by: ') && hasTime(head)) entry.trace = 'message'
     else if (entry.trace === 'message' && /^\s+(?:at |\.\.\. )/.test(text)) entry.trace = undefined
+    entry.hasFrames = true
     return true
   }
   if (indent > 0) {
@@ -106,7 +125,10 @@ function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine): boolean {
   }
   const { trace } = entry
   // The message of an exception can have several lines. It ends at the frames, or at a logger's next line.
-  if (trace === 'message' && text[0] !== '{' && !isStamped(text)) return true
+  const isMessage =
+    trace === 'message' ||
+    (rules.isTimed && !entry.hasFrames && hasTime(head) && isAboutFailure(head))
+  if (isMessage && text[0] !== '{' && !isStamped(text)) return true
   entry.trace = undefined
   if (trace === 'python' && /^[\w.]+(?::|$)/.test(text)) return true
   if (
@@ -122,6 +144,7 @@ function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine): boolean {
     return isThrown
   }
   entry.trace = 'python'
+  entry.hasFrames = true
   return (
     /exception( occurred)?:\s*$/.test(entry.text.slice(-40)) ||
     (entry.isOneLine && isAboutFailure(head))
@@ -135,6 +158,19 @@ function isAboutFailure(head: string): boolean {
   return !exception.test(head) && /warn|error/.test(levelOfText(head) ?? '') && head[0] !== '{'
 }
 
+/** Whether every unindented line of `head` has a time, up to the first warning or error. */
+export function startsWithTimes(reader: LineReader, head: Uint8Array): boolean {
+  let start = 0
+  for (const end of reader.ends(head)) {
+    const { text } = unwrapLine(reader.decode(head.subarray(start, end)).trimEnd())
+    start = end
+    if (indentOf(text) !== 0) continue
+    if (text[0] === '{' || !hasTime(text)) return false
+    if (isAboutFailure(text)) break
+  }
+  return start > 0
+}
+
 const isSoonAfter = (line: UnwrappedLine, earlier: UnwrappedLine): boolean =>
   Date.parse(line.time ?? '') - Date.parse(earlier.time ?? '') <= continuationMs
 
@@ -143,6 +179,7 @@ export function splitEntries(
   reader: LineReader,
   bytes: Uint8Array,
   ends: readonly number[],
+  rules: EntryRules = {},
 ): Entry[] {
   const entries: OpenEntry[] = []
   const latest = new Map<string | undefined, OpenEntry>()
@@ -161,7 +198,11 @@ export function splitEntries(
       ),
     )
     const entry = latest.get(line.stream)
-    if (entry && (entry.last.isPartial || isOpenFor(line, entry)) && continuesEntry(entry, line)) {
+    if (
+      entry &&
+      (entry.last.isPartial || isOpenFor(line, entry)) &&
+      continuesEntry(entry, line, rules)
+    ) {
       entry.isOneLine &&= entry.last.isPartial === true || indentOf(line.text) < 0
       entry.text += entry.last.isPartial === true ? line.text : `\n${line.text}`
       entry.last = line

@@ -44,6 +44,13 @@ function findTimestamp(text: string): RegExpExecArray | undefined {
   return undefined
 }
 
+/** Whether words of a message stand before the time, as in `resuming from 2024-03-04T10:00:00Z`. */
+export function isTimeInMessage(text: string): boolean {
+  const before = text.slice(0, findTimestamp(text)?.index ?? 0)
+  const labels = /\b(?:time|ts|t|timestamp|level=\w+|[A-Z]{4,8})\b|^[IWEF]$|\d:[MSCX] |^\[Nest\]/g
+  return !/(?: - \S+|\]) \[$|^\[$/.test(before) && /\p{L}/u.test(before.replace(labels, ''))
+}
+
 export const hasTime = (text: string): boolean => findTimestamp(text) !== undefined
 
 /** Nanoseconds since 1970 fit a signed 64-bit integer until this time, in the year 2262. */

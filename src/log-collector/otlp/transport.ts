@@ -3,6 +3,7 @@
  */
 import type { HttpClientResponse } from '../../runtime/network.ts'
 import type { Batch } from '../batch-reader.ts'
+import { unwrapLine } from '../formats/envelopes.ts'
 import { levels, processOf } from '../line-parser.ts'
 
 /** In 2262. OTLP has 64 bits for the nanoseconds, which a receiver may read as signed. */
@@ -33,21 +34,28 @@ export interface OtlpTransport {
 export const answerBytesMax = 65_536
 
 export function toLogRecords(batch: Batch, namespace: string, machine: string): LogRecords {
-  const { lines, stream, file, atMs } = batch
+  const { lines, stream, file, service, atMs } = batch
   return {
     resource: {
       'service.namespace': namespace,
-      'service.name': processOf(file),
+      'service.name': service ?? processOf(file),
       'host.name': machine,
     },
     observedMs: atMs,
-    records: lines.map(({ raw, position, parsed, orderMs }) => ({
-      atMs: parsed.atMs !== undefined && parsed.atMs <= latestMs ? parsed.atMs : orderMs,
-      severityNumber: 5 + 4 * levels.indexOf(parsed.level),
-      severityText: parsed.level,
-      body: raw,
-      traceId: parsed.trace,
-      attributes: { 'log.file.path': file, 'log.record.uid': `${stream}-${position}` },
-    })),
+    records: lines.map(({ raw, position, parsed, orderMs }) => {
+      const { text, stream: output } = unwrapLine(raw)
+      return {
+        atMs: parsed.atMs !== undefined && parsed.atMs <= latestMs ? parsed.atMs : orderMs,
+        severityNumber: 5 + 4 * levels.indexOf(parsed.level),
+        severityText: parsed.level,
+        body: text,
+        traceId: parsed.trace,
+        attributes: {
+          'log.file.path': file,
+          'log.record.uid': `${stream}-${position}`,
+          ...(output && { 'log.iostream': output }),
+        },
+      }
+    }),
   }
 }

@@ -27,6 +27,13 @@ export const logs: Section = {
   logCollectionPaused: warn('{name}: lines wait in their files[: {error}][; {next}]'),
   logFileUnreadable: warn('{name}: cannot read {path}[: {error}]; it is tried again'),
   logFileLost: error('{name}: {path} vanished with {bytes} bytes that may not be stored'),
+  logFileVanished: warn(
+    '{name}: {path} was deleted or truncated, and no copy of its end was found; lines behind byte {position} are lost, if it had any',
+  ),
+  logFileSkipped: warn('{name}: {path} is not collected: {reason}'),
+  logPatternUnmatched: warn(
+    '{name}: no file matches {pattern}; files that appear later are collected',
+  ),
   logLineRefused: error(
     '{name}: OTLP refused the line at byte {position} of {path}[: {reason}]; dropped',
   ),

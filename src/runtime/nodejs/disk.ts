@@ -3,7 +3,16 @@
  * too, because the kernel may have dropped the pages and would report success.
  */
 import { constants } from 'node:fs'
-import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises'
+import {
+  type FileHandle,
+  mkdir,
+  open,
+  readdir,
+  readlink,
+  rename,
+  stat,
+  unlink,
+} from 'node:fs/promises'
 import {
   InvalidArgumentError,
   isHoldfastError,
@@ -13,6 +22,7 @@ import {
 import type { Disk, DiskFile, OpenMode } from '../disk.ts'
 
 const readLengthMax = 2 ** 30
+const linkHopsMax = 8
 
 const flags: Readonly<Record<OpenMode, number>> = {
   read: constants.O_RDONLY,
@@ -50,13 +60,20 @@ export function nodeDisk(): Disk {
       try {
         const status = await stat(path, { bigint: true })
         if (!status.isFile()) return undefined
-        const { dev, ino, size, mtimeNs } = status
-        return { id: `${dev}:${ino}`, sizeBytes: Number(size), revision: `${size}@${mtimeNs}` }
+        const { dev, ino, size, mtimeNs, mtimeMs } = status
+        const revision = `${size}@${mtimeNs}`
+        return {
+          id: `${dev}:${ino}`,
+          sizeBytes: Number(size),
+          revision,
+          modifiedMs: Number(mtimeMs),
+        }
       } catch (cause) {
         if (codeOf(cause) === 'ENOENT') return undefined
         throw toDiskError(`stat ${path}`, cause)
       }
     },
+    linkTarget,
     gunzip,
     async lock(folder) {
       await withDiskErrors(`make ${folder}`, mkdir(folder, { recursive: true }))
@@ -81,6 +98,18 @@ export function nodeDisk(): Disk {
       }
     },
   }
+}
+
+async function linkTarget(path: string): Promise<string | undefined> {
+  let current = path
+  for (let hops = 0; hops < linkHopsMax; hops++) {
+    const next = await readlink(current).catch(() => undefined) // no link, or missing
+    if (next === undefined) break
+    const target = process.platform === 'win32' ? next.replaceAll('\\', '/') : next
+    const isAbsolute = /^(?:[A-Za-z]:)?\//.test(target)
+    current = isAbsolute ? target : current.slice(0, current.lastIndexOf('/') + 1) + target
+  }
+  return current === path ? undefined : current
 }
 
 async function* gunzip(

@@ -6,9 +6,12 @@ import type { FoundLogs } from '../../../log-collector/find-command.ts'
 import { type Offer, type QueryState, sendCommand } from '../data/commands.ts'
 
 export type Line = FoundLogs['lines'][number]
-export type Query = Partial<Record<'text' | 'level' | 'process' | 'trace', string>>
+export type Query = Partial<
+  Record<'text' | 'level' | 'levelMin' | 'process' | 'machine' | 'trace', string>
+>
 
-const filters = /(?<!\S)(level|process|trace):(\S+)/g
+const filters = /(?<!\S)(level|levelMin|process|machine|trace):(\S+)/g
+const fieldFilters = /(?<!\S)where:([^\s=]+)=(\S*)/g
 /** Older pages push the newest lines off the page. */
 const linesMax = 1_000
 
@@ -16,6 +19,13 @@ const linesMax = 1_000
 export function parseQuery(typed: string): Query {
   const named = [...typed.matchAll(filters)].map(([, name, value]) => [name, value])
   return { ...Object.fromEntries(named), text: typed.replace(filters, '').trim() }
+}
+
+/** The input of the command. Each `where:status=500` in the text becomes a filter. */
+function toInput(typed: string): object {
+  const { text = '', ...named } = parseQuery(typed)
+  const fields = [...text.matchAll(fieldFilters)].map(([, path, value]) => [path, value])
+  return { ...named, text: text.replace(fieldFilters, ''), where: Object.fromEntries(fields) }
 }
 
 export function formatQuery({ text, ...named }: Query): string {
@@ -60,7 +70,7 @@ export function useLogs({ instance, name }: Offer, request: Request): QueryState
     let isCurrent = true
     let isBehind = false
     async function load(): Promise<void> {
-      const input = { ...parseQuery(typed), after }
+      const input = { ...toInput(typed), after }
       const next: QueryState<FoundLogs> = await sendCommand<FoundLogs>(instance, name, input, {
         timeoutMs: 30_000,
       }).then(

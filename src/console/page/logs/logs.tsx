@@ -142,7 +142,7 @@ function SearchForm(props: {
       <input
         type="search"
         aria-label="Search logs"
-        placeholder="Words, or process:order-1 level:error trace:4bf9…"
+        placeholder="Words, or process:order-1 levelMin:warn machine:web-1 where:status=500 trace:4bf9…"
         value={draft}
         onInput={({ currentTarget }) => setDraft(currentTarget.value)}
       />

@@ -59,6 +59,5 @@ export const probes = [
         await eventually(() => events.some(isReported), 'no warning names the pattern', 2_000)
       },
     },
-    failing: { 'visibility/no files': 'A pattern that matches no file raises no warning.' },
   }),
 ]

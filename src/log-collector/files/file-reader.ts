@@ -1,19 +1,22 @@
 /**
- * File readers: the bytes of a plain or a gzip file by position, and its fingerprint.
+ * File readers: the bytes of a plain or a gzip file by position. The content tells which it is.
  */
-import { CapabilityMissingError } from '../errors.ts'
-import type { Disk, DiskFile } from '../runtime/disk.ts'
+import { CapabilityMissingError } from '../../errors.ts'
+import type { Disk, DiskFile } from '../../runtime/disk.ts'
 import type { FoundFile } from './file-patterns.ts'
 
 export interface FileReader {
-  /** The first bytes, as `byteText`. */
-  fingerprint(): Promise<string>
+  /** Of the file that was opened. */
+  readonly id: string
+  readonly isCompressed: boolean
+  /** The first `headBytes`. */
+  head(): Promise<Uint8Array>
   /** Fewer bytes only at the end. In a gzip file, `position` must never go back. */
   read(position: number, length: number): Promise<Uint8Array>
   close(): Promise<void>
 }
 
-export const fingerprintBytes = 1_024
+export const headBytes = 16_384
 
 /** One character for each byte, so that beginnings can be compared and stored as JSON. */
 export const byteText = (bytes: Uint8Array): string => String.fromCharCode(...bytes)
@@ -25,8 +28,8 @@ export async function openReader(disk: Disk, entry: FoundFile): Promise<FileRead
   let reader: FileReader | undefined
   try {
     file = await disk.open(entry.path, 'read')
-    if (await isSameFile())
-      reader = await (entry.isCompressed ? gzipReader : plainReader)(file, disk)
+    const isGzip = byteText(await file.readAt(0, 2)) === '\x1f\x8b'
+    if (await isSameFile()) reader = await (isGzip ? gzipReader : plainReader)(entry.id, file, disk)
   } catch (error) {
     if (await isSameFile()) throw error
   } finally {
@@ -35,9 +38,11 @@ export async function openReader(disk: Disk, entry: FoundFile): Promise<FileRead
   return reader
 }
 
-function plainReader(file: DiskFile): FileReader {
+function plainReader(id: string, file: DiskFile): FileReader {
   return {
-    fingerprint: async () => byteText(await file.readAt(0, fingerprintBytes)),
+    id,
+    isCompressed: false,
+    head: () => file.readAt(0, headBytes),
     async read(position, length) {
       const leftBytes = Math.max(0, (await file.sizeBytes()) - position)
       return file.readAt(position, Math.min(length, leftBytes))
@@ -46,7 +51,7 @@ function plainReader(file: DiskFile): FileReader {
   }
 }
 
-async function gzipReader(file: DiskFile, disk: Disk): Promise<FileReader> {
+async function gzipReader(id: string, file: DiskFile, disk: Disk): Promise<FileReader> {
   if (disk.gunzip === undefined) throw new CapabilityMissingError('this runtime cannot read gzip')
   const pieces = disk.gunzip(file)
   /** The last bytes that were decompressed, and the position behind them. */
@@ -67,9 +72,11 @@ async function gzipReader(file: DiskFile, disk: Disk): Promise<FileReader> {
     return from(position).subarray(0, length)
   }
 
-  const fingerprint = byteText(await read(0, fingerprintBytes))
+  const head = (await read(0, headBytes)).slice()
   return {
-    fingerprint: async () => fingerprint,
+    id,
+    isCompressed: true,
+    head: async () => head,
     read,
     async close() {
       await pieces.return?.()

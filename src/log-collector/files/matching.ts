@@ -1,0 +1,166 @@
+/**
+ * Matches a file that holds no stream against the known streams, by content.
+ */
+import { beginAlike, type Content, measure, type Proof, proofOf } from './content.ts'
+import type { FoundFile } from './file-patterns.ts'
+import { byteText, type FileReader } from './file-reader.ts'
+import { type OpenFiles, type Tail, verifyStream } from './tails.ts'
+
+export interface Candidate {
+  readonly file: FoundFile
+  readonly content: Content
+  readonly isCompressed: boolean
+}
+
+/** The file and the stream agree as far as both go. */
+interface Overlap {
+  readonly sizeBytes: number
+  /** The file has more than the stream is known to have had. */
+  readonly isLonger: boolean
+  readonly proof: Proof
+}
+
+export interface Match extends Overlap {
+  readonly tail: Tail
+  /**
+   * - `successor`: the stream goes on in this file.
+   * - `copy`: the stream's file has all of it.
+   * - `lookalike`: the same, but it is so short that it may be another program's.
+   */
+  readonly kind: 'successor' | 'copy' | 'lookalike'
+}
+
+/** A file changed or could not be read during the comparison. */
+export const undecided: unique symbol = Symbol('undecided')
+type Outcome<Result> = Result | undefined | typeof undecided
+
+const largeBytes = 4_000_000
+
+async function readText(
+  files: OpenFiles,
+  { file, content: { fingerprint, end } }: Candidate,
+  start: number,
+  length: number,
+): Promise<string | undefined> {
+  const { sizeBytes, lastBytes } = end ?? { sizeBytes: Number.POSITIVE_INFINITY, lastBytes: '' }
+  if (start + length <= fingerprint.length) return fingerprint.slice(start, start + length)
+  const offset = start - (sizeBytes - lastBytes.length)
+  if (offset >= 0) return lastBytes.slice(offset, offset + length)
+  return files.peek(file, async (reader) => byteText(await reader.read(start, length)))
+}
+
+/** The bytes of the stream's own file, where the candidate ends. @returns `undefined` if that file has just changed. */
+function readOriginal(
+  files: OpenFiles,
+  tail: Tail,
+  { sizeBytes, lastBytes }: NonNullable<Content['end']>,
+): Promise<string | undefined> | undefined {
+  async function read(reader: FileReader): Promise<string | undefined> {
+    const text = byteText(await reader.read(sizeBytes - lastBytes.length, lastBytes.length))
+    const isSettled = text === lastBytes || reader.isCompressed || tail.copyBytes !== undefined
+    return isSettled || (await verifyStream(tail, reader)) ? text : undefined
+  }
+  if (tail.reader?.isCompressed === false) return files.withReader(tail, undefined, read)
+  return tail.file && files.peek(tail.file, read)
+}
+
+async function overlapOf(
+  files: OpenFiles,
+  candidate: Candidate,
+  tail: Tail,
+): Promise<Outcome<Overlap>> {
+  const { file, content } = candidate
+  const known = tail.beginning.fingerprint
+  const proof = proofOf({ fingerprint: content.fingerprint.slice(0, known.length) })
+  // A large archive that is still being written would be decompressed at every scan.
+  const hasLargeOriginal = tail.copyBytes === undefined && (tail.file?.sizeBytes ?? 0) > largeBytes
+  if (content.end === undefined && proof !== 'none' && hasLargeOriginal)
+    return { sizeBytes: tail.sizeBytes, isLonger: false, proof }
+  content.end ??= await files.peek(file, measure)
+  if (content.end === undefined) return undecided
+  const { sizeBytes } = content.end
+  const { position, lastBytes } = tail.checkpoint
+  const atCheckpoint = await readText(
+    files,
+    candidate,
+    position - lastBytes.length,
+    lastBytes.length,
+  )
+  if (atCheckpoint === undefined) return undecided
+  if (!lastBytes.startsWith(atCheckpoint)) return undefined
+  const hasOriginal = tail.file !== undefined || tail.reader?.isCompressed === false
+  if (!hasOriginal || sizeBytes <= known.length) {
+    return { sizeBytes, isLonger: sizeBytes > knownBytes(tail), proof }
+  }
+  const original = await readOriginal(files, tail, content.end)
+  if (original === undefined) return undecided
+  if (!content.end.lastBytes.startsWith(original)) return undefined
+  return { sizeBytes, isLonger: original !== content.end.lastBytes, proof }
+}
+
+/** Only a plain file that matches a pattern can be a program's own log. */
+export const mayBeLive = ({ file, isCompressed }: Candidate): boolean =>
+  file.role === 'followed' && !isCompressed
+
+const knownBytes = ({ sizeBytes, checkpoint, beginning }: Tail): number =>
+  Math.max(sizeBytes, checkpoint.position, beginning.fingerprint.length)
+
+/** For a stream that has lost its file. */
+function succeeds(candidate: Candidate, tail: Tail, overlap: Overlap): boolean {
+  const { file } = candidate
+  const { sizeBytes, isLonger, proof } = overlap
+  const isComplete =
+    sizeBytes >= Math.max(tail.checkpoint.position, tail.beginning.fingerprint.length)
+  if (file.id === tail.fileId && isComplete && (proof !== 'none' || !tail.isMissing)) return true
+  // What appears at the path after a rotation is the next generation.
+  if (file.path === tail.name && (!isComplete || proof === 'none')) return false
+  if (proof === 'time') return true
+  // Where the end of the stream is known, a longer file only has the same header.
+  if (isLonger && (tail.reader?.isCompressed === false || tail.isDrained)) return false
+  if (proof === 'length') return !isLonger || !tail.isMissing || file.role !== 'followed'
+  return isComplete ? !tail.isMissing : file.role !== 'sibling' && !mayBeLive(candidate)
+}
+
+function kindOf(candidate: Candidate, tail: Tail, overlap: Overlap): Match['kind'] | undefined {
+  const { file } = candidate
+  const { isLonger, proof } = overlap
+  if (tail.file === undefined) return succeeds(candidate, tail, overlap) ? 'successor' : undefined
+  // No copy is longer than its original, so the stream's file is the copy, or the two only have the same header.
+  if (isLonger) {
+    const isBetterCopy = tail.copyBytes !== undefined && file.role !== 'followed'
+    return proof === 'time' || isBetterCopy ? 'successor' : undefined
+  }
+  if (proof === 'time' || !mayBeLive(candidate)) return 'copy'
+  if (file.path === tail.name) return undefined
+  return proof === 'length' ? 'copy' : 'lookalike'
+}
+
+/** The more bytes agree, the better. The inode, the name and the need for a file decide between equals. */
+function rankOf({ file }: Candidate, { tail, sizeBytes, kind }: Match): number {
+  const commonBytes = Math.min(sizeBytes, knownBytes(tail))
+  const hints = [
+    file.id === tail.fileId,
+    file.name === tail.name,
+    kind === 'successor',
+    kind === 'copy',
+  ]
+  return hints.reduce((rank, hint) => 2 * rank + Number(hint), commonBytes)
+}
+
+export async function bestMatch(
+  files: OpenFiles,
+  candidate: Candidate,
+  tails: Iterable<Tail>,
+): Promise<Outcome<Match>> {
+  let best: Match | undefined
+  for (const tail of tails) {
+    if (!beginAlike(candidate.content, tail.beginning)) continue
+    const overlap = await overlapOf(files, candidate, tail)
+    if (overlap === undecided) return undecided
+    const kind = overlap && kindOf(candidate, tail, overlap)
+    if (overlap === undefined || kind === undefined) continue
+    const match = { ...overlap, tail, kind }
+    if (best === undefined || rankOf(candidate, match) >= rankOf(candidate, best)) best = match
+  }
+  return best
+}
