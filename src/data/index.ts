@@ -99,14 +99,18 @@ export type { Replication } from './replication/replicated-database.ts'
 export { type ReplicationOptions, replication } from './replication/replication.ts'
 export type { FieldKind, FieldOptions } from './search/fields.ts'
 export type { FieldChoice, FieldRange, FindOptions, Found, Hit } from './search/find.ts'
+export type { SearchIndexStatus } from './search/lifecycle/status.ts'
+export type { SearchSource } from './search/lifecycle/table/source-option.ts'
 export { searchEngines } from './search/search-engines.ts'
-export {
-  type SearchIndex,
-  type SearchIndexOptions,
-  searchIndex,
-} from './search/search-index.ts'
+export { type SearchIndexOptions, searchIndex } from './search/search-index.ts'
 export type { HighlightPart } from './search/text/highlights.ts'
 export type { SearchLanguage } from './search/text/languages.ts'
+export type {
+  SearchDropOptions,
+  SearchIndex,
+  SearchReadyOptions,
+  SearchWriteOptions,
+} from './search/types.ts'
 export { type ReplicatedOptions, replicated } from './sessions/replicated.ts'
 export { central, type SessionStore } from './sessions/session-store.ts'
 export {

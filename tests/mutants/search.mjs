@@ -28,8 +28,8 @@ export const search = [
   mutant(
     'clock-decides-last-write',
     'searchCopies',
-    'replica-set.ts',
-    'Math.max(lastVersion, ...newer)',
+    'lifecycle/versions.ts',
+    'Math.max(lastVersion, stored)',
     'lastVersion + 0',
     'a confirmed write loses to an earlier one from a clock that is ahead',
   ),

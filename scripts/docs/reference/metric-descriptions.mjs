@@ -82,6 +82,12 @@ export const metricSections = {
     bucketsMoved: 'Buckets that a resharding moved.',
     splitReads: 'Reads, by the replica or primary that served them.',
   },
+  Search: {
+    searchDocumentsCopied:
+      'Documents and deletions that were copied to another generation of an index.',
+    searchRows:
+      'Rows that an index has loaded from its table: indexed, rejected as invalid, or failed to load.',
+  },
   'Event sourcing and backups': {
     aggregateCommands: 'Commands of an aggregate, by their result.',
     aggregateConflicts: 'Attempts of a command that met a concurrent change.',

@@ -1,10 +1,10 @@
 /**
  * From a user's document to what a shard stores.
  */
-import { requireLength, requireText } from '../../ports/arguments.ts'
+import { requireText } from '../../ports/arguments.ts'
 import type { FieldValue, IndexedDocument } from '../../ports/search/search-store.ts'
 import type { VersionedValues } from '../../ports/versioned.ts'
-import { documentLengthMax, type Fields, requireStorable, textsOf, valuesOf } from './fields.ts'
+import { type Fields, requireStorable, textsOf, valuesOf } from './fields.ts'
 import type { TextAnalysis, WeightedText } from './text/analysis.ts'
 
 export type Content = Pick<IndexedDocument, 'words' | 'breaks' | 'variants' | 'values'>
@@ -36,17 +36,4 @@ export function extractContent(fields: Fields, analysis: TextAnalysis, document:
     }
   }
   return { values, ...analysis.index(texts) }
-}
-
-/** @throws {InvalidArgumentError} */
-export async function prepareDocument<Document>(
-  { fields, analysis, values }: Mapping<Document>,
-  id: string,
-  document: Document,
-): Promise<Content & { readonly body: string }> {
-  const stored = await values.store(document)
-  const body = JSON.stringify(stored)
-  requireLength(`document "${id}" as JSON`, body, documentLengthMax)
-  // Index the document as a search will return it, with the schema's defaults. This also rejects one that could not be read back.
-  return { body, ...extractContent(fields, analysis, await values.read(stored)) }
 }

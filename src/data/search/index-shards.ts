@@ -1,95 +1,109 @@
 /**
- * Shard routing: the shards of one index in this process. It opens them, sends each id to its shard, and runs their repair.
+ * Shard routing: the shards of one stored index in this process. It opens them, sends each id to its shard, and runs their repair.
  */
 
-import { CapabilityMissingError, LimitExceededError } from '../../errors.ts'
+import { CapabilityMissingError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { ShardDefinition } from '../../ports/search/search-store.ts'
+import type {
+  IndexedDocument,
+  SearchStore,
+  ShardDefinition,
+  StoredDocument,
+} from '../../ports/search/search-store.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { jumpBucket } from '../../services/hashing/jump-hash.ts'
-import { createReplicaSet, type PreparedDocument, type ReplicaSet } from './replica-set.ts'
-import { createShardReplica } from './shard-replica.ts'
+import { type ApplyResult, createReplicaSet, type ReplicaSet } from './replica-set.ts'
+import { createShardReplica, type ShardsContext } from './shard-replica.ts'
 
 export interface IndexDefinition extends Omit<ShardDefinition, 'shard' | 'copy'> {
   readonly confirmedBy: number
 }
 
+/** It is stored as JSON. */
+export interface ScanCursor {
+  readonly shard: number
+  readonly afterId?: string | undefined
+}
+
+export interface ScanPage {
+  /** With tombstones. */
+  readonly documents: readonly StoredDocument[]
+  readonly next: ScanCursor | undefined
+}
+
 export interface IndexShards {
-  all(): Promise<readonly ReplicaSet[]>
-  /** Writes of one id take effect in the order of the calls, however long `prepare` takes. */
-  write(id: string, prepare: () => Promise<PreparedDocument>): Promise<void>
+  readonly sets: readonly ReplicaSet[]
+  apply(document: IndexedDocument): Promise<ApplyResult>
+  /** By id, without those that are absent or deleted. */
+  fetch(ids: readonly string[]): Promise<ReadonlyMap<string, StoredDocument>>
+  scan(cursor: ScanCursor | undefined, limit: number): Promise<ScanPage>
+  /** Makes all replicas catch up. Never rejects. */
+  repair(): Promise<unknown>
+  /** Ends the repair, and opens no more shards. */
+  close(): void
 }
 
 const repairEveryMs = 5_000
-const writesMax = 100_000
+
+/** @throws {CapabilityMissingError} */
+export function requireEngines(store: SearchStore, index: string, copies: number): void {
+  const { copiesMax } = store.capabilities
+  if (copies <= copiesMax) return
+  throw new CapabilityMissingError(
+    `the search index "${index}" has ${copies} copies on ${copiesMax} engine(s); expected an engine for each: holdfast({ search: searchEngines([…]) })`,
+  )
+}
 
 export function createIndexShards(
-  node: HoldfastNode,
+  { node, store, signal: stopped }: ShardsContext,
   { confirmedBy, ...definition }: IndexDefinition,
-  signal: AbortSignal,
 ): IndexShards {
   const { index, shards, copies } = definition
+  const { distributes } = store.capabilities
+  const closed = new AbortController()
+  const signal = anySignal([stopped, closed.signal])
   const hash = textHash()
-  const lastWrites = new Map<string, Promise<void>>()
-  let writeCount = 0
-  let sets: readonly ReplicaSet[] | undefined
-
-  async function all(): Promise<readonly ReplicaSet[]> {
-    if (sets !== undefined) return sets
-    const store = await node.port('search')
-    const { distributes, copiesMax } = store.capabilities
-    if (copies > copiesMax) {
-      throw new CapabilityMissingError(
-        `the search index "${index}" has ${copies} copies on ${copiesMax} engine(s); expected an engine for each: holdfast({ search: searchEngines([…]) })`,
-      )
-    }
-    const managed = (count: number) => (distributes ? 1 : count)
-    sets ??= Array.from({ length: managed(shards) }, (_, shard) => {
-      const set = createReplicaSet(node, {
-        name: distributes ? index : `${index}/${shard}`,
-        replicas: Array.from({ length: managed(copies) }, (_, copy) =>
-          createShardReplica(node, store, { ...definition, shard, copy }),
-        ),
-        confirmedBy: managed(confirmedBy),
-        signal,
-      })
-      if (managed(copies) > 1) keepRepaired(node, set, anySignal([signal]))
-      return set
+  const managed = (count: number) => (distributes ? 1 : count)
+  const sets = Array.from({ length: managed(shards) }, (_, shard) => {
+    const set = createReplicaSet(node, {
+      name: distributes ? index : `${index}/${shard}`,
+      replicas: Array.from({ length: managed(copies) }, (_, copy) =>
+        createShardReplica({ node, store, signal }, { ...definition, shard, copy }),
+      ),
+      confirmedBy: managed(confirmedBy),
+      signal,
     })
-    return sets
-  }
-
-  async function writeAfter(
-    earlier: Promise<void> | undefined,
-    id: string,
-    prepared: Promise<PreparedDocument>,
-  ): Promise<void> {
-    if (earlier !== undefined) await Promise.allSettled([prepared, earlier])
-    const document = await prepared
-    const opened = sets ?? (await all())
-    await opened[opened.length > 1 ? jumpBucket(hash(id), opened.length) : 0]?.write(id, document)
-  }
+    if (managed(copies) > 1) keepRepaired(node, set, anySignal([signal]))
+    return set
+  })
+  const setOf = (id: string): ReplicaSet =>
+    sets[sets.length > 1 ? jumpBucket(hash(id), sets.length) : 0] as ReplicaSet
 
   return {
-    all,
-    async write(id, prepare) {
-      if (writeCount >= writesMax) {
-        throw new LimitExceededError(
-          `${writesMax} writes to the search index "${index}" are in flight; wait for some`,
-        )
-      }
-      const writing = writeAfter(lastWrites.get(id), id, prepare())
-      lastWrites.set(id, writing)
-      writeCount += 1
-      try {
-        await writing
-      } finally {
-        writeCount -= 1
-        if (lastWrites.get(id) === writing) lastWrites.delete(id)
-      }
+    sets,
+    apply: (document) => setOf(document.id).apply(document),
+    async fetch(ids) {
+      const idsBySet = new Map<ReplicaSet, string[]>(sets.map((set) => [set, []]))
+      for (const id of ids) idsBySet.get(setOf(id))?.push(id)
+      const found = await Promise.all(
+        [...idsBySet].map(([set, own]) =>
+          own.length > 0 ? set.read((one) => one.fetch(own)) : [],
+        ),
+      )
+      return new Map(found.flat().map((document) => [document.id, document]))
     },
+    async scan({ shard, afterId } = { shard: 0 }, limit) {
+      const documents = await sets[shard]?.read(async (one) => one.scan?.(afterId, limit))
+      if (documents === undefined)
+        throw new CapabilityMissingError(`the driver of the search index "${index}" has no scan()`)
+      const last = documents[limit - 1]
+      if (last !== undefined) return { documents, next: { shard, afterId: last.id } }
+      return { documents, next: shard + 1 < sets.length ? { shard: shard + 1 } : undefined }
+    },
+    repair: () => Promise.all(sets.map((set) => set.repair())),
+    close: () => closed.abort(),
   }
 }
 

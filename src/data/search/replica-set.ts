@@ -1,9 +1,8 @@
 /**
  * Leaderless replication of one shard. A write goes to all replicas, and a read uses the first response.
  *
- * The writer takes the version from its clock. If a replica has a higher version, the write is sent again above it. A write
- * that starts after another has returned therefore replaces it regardless of clock skew, provided that the two share a
- * replica. They always do if `confirmedBy` is a majority.
+ * A write learns of every higher version that a write before it has stored, provided that the two share a replica. They always
+ * do if `confirmedBy` is a majority.
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../errors.ts'
@@ -13,14 +12,19 @@ import type { Timer } from '../../runtime/clock.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { catchUp, type ShardReplica } from './shard-replica.ts'
 
-export type PreparedDocument = Omit<IndexedDocument, 'id' | 'version'>
+export interface ApplyResult {
+  /** Whether any replica may have taken the write. */
+  readonly mayBeApplied: boolean
+  /** The highest version that a replica has instead. */
+  readonly newer: number | undefined
+}
 
 export interface ReplicaSet {
   /** For example, `products/2`. */
   readonly name: string
   /** Waits until one replica can serve reads. */
   open(): Promise<void>
-  write(id: string, document: PreparedDocument): Promise<void>
+  apply(document: IndexedDocument): Promise<ApplyResult>
   read<Value>(query: (shard: SearchShard) => Promise<Value>): Promise<Value>
   /** Makes each replica catch up with the others. Never rejects. */
   repair(): Promise<void>
@@ -39,7 +43,7 @@ const hedgeMs = 200
 export function createReplicaSet(node: HoldfastNode, options: ReplicaSetOptions): ReplicaSet {
   const { name, replicas, confirmedBy, signal } = options
   const read = createHedgedReader(node, options)
-  const write = createQuorumWriter(node, options)
+  const apply = createQuorumWriter(options)
 
   async function repair(): Promise<void> {
     const sourcesMin = replicas.length - confirmedBy + 1
@@ -61,8 +65,7 @@ export function createReplicaSet(node: HoldfastNode, options: ReplicaSetOptions)
     open: async () => void (await opened()),
     repair,
     read: (query) => opened().then(() => read(query)),
-    write: (id, document) =>
-      opened.current ? write(id, document) : opened().then(() => write(id, document)),
+    apply: (document) => (opened.current ? apply(document) : opened().then(() => apply(document))),
   }
 }
 
@@ -105,49 +108,38 @@ function createHedgedReader(
     })
 }
 
-const wasApplied = (result: PromiseSettledResult<number | undefined>): boolean =>
-  result.status === 'fulfilled' && result.value === undefined
-
-function createQuorumWriter(
-  { runtime }: HoldfastNode,
-  { name, replicas, confirmedBy }: ReplicaSetOptions,
-): ReplicaSet['write'] {
-  let lastVersion = 0
-  return async (id, content) => {
+function createQuorumWriter({
+  name,
+  replicas,
+  confirmedBy,
+}: ReplicaSetOptions): ReplicaSet['apply'] {
+  return async (document) => {
     let mayBeApplied = false
-    let isAboveEarlier = false
-    let cause: unknown
-    let inSync = replicas.filter((replica) => replica.isInSync())
-    // There are at most three rounds: one retry with all replicas, and one with a higher version.
-    for (;;) {
-      // Skip a failed replica if the quorum does not need it. It catches up by replay.
-      const targets = inSync.length >= confirmedBy ? inSync : replicas
-      lastVersion = Math.max(lastVersion + 1, Math.floor(runtime.clock.wallMs() * 1_000))
-      const document = { id, version: lastVersion, ...content }
+    // Skip a failed replica if the quorum does not need it. It catches up by replay.
+    const inSync = replicas.filter((replica) => replica.isInSync())
+    for (let targets = inSync.length >= confirmedBy ? inSync : replicas; ; ) {
       const results = await Promise.allSettled(
         targets.map((replica) => replica.use(({ shard }) => shard.apply(document))),
       )
-      if (results.every(wasApplied)) return
       const responses = results.filter((result) => result.status === 'fulfilled')
       const newer = responses.flatMap(({ value }) => value ?? [])
-      // Once this version is above all earlier writes, any newer write is concurrent and may replace it.
-      if (responses.length >= confirmedBy && (newer.length === 0 || isAboveEarlier)) return
       const errors = results.flatMap((result) =>
         result.status === 'rejected' ? [result.reason] : [],
       )
       mayBeApplied ||=
         responses.length > newer.length || errors.some((error) => outcomeOf(error) === 'unknown')
-      lastVersion = Math.max(lastVersion, ...newer)
-      isAboveEarlier ||= responses.length >= confirmedBy
-      if (responses.length >= confirmedBy) continue
-      cause = errors[0]
-      if (targets.length === replicas.length) break
-      inSync = []
+      if (responses.length >= confirmedBy)
+        return { mayBeApplied, newer: newer.length > 0 ? Math.max(...newer) : undefined }
+      if (targets.length < replicas.length) {
+        targets = replicas
+        continue
+      }
+      const [cause] = errors
+      if (!mayBeApplied) throw cause
+      throw new OutcomeUnknownError(
+        `"${document.id}" was not confirmed by ${confirmedBy} of the replicas of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
+        { cause },
+      )
     }
-    if (!mayBeApplied) throw cause
-    throw new OutcomeUnknownError(
-      `"${id}" was not confirmed by ${confirmedBy} of the replicas of shard ${name}; it is safe to repeat: ${errorText(cause)}`,
-      { cause },
-    )
   }
 }

@@ -62,12 +62,13 @@ function createPlacedStores(
         const layout = `${definition.layout}; engine ${index + 1} of ${engines.length}`
         return search.open({ ...definition, layout })
       },
-      // Any engine that has the index knows its layout, so the others may be down.
-      async layoutOf(index) {
-        const asked = engines.map(async (_, at) => (await storesAt(at)).search.layoutOf?.(index))
+      // Any engine that has the index knows its layout, so the others may be down. Only the first can say that there is none.
+      async layoutOf(index, copy) {
+        const places = copy === undefined ? [...engines.keys()] : [copy % engines.length]
+        const asked = places.map(async (at) => (await storesAt(at)).search.layoutOf?.(index))
         const found = await Promise.any(
           asked.map(async (layout) => (await layout) ?? Promise.reject(layout)),
-        ).catch(() => Promise.any(asked).catch(() => asked[0]))
+        ).catch(() => asked[0])
         return found?.replace(/; engine \d+ of \d+$/, '')
       },
       async drop(index) {

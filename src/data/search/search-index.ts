@@ -2,7 +2,6 @@
  * Distributed full-text search. Documents are spread over shards and found as if they were in one index.
  */
 
-import { outcomeOf } from '../../errors.ts'
 import {
   requireInteger,
   requireNode,
@@ -10,27 +9,18 @@ import {
   requireOneOf,
   requireText,
 } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
-import {
-  requireVersioned,
-  type VersionedOptions,
-  type VersionedValues,
-  versionedValues,
-} from '../../ports/versioned.ts'
-import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
-import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { prepareDocument, toDocumentId } from './documents.ts'
+import { requireVersioned, type VersionedOptions, versionedValues } from '../../ports/versioned.ts'
 import { type FieldKind, type FieldOptions, requireStorable, validateFields } from './fields.ts'
-import { type FindOptions, type Found, find } from './find.ts'
-import { createIndexShards, type IndexDefinition } from './index-shards.ts'
-import { currentFormat, describeLayout, type IndexLayout } from './layout.ts'
-import { loadAnalysis } from './text/analysis.ts'
+import { currentFormat } from './layout.ts'
+import { createIndexPart } from './lifecycle/index-part.ts'
+import { resolveSource, type SearchSource } from './lifecycle/table/source-option.ts'
 import { type SearchLanguage, searchLanguages } from './text/languages.ts'
+import { generationMax, type SearchIndex } from './types.ts'
 
-/** `fields`, `language`, `shards` and `copies` are stored with the index, and cannot be changed. */
+/** `fields`, `language`, `shards` and `copies` are stored with the index, so raise `generation` when you change them. */
 export interface SearchIndexOptions<Document, Input = unknown>
   extends VersionedOptions<Document, Input> {
   /** The 1 to 64 indexed fields. Other fields are stored but not searched. `{ kind: 'text', weight: 3 }` ranks a field higher. */
@@ -41,6 +31,14 @@ export interface SearchIndexOptions<Document, Input = unknown>
    * @defaultValue 'all'
    */
   readonly match?: 'all' | 'best'
+  /**
+   * Raise it when you change `fields`, `language` or `shards`. The index is then rebuilt in the background, from `source` or else
+   * from the stored documents. 1 to 1_000_000.
+   * @defaultValue 1
+   */
+  readonly generation?: number
+  /** A table that the index follows: `{ changes, load }`. Default: you call `set` and `delete`. */
+  readonly source?: SearchSource<NoInfer<Input>>
   /** Reduces the words of all `text` fields to their stems: with `'english'`, "soaps" finds "soap". Default: no stemming. */
   readonly language?: SearchLanguage
   /**
@@ -50,31 +48,17 @@ export interface SearchIndexOptions<Document, Input = unknown>
   readonly shards?: number
   /**
    * The number of replicas of each shard, 1 to 5. Each needs an engine of its own.
+   * @deprecated Use the replication of Postgres or OpenSearch.
    * @defaultValue 1
    */
   readonly copies?: number
   /**
    * The write quorum, 1 to `copies`. With fewer than all, writes continue while a replica is down, and a search may
    * miss them until it has caught up. With half or fewer, clocks can decide which write is the later one.
+   * @deprecated Use the replication of Postgres or OpenSearch.
    * @defaultValue `copies`
    */
   readonly confirmedBy?: number
-}
-
-export interface SearchIndex<Document, Input = Document> {
-  /**
-   * Adds or replaces a document. Idempotent. Calls in one turn of the event loop share a commit.
-   * @param id 1 to 128 characters.
-   */
-  set(id: string, document: Input): Promise<void>
-  /** Removes the document from the index. */
-  delete(id: string): Promise<void>
-  /**
-   * Finds the documents that contain all words of `text`. Words in double quotes are a phrase, and must be adjacent and in
-   * that order. An empty text matches every document, and one of only symbols matches none.
-   * @param text up to 32 words and 1_000 characters.
-   */
-  find(text: string, options?: FindOptions<Document> | FindOptions<Input>): Promise<Found<Document>>
 }
 
 const indexNames = optionNames<SearchIndexOptions<unknown>>(
@@ -85,12 +69,20 @@ const indexNames = optionNames<SearchIndexOptions<unknown>>(
     codec: true,
     fields: true,
     match: true,
+    generation: true,
+    source: true,
     language: true,
     shards: true,
     copies: true,
     confirmedBy: true,
   },
-  { mappings: 'fields', replicas: 'copies', analyzer: 'language', stemmer: 'language' },
+  {
+    mappings: 'fields',
+    replicas: 'copies',
+    analyzer: 'language',
+    stemmer: 'language',
+    follows: 'source',
+  },
 )
 
 /**
@@ -128,79 +120,22 @@ export function searchIndex<Document>(
   checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
   const fields = validateFields(subject, options.fields)
-  const { language, match = 'all', shards = 1, copies = 1, confirmedBy = copies } = options
+  const { language, match = 'all', generation = 1, shards = 1, copies = 1, confirmedBy } = options
   if (language !== undefined) requireOneOf(`language of ${subject}`, language, searchLanguages)
   requireOneOf(`match of ${subject}`, match, ['all', 'best'])
   requireInteger(`shards of ${subject}`, shards, 1, 64)
   requireInteger(`copies of ${subject}`, copies, 1, 5)
-  requireInteger(`confirmedBy of ${subject}`, confirmedBy, 1, copies)
+  requireInteger(`generation of ${subject}`, generation, 1, generationMax)
+  if (confirmedBy !== undefined) requireInteger(`confirmedBy of ${subject}`, confirmedBy, 1, copies)
   const layout = { format: currentFormat, fields, language, shards, copies } as const
-  const values = versionedValues<Document, Document>(node, `a document of "${name}"`, options)
-  return node.part('searchIndex', name, options, () =>
-    createIndexPart(node, { index: name, shards, copies, confirmedBy }, layout, match, values),
-  )
+  const values = versionedValues<unknown>(node, `a document of "${name}"`, options)
+  const source = resolveSource(node, subject, options.source)
+  const defined = { name, generation, layout, confirmedBy, values, source }
+  const index = node.part('searchIndex', name, options, () => createIndexPart(node, defined, match))
+  return index as SearchIndex<Document>
 }
 
 function requireName(subject: string, name: string, lengthMax: number): void {
   requireText(subject, name, lengthMax)
   requireStorable(subject, name, lengthMax)
-}
-
-function createIndexPart<Document>(
-  node: HoldfastNode,
-  definition: Omit<IndexDefinition, 'layout'>,
-  defined: IndexLayout,
-  match: 'all' | 'best',
-  values: VersionedValues<Document>,
-): SearchIndex<Document> & Part {
-  const { index } = definition
-  const subject = `the search index "${index}"`
-  const calls = trackCalls(node, subject)
-  const lifecycle = createLifecycle(subject, { drain: calls.drain })
-  const signal = lifecycle.stopping
-  const opened = openOnce(async () => {
-    const store = await node.port('search')
-    const isOld = !store.layoutOf || (await store.layoutOf(index))?.startsWith('format 1;')
-    const layout: IndexLayout = isOld ? { ...defined, format: 1 } : defined
-    const analysis = await loadAnalysis(layout.format, layout.language)
-    const shards = createIndexShards(
-      node,
-      { ...definition, layout: describeLayout(layout) },
-      signal,
-    )
-    return { mapping: { fields: layout.fields, analysis, values }, shards }
-  })
-
-  async function write(input: string, document?: { readonly value: Document }): Promise<void> {
-    signal.throwIfAborted()
-    const id = toDocumentId(index, input)
-    await calls.run(async () => {
-      const { mapping, shards } = opened.current ?? (await opened())
-      await shards.write(id, async () =>
-        document
-          ? prepareDocument(mapping, id, document.value)
-          : { body: '', words: [], values: {} },
-      )
-    })
-  }
-  return {
-    set: (id, value) => write(id, { value }),
-    delete: (id) => write(id),
-    find: (text, options = {}) =>
-      calls.run(async () => {
-        signal.throwIfAborted()
-        const { mapping, shards } = opened.current ?? (await opened())
-        return find(node, { ...mapping, index, match, shards: shards.all }, text, options)
-      }),
-    /** A shard that is down does not keep the node from starting; a wrong definition does. */
-    async start() {
-      const { shards } = await opened()
-      const results = await Promise.allSettled((await shards.all()).map((set) => set.open()))
-      for (const result of results) {
-        if (result.status === 'rejected' && outcomeOf(result.reason) === 'invalid')
-          throw result.reason
-      }
-    },
-    ...lifecycle.running,
-  }
 }

@@ -13,6 +13,13 @@ import type {
 } from '../../ports/search/search-store.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 
+export interface ShardsContext {
+  readonly node: HoldfastNode
+  readonly store: SearchStore
+  /** After it, no shard is opened, which could create a dropped index again. */
+  readonly signal: AbortSignal
+}
+
 export interface OpenedReplica {
   readonly shard: SearchShard
   /**
@@ -35,8 +42,7 @@ const filledMarker = 'filled'
 const pageLength = 100
 
 export function createShardReplica(
-  { observer }: HoldfastNode,
-  store: SearchStore,
+  { node: { observer }, store, signal }: ShardsContext,
   definition: ShardDefinition,
 ): ShardReplica {
   const { index, shard, copy, copies } = definition
@@ -45,6 +51,7 @@ export function createShardReplica(
   let isInSync = true
 
   async function open(): Promise<OpenedReplica> {
+    if (signal.aborted) throw new UnavailableError(`shard ${index}/${shard} was closed`)
     try {
       const handle = await store.open(definition)
       return {
@@ -73,7 +80,7 @@ export function createShardReplica(
         return await work(opened.current ?? (await used))
       } catch (error) {
         opened.forget(used)
-        if (isInSync && !isAlone) {
+        if (isInSync && !isAlone && !signal.aborted) {
           isInSync = false
           observer.event('searchCopyLost', { index, shard, copy, ...errorFields(error) })
         }

@@ -4,6 +4,7 @@
  * One process polls, and the others stand by. Its claim only saves work, because batches may be applied twice. The claim is in the
  * follower's row and not a lease of the node, so that invalidation does not depend on a further engine.
  */
+import type { Timer } from '../../runtime/clock.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { type Batch, createChangeLog, lastBatchSql, lastSeqSql } from './change-log.ts'
@@ -15,6 +16,8 @@ export interface Follower {
   /** What a new follower gets first: a reset, or the batches that are still in the log. */
   readonly start: 'reset' | 'oldest'
   readonly stopping: AbortSignal
+  /** Whether `apply` limits its own time. The claim is then renewed while it runs, so a slow batch is not applied twice. */
+  readonly hasTimeLimit?: boolean
   /** Repeated until it succeeds. */
   apply(batch: Batch): Promise<void>
 }
@@ -24,10 +27,12 @@ export interface Following {
   readonly firstPoll: Promise<unknown>
   /** After `stopping`, once another process can take over. */
   readonly ended: Promise<void>
+  /** Whether this process is the one that polls. */
+  isHolder(): boolean
 }
 
 /** How long after a crash another process may take over. */
-const claimMs = 3_000
+export const claimMs = 3_000
 const renewMs = 1_000
 const standbyMs = 500
 const trimEveryMs = 4_000
@@ -36,7 +41,7 @@ const beforeLog = -1
 
 export async function startFollower(
   { node, queries, feed, options }: FollowedTable,
-  { name, start, stopping, apply }: Follower,
+  { name, start, stopping, hasTimeLimit, apply }: Follower,
 ): Promise<Following> {
   const { clock, timers, random } = node.runtime
   const { read, write, time, ago } = queries
@@ -91,6 +96,16 @@ export async function startFollower(
     await update("holder = ''", 'holder = ?', holder).catch(() => {}) // the claim expires
   }
 
+  async function keepClaimDuring(work: Promise<void>): Promise<void> {
+    const schedule = (): Timer => timers.schedule(renewMs, renew, { background: true })
+    function renew(): void {
+      timer = schedule()
+      update(`at = ${time}`, 'holder = ?', ago(0), holder).catch(outage.failed)
+    }
+    let timer = schedule()
+    await work.finally(() => timer.cancel())
+  }
+
   /** Applies at most one batch. @returns whether more are waiting. */
   async function poll(): Promise<boolean> {
     const [row] = await read(
@@ -116,7 +131,7 @@ export async function startFollower(
     // Another follower may just have appended those rows.
     if (batch === undefined) return row.waiting !== null
     stuckAt = applied
-    await apply(batch)
+    await (hasTimeLimit ? keepClaimDuring(apply(batch)) : apply(batch))
     stuckAt = undefined
     await update('batch = ?', 'batch = ?', batch.number, applied)
     return applied !== head || log.hasBacklog()
@@ -166,5 +181,5 @@ export async function startFollower(
   )
   await register(start === 'reset' ? beforeLog : Number(oldest?.batch ?? 1) - 1)
   const firstPoll = tryStep()
-  return { firstPoll, ended: firstPoll.then(run) }
+  return { firstPoll, ended: firstPoll.then(run), isHolder: () => isHolder }
 }

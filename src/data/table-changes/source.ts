@@ -2,6 +2,7 @@
  * How caches and other features follow table changes. It imports only types, so they do not load the triggers' code.
  */
 import type { Follower, Following } from './follower.ts'
+import type { TableReader } from './table-reader.ts'
 
 export const changeSource: unique symbol = Symbol.for('holdfast.changeSource')
 
@@ -10,6 +11,8 @@ export interface ChangeSource {
   readonly hasListKey: boolean
   /** Installs the triggers if necessary. Every commit after it has resolved reaches the follower. */
   follow(follower: Follower): Promise<Following>
+  /** Installs the triggers if necessary. */
+  reader(): Promise<TableReader>
 }
 
 /** @returns `undefined` unless `tableChanges` returned the value. */

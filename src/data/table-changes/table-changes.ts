@@ -1,7 +1,7 @@
 /**
  * Change data capture by triggers: which keys of a table have changed, whichever program wrote them.
  *
- *   triggers → holdfast_change → holdfast_change_log → caches
+ *   triggers → holdfast_change → holdfast_change_log → caches, search indexes
  *                                                    → a topic → consumer groups
  */
 import { ConfigurationError } from '../../errors.ts'
@@ -21,10 +21,11 @@ import { startMonitor } from './monitor.ts'
 import { defineFeed, type Feed, type TableChangesOptions } from './options.ts'
 import { createPublisher } from './publisher.ts'
 import { type ChangeSource, changeSource } from './source.ts'
+import { createTableReader } from './table-reader.ts'
 import { changeSchema, createQueries } from './tables.ts'
 import { type FollowedTable, installTriggers, triggerEngines } from './triggers/install.ts'
 
-/** The changes of one table. Give it to the option `follows` of a cache, or consume it in a group. */
+/** The changes of one table. Give it to `follows` of a cache or `source` of a search index, or consume it in a group. */
 export interface TableChanges<Key = string> {
   /** The name that it was defined with. */
   readonly name: string
@@ -32,7 +33,7 @@ export interface TableChanges<Key = string> {
   sql(): string[]
   /** Defines a consumer group, as on a topic. Each group gets every change at least once, and in order for a key. */
   group(name: string, options?: GroupOptions): Group<TableChange<Key>>
-  /** Sends `reset` to all caches and groups, after a write that fires no trigger. It resolves once that is stored. */
+  /** Sends `reset` to all caches, search indexes and groups, after a write that fires no trigger. It resolves once that is stored. */
   reset(): Promise<void>
 }
 
@@ -81,6 +82,7 @@ function createTableChanges<Key>(
   const source: ChangeSource = {
     hasListKey: typeof options.key !== 'string',
     follow: async (follower) => startFollower(await open(), follower),
+    reader: async () => createTableReader(await open()),
   }
 
   return {

@@ -121,6 +121,28 @@ export const node: Section = {
     '{index}: replica {copy} of shard {shard} failed[: {error}]; the other replicas answer until it has caught up',
   ),
   searchCopyRecovered: recovery('{index}: replica {copy} of shard {shard} has caught up'),
+  searchRebuildStarted: info(
+    '{index}: generation {generation} is being filled, while the previous one is searched',
+  ),
+  searchRebuilt: info(
+    '{index}: generation {generation} is ready, after reading {documents} documents',
+  ),
+  searchRebuildRefused: error(
+    '{index}: none of {rows} rows could be indexed in generation {generation}, so the previous one is still searched; correct load or fields',
+  ),
+  searchGenerationDropped: info('{index}: generation {generation} was dropped'),
+  searchGenerationKept: warn(
+    '{index}: generation 1 is kept and written, because processes of 0.5 may use it; when none is left, drop that generation with drop()',
+  ),
+  searchDocumentIncomplete: warn(
+    '{index}: the document {id} does not fit generation {generation}[: {error}]; it is found only by its other fields until you write it again',
+  ),
+  searchRowRejected: error(
+    '{index}: the row {id} cannot be indexed[: {error}]; it is not found until it is corrected',
+  ),
+  searchLoadFailed: warn(
+    '{index}: load failed for {rows} rows, such as {id}[: {error}]; their documents may be outdated until a retry succeeds',
+  ),
   ratesLost: warn(
     'the rate limit store is unavailable[: {error}]; until it recovers, each limiter follows its outage option',
   ),

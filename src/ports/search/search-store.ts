@@ -15,8 +15,11 @@ export interface SearchStore {
    * @throws {ConfigurationError} the index exists with another `layout`. Nothing was created.
    */
   open(definition: ShardDefinition): Promise<SearchShard>
-  /** Returns the `layout` with which an index is stored, and creates no index. Without it, indexes keep format 1. */
-  layoutOf?(index: string): Promise<string | undefined>
+  /**
+   * Returns the `layout` with which an index is stored, and creates no index. Without it, indexes keep format 1.
+   * @param copy a store of several engines then asks only the one that has this replica of shard 0.
+   */
+  layoutOf?(index: string, copy?: number): Promise<string | undefined>
   /** Removes an index with all its shards, if it exists. Calls on its open shards then fail as `unavailable`. */
   drop?(index: string): Promise<void>
 }
@@ -65,10 +68,13 @@ export interface SearchShard {
   readonly replication?: ShardReplication
 }
 
+/** Versions from this one on stand for the versions of a user's rows. They tell no time, so their tombstones never expire. */
+export const rowVersionBase = 4_000_000_000_000_000
+
 export interface StoredDocument {
   /** 1 to 128 characters. */
   readonly id: string
-  /** About microseconds since 1970. Between equal versions, shards with `replication` keep the larger body. */
+  /** About microseconds since 1970, or at least `rowVersionBase`. Between equal versions, shards with `replication` keep the larger body. */
   readonly version: number
   /** Empty: a tombstone, which has no words and no values. */
   readonly body: string

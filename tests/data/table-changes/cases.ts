@@ -1,7 +1,12 @@
 /** What holds on every engine. */
-import { expect, it } from 'vitest'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
 import { checkFollowedInFile } from '../../../src/cli/doctor/followed-tables.ts'
 import { checkServer } from '../../../src/cli/doctor/server.ts'
+import { searchIndex } from '../../../src/data/index.ts'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { createTable, define, eventually, type Place, startPrices } from './fixture.ts'
 
 export function commonCases(place: Place): void {
@@ -41,6 +46,42 @@ export function commonCases(place: Place): void {
         { kind: 'deleted', key },
       ])
     }
+  })
+
+  it('fills a search index elsewhere from pages of keys, which it spells as the triggers do', async () => {
+    const [bytes, literal] = {
+      postgres: ['BYTEA', (hex) => `'\\x${hex}'`],
+      sqlite: ['BLOB', (hex) => `x'${hex}'`],
+    }[place.url.match(/^(postgres|mysql|mariadb)/)?.[1] ?? 'sqlite'] ?? [
+      'VARBINARY(4)',
+      (hex) => `x'${hex}'`,
+    ]
+    const table = await createTable(
+      place,
+      `code ${bytes}, id BIGINT, name VARCHAR(9), UNIQUE (code, id, name)`,
+    )
+    const rowOf = (at: number) =>
+      `(${literal(at < 3 ? '0a' : 'f0')}, ${9007199254740992n + BigInt(at >> 1)}, '${'皂a'[at % 2]}')`
+    const rows = Array.from({ length: 520 }, (_, at) => rowOf(at))
+    await place.run(`INSERT INTO ${table} VALUES ${rows}, (NULL, 1, 'a')`)
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-search-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const engines = { ...place.engines, search: sqlite(join(folder, 'search.db')) }
+    const { node, changes } = define(place, table, { key: ['code', 'id', 'name'] }, engines)
+    let isFilled = false
+    const load = (ids) => new Map(isFilled ? [] : ids.map((id) => [id, { name: 'soap' }]))
+    const index = searchIndex(node, 'products', {
+      fields: { name: 'text' },
+      source: { changes, load },
+    })
+    await index.ready()
+    expect((await index.find('soap')).total).toBe(520)
+    isFilled = true
+    await place.run(`DELETE FROM ${table} WHERE name = '皂'`)
+    await index.ready()
+    expect([(await index.find('soap')).total, (await index.status()).source.lagMs]).toEqual([
+      260, 0,
+    ])
   })
 
   it('catches up on a backlog after a restart, without DDL or a reset', async () => {

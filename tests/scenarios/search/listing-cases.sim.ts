@@ -3,7 +3,8 @@
  */
 import { expect } from 'vitest'
 import type { FindOptions, Found } from '../../../src/data/search/find.ts'
-import { type SearchIndex, searchIndex } from '../../../src/data/search/search-index.ts'
+import { searchIndex } from '../../../src/data/search/search-index.ts'
+import type { SearchIndex } from '../../../src/data/search/types.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 
 type Row = Record<string, unknown>

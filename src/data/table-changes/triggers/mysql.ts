@@ -16,7 +16,7 @@ import {
 } from './engine.ts'
 
 /** `CONCAT` gives numbers and dates a character set, so only bytes stay binary. */
-const asText = (value: string): string =>
+export const mysqlKeyText = (value: string): string =>
   `CONVERT(IF(CHARSET(CONCAT(${value})) = 'binary', LOWER(HEX(${value})), CONCAT(${value})) USING utf8mb4)`
 
 const namesOf = (feed: Feed): string[] => rowEvents.map((event) => `${prefixOf(feed)}_${event}`)
@@ -26,7 +26,7 @@ function create(feed: Feed): readonly string[] {
   const table = tableOf('mysql', feed)
   const columns = feed.columns.map((column) => quote('mysql', column))
   const keyOf = (row: string): string =>
-    `JSON_ARRAY(${columns.map((column) => asText(`${row}.${column}`)).join(', ')})`
+    `JSON_ARRAY(${columns.map((column) => mysqlKeyText(`${row}.${column}`)).join(', ')})`
   return [
     checkInsertPrivilege,
     // The creator also needs SELECT to read OLD and NEW.

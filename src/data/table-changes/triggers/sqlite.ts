@@ -23,13 +23,11 @@ const quoted = (name: string): string => quote('sqlite', name)
 const dropTrigger = ({ name }: Readonly<Record<string, unknown>>): string =>
   `DROP TRIGGER IF EXISTS ${name}`
 
+export const sqliteKeyText = (value: string): string =>
+  `CASE typeof(${value}) WHEN 'blob' THEN lower(hex(${value})) WHEN 'real' THEN quote(${value}) ELSE ${value} || '' END`
+
 function keyOf({ columns }: Feed, row: string): string {
-  const texts = columns
-    .map((column) => `${row}.${quoted(column)}`)
-    .map(
-      (value) =>
-        `CASE typeof(${value}) WHEN 'blob' THEN lower(hex(${value})) WHEN 'real' THEN quote(${value}) ELSE ${value} || '' END`,
-    )
+  const texts = columns.map((column) => sqliteKeyText(`${row}.${quoted(column)}`))
   return `json_array(${texts.join(', ')})`
 }
 

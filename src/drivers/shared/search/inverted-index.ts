@@ -11,6 +11,7 @@ import type {
   ShardChange,
   ShardDefinition,
 } from '../../../ports/search/search-store.ts'
+import { rowVersionBase } from '../../../ports/search/search-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { createBatcher } from '../batcher.ts'
 import { escapeName } from '../names.ts'
@@ -115,8 +116,10 @@ export function toShardChange(row: Readonly<Record<string, unknown>>): ShardChan
 const tombstoneRetainMs = 10 * 86_400_000
 
 /** Tombstones below this version can be deleted. */
-export const tombstoneHorizon = (documents: readonly IndexedDocument[]): number =>
-  Math.min(...documents.map(({ version }) => version)) - tombstoneRetainMs * 1_000
+export function tombstoneHorizon(documents: readonly IndexedDocument[]): number {
+  const oldest = Math.min(...documents.map(({ version }) => version))
+  return oldest < rowVersionBase ? oldest - tombstoneRetainMs * 1_000 : 0
+}
 
 /** A larger write would keep the engine from its other work for too long. */
 const batchLengthMax = 1_000_000

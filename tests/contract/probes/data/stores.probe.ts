@@ -1,11 +1,17 @@
 import { equal } from 'node:assert/strict'
-import { jwt, searchIndex, sessions, store } from '../../../../src/data/index.ts'
+import { jwt, searchIndex, sessions, store, tableChanges } from '../../../../src/data/index.ts'
 import { check, names, succeeds } from '../../harness/checks.ts'
+import { query } from '../../harness/servers.ts'
 import { probe } from '../../probe.ts'
-import { checkFinishesAtStop, checkQueuedContexts, first } from './support.ts'
+import { checkFinishesAtStop, checkQueuedContexts, databaseOf, first } from './support.ts'
 
 const sessionOf = (scene, logins, user: string) =>
   scene.once(`session of ${user}`, () => logins.create({ user }))
+
+const searchLayouts = {
+  1: { fields: { name: 'text', key: 'keyword' } },
+  2: { fields: { name: 'text', key: 'keyword', brand: 'keyword' }, generation: 2 },
+}
 
 export const probes = [
   probe({
@@ -76,25 +82,69 @@ export const probes = [
   probe({
     name: 'search',
     covers: ['searchIndex'],
-    isExperimental: true,
     engines: ['postgres'],
-    define: ({ node }) => searchIndex(node, 'products', { fields: { name: 'text' } }),
+    hasBackgroundWork: true,
+    define: ({ node, version }) => searchIndex(node, 'products', searchLayouts[version]),
     run: (index, { key }) => index.set(key, { name: key }),
     waits: {
       'find: signal': (index, key, limit) => index.find(key, limit),
       'find: timeoutMs': (index, key, limit) => index.find(key, limit),
+      'ready: signal': (index, _, limit) => index.ready(limit),
+      'ready: timeoutMs': (index, _, limit) => index.ready(limit),
+    },
+    reads: { find: (index, key) => index.find(key), status: (index) => index.status() },
+    register: {
+      write: (index, key, value) => index.set(key, { key, value }),
+      remove: (index, key) => index.delete(key),
+      read: async (index, key) =>
+        (await index.find('', { where: { key } })).hits[0]?.document.value,
     },
     cases: {
       'shutdown/find': (scene) => checkFinishesAtStop(scene, (own) => own.feature.find('warm')),
       async 'deploys/new field'(scene) {
-        const [old, next] = [await scene.start(), await scene.start()]
         const soap = { name: 'soap', brand: 'Zest' }
-        await searchIndex(old.node, 'changed', { fields: { name: 'text' } }).set('1', soap)
-        const fields = { name: 'text', brand: 'keyword' }
-        await succeeds(searchIndex(next.node, 'changed', { fields }).set('2', soap), 'a write')
+        const old = (await scene.start()).feature
+        await old.set('1', soap)
+        const next = (await scene.start({ version: 2 })).feature
+        await succeeds(
+          Promise.all([next.set('2', soap), old.set('3', soap), next.ready()]),
+          'a rebuild',
+        )
+        const { total } = await next.find('soap', { where: { brand: 'Zest' } })
+        check(total === 3, `the new field finds ${total} of 3 documents`)
       },
     },
-    failing: { 'deploys/new field': 'An index cannot gain a field.' },
+  }),
+  probe({
+    name: 'search',
+    variant: 'source',
+    covers: ['searchIndex'],
+    engines: ['postgres'],
+    ownDatabase: true,
+    callback: 'worker',
+    hasBackgroundWork: true,
+    async define(setup) {
+      const { node, scene, version, callback } = setup
+      await scene.once('table', () =>
+        query(scene.url, 'CREATE TABLE products (sku text PRIMARY KEY)'),
+      )
+      const changes = tableChanges(node, 'products', { table: 'products', key: 'sku' })
+      async function load(ids, { signal }) {
+        // Each id gets a continuation of its own, because the rules enter a context for it.
+        await Promise.all(ids.map((id) => Promise.resolve().then(() => callback(id, signal))))
+        return new Map(ids.map((id) => [id, { name: id }]))
+      }
+      const index = searchIndex(node, 'products', {
+        ...searchLayouts[version],
+        source: { changes, load },
+      })
+      return { index, database: databaseOf(setup) }
+    },
+    async run({ index, database }, { id }, { scene }) {
+      // The first fill would load the row a second time.
+      await scene.once('first fill', () => index.ready())
+      await database.transaction((tx) => tx.query(`INSERT INTO products VALUES ('${id}')`))
+    },
   }),
 ]
 

@@ -1,0 +1,127 @@
+/**
+ * How far an index is: for `ready()`, `status()` and the console.
+ */
+import { outcomeOf } from '../../../errors.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { Catalog, View } from './catalog.ts'
+import type { IndexContext } from './context.ts'
+import { progressOf } from './filler.ts'
+import { type Generation, isSharedWithOldReleases } from './generations.ts'
+import { followerName } from './table/followers.ts'
+import { countFailedRows } from './table/retries.ts'
+import { isFilled } from './table/table-fill.ts'
+
+/** Also the snapshot section `searchIndexes/NAME`. */
+export interface SearchIndexStatus {
+  /** The generation of this process's definition. */
+  readonly generation: number
+  /** The generation that this process searches. */
+  readonly serving: number
+  /** The stored generations, by rising number. `isKept` marks one that stays until you drop it, because 0.5 can use it. */
+  readonly generations: readonly {
+    readonly generation: number
+    readonly state: 'filling' | 'ready' | 'retired'
+    readonly isKept: boolean
+  }[]
+  /** Present during a rebuild, the first fill from `source`, or the fill after a reset. */
+  readonly fill?: {
+    /** How many documents or rows have been read. */
+    readonly done: number
+    /** The documents in the serving generation, as an estimate of the end. Absent if there are fewer than `done`. */
+    readonly estimatedTotal?: number
+  }
+  /** Present with `source`. */
+  readonly source?: {
+    /** The age of the oldest batch of changes that has not been applied. */
+    readonly lagMs: number
+    /** Further changes behind those batches, counted up to 10_000. */
+    readonly waitingChanges: number
+    /** The rows whose `load` has failed, and is being retried. Their documents may be outdated. */
+    readonly failedRows: number
+  }
+}
+
+const readyPollMs = { min: 20, max: 500 }
+
+const isComplete = ({ source }: IndexContext, view: View): boolean =>
+  view.own?.phase === 'ready' && (source === undefined || isFilled(view, view.own))
+
+async function countDocuments(catalog: Catalog, generation: Generation): Promise<number> {
+  const counts = await Promise.all(
+    catalog
+      .shardsOf(generation)
+      .sets.map((set) => set.read(async (shard) => shard.statistics?.([]))),
+  )
+  return counts.reduce((sum, count) => sum + (count?.documents ?? 0), 0)
+}
+
+export async function readStatus(
+  context: IndexContext,
+  catalog: Catalog,
+): Promise<SearchIndexStatus> {
+  await catalog.read(0)
+  const view = await catalog.usable()
+  const { own, serving } = view
+
+  async function readFill(): Promise<NonNullable<SearchIndexStatus['fill']>> {
+    const progress = own && progressOf(view, own)
+    const done = own?.phase === 'ready' && progress?.step === 'done' ? 0 : (progress?.count ?? 0)
+    const estimatedTotal = await countDocuments(catalog, serving)
+    return { done, ...(estimatedTotal > done && { estimatedTotal }) }
+  }
+
+  async function readSource(): Promise<Pick<SearchIndexStatus, 'source'>> {
+    const reader = await context.source?.changes.reader()
+    if (reader === undefined || own === undefined) return {}
+    const position = await reader.positionOf(followerName(context.name, own))
+    const waitingChanges = await reader.countWaiting()
+    const failedRows = countFailedRows(view, own)
+    return { source: { lagMs: position?.lagMs ?? 0, waitingChanges, failedRows } }
+  }
+
+  return {
+    generation: context.generation,
+    serving: serving.number,
+    generations: view.generations.flatMap((one) => {
+      const isKept = one !== own && one.phase === 'ready' && isSharedWithOldReleases(one)
+      return one.phase === 'dropped' ? [] : [{ generation: one.number, state: one.phase, isKept }]
+    }),
+    ...(!isComplete(context, view) && { fill: await readFill() }),
+    ...(await readSource()),
+  }
+}
+
+/** Waits through outages, which the background work reports. */
+export async function waitUntilReady(
+  context: IndexContext,
+  catalog: Catalog,
+  signal: AbortSignal,
+): Promise<void> {
+  const { node, name, source, stopping } = context
+  let hasCaughtUp: (() => Promise<boolean>) | undefined
+
+  async function isReady(): Promise<boolean> {
+    const { own } = await catalog.usable()
+    if (own === undefined) return false
+    if (source !== undefined) {
+      hasCaughtUp ??= await (await source.changes.reader()).mark(followerName(name, own))
+      if (!(await hasCaughtUp())) return false
+    }
+    // Read last, because one of those changes may have been a reset.
+    return isComplete(context, await catalog.read(0))
+  }
+
+  for (
+    let pauseMs = readyPollMs.min;
+    ;
+    pauseMs = Math.min(readyPollMs.max, Math.ceil(1.3 * pauseMs))
+  ) {
+    stopping.throwIfAborted()
+    try {
+      if (await isReady()) return
+    } catch (error) {
+      if (outcomeOf(error) === 'invalid') throw error
+    }
+    await sleep(node.runtime.timers, pauseMs, { signal })
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Keeps generations in step with their table.
+ *
+ * Each generation has its own cursor, and is followed by the processes of its own definition, because `load` differs between deploys.
+ * If those are gone while the generation is still searched, this process stands in. It leaves their cursor alone, so they load the same
+ * rows again after a rollback.
+ */
+import { anySignal } from '../../../../runtime/lifecycle/shared-signal.ts'
+import { sleep } from '../../../../runtime/sleep.ts'
+import type { Batch } from '../../../table-changes/change-log.ts'
+import type { Follower } from '../../../table-changes/follower.ts'
+import type { View } from '../catalog.ts'
+import { startLoop } from '../context.ts'
+import { type Generation, isSharedWithOldReleases, registerId } from '../generations.ts'
+import { followerLabel } from '../retirement.ts'
+import type { Retries } from './retries.ts'
+import { loadRows, nextVersion, type TableContext } from './row-loader.ts'
+import { idOfKey } from './source-option.ts'
+import { lastResetOf } from './table-fill.ts'
+
+/** A load that takes longer is left to the retries, so that it does not hold up later changes. */
+const loadTimeoutMs = { group: 5_000, single: 10_000 }
+const retryMs = { min: 1_000, max: 30_000 }
+const standInPollMs = 200
+
+/** Stored. */
+export const followerName = (index: string, generation: Generation): string =>
+  `search ${followerLabel(index, generation)}`
+
+/**
+ * @param onReset called when a refill is due.
+ * @returns a function to call with each new view.
+ */
+export function createFollowers(context: TableContext, retries: Retries, onReset: () => void) {
+  const { node, name: index, source, catalog } = context
+  const { timers } = node.runtime
+  const running = new Map<string, AbortController>()
+
+  const idsOf = ({ changes }: Batch): string[] =>
+    changes.flatMap(({ key }) => (key === undefined ? [] : [idOfKey(source, key)]))
+
+  async function follow(follower: Follower) {
+    const following = await source.changes.follow({ ...follower, hasTimeLimit: true })
+    context.spawn(follower.name, () => following.ended)
+    return following
+  }
+
+  async function requestFill(own: Generation): Promise<void> {
+    await catalog.registers.replace(registerId('reset', own), true)
+    await catalog.read(0)
+    onReset()
+  }
+
+  async function followOwn(own: Generation, name: string, stopping: AbortSignal): Promise<void> {
+    async function apply(batch: Batch): Promise<void> {
+      if (batch.changes.some(({ kind }) => kind === 'reset')) await requestFill(own)
+      const request = {
+        generation: own,
+        ids: idsOf(batch),
+        timeoutMs: loadTimeoutMs,
+        givesUp: true,
+      }
+      await retries.add(own, (await loadRows(context, request)).failed)
+    }
+    const following = await follow({ name, start: 'reset', stopping, apply })
+    let pauseMs = retryMs.min
+    startLoop(context, { task: 'the retries', signal: stopping, isLongRunning: true }, async () => {
+      await following.firstPoll
+      if (!following.isHolder()) return retryMs.min
+      const view = await catalog.read(retryMs.min)
+      // The cursor has outlived a dropped index of this name.
+      if (!lastResetOf(view, own) && !lastResetOf(await catalog.read(0), own))
+        await requestFill(own)
+      const remaining = await retries.run(view, own)
+      pauseMs = remaining === 0 ? retryMs.min : Math.min(2 * pauseMs, retryMs.max)
+      return pauseMs
+    })
+  }
+
+  async function standIn(
+    generation: Generation,
+    name: string,
+    stopping: AbortSignal,
+  ): Promise<void> {
+    async function apply(batch: Batch): Promise<void> {
+      const reader = await source.changes.reader()
+      for (;;) {
+        // Taken first, so that a follower which starts after the check replaces these documents.
+        const version = await nextVersion(context)
+        const position = await reader.positionOf(followerName(index, generation))
+        if (position !== undefined && position.batch >= batch.number) return
+        const request = { generation, ids: idsOf(batch), timeoutMs: loadTimeoutMs, givesUp: true }
+        if (!position?.isClaimed) return void (await loadRows(context, { ...request, version }))
+        await sleep(timers, standInPollMs, { signal: stopping, background: true })
+      }
+    }
+    await follow({ name, start: 'oldest', stopping, apply })
+  }
+
+  return async ({ live, own, serving }: View): Promise<void> => {
+    const wanted = new Map<string, (name: string, stopping: AbortSignal) => Promise<void>>()
+    if (own !== undefined) {
+      wanted.set(followerName(index, own), (...rest) => followOwn(own, ...rest))
+      for (const other of live) {
+        if (other === own || !(other === serving || isSharedWithOldReleases(other))) continue
+        const name = `${followerName(index, other)} by ${followerLabel(index, own)}`
+        wanted.set(name, (...rest) => standIn(other, ...rest))
+      }
+    }
+    for (const [name, ended] of running) {
+      if (wanted.has(name)) continue
+      running.delete(name)
+      ended.abort()
+    }
+    for (const [name, start] of wanted) {
+      if (running.has(name)) continue
+      const ended = new AbortController()
+      await start(name, anySignal([context.stopping, ended.signal]))
+      running.set(name, ended)
+    }
+  }
+}
