@@ -25,6 +25,8 @@ export function ofSearch(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         schema: optional(only(schema)),
         fields: only(fields),
         language: optional(only('english')),
+        generation: count,
+        source: optional(only(undefined)),
         shards: count,
         copies: count,
         confirmedBy: count,
@@ -45,6 +47,11 @@ export function ofSearch(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
         signal,
       }),
     ]),
+    'searchIndex().ready': row(index.ready, () => [
+      optional(options({ timeoutMs: optional(only(5_000)), signal })),
+    ]),
+    'searchIndex().status': row(index.status, () => []),
+    'searchIndex().drop': row(index.drop, () => [optional(options({ generation: only(2) }))]),
     searchEngines: row(searchEngines, () => [only([sqlite('/search.db')])]),
     opensearch: row(opensearch, () => [only(client)]),
   }

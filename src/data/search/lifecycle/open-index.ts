@@ -28,6 +28,8 @@ export interface IndexOwner {
 export interface OpenIndex {
   readonly context: IndexContext
   readonly catalog: Catalog
+  /** In monotonic time. */
+  readonly openedAtMs: number
   write(write: Write): Promise<void>
   /** Starts the background work. */
   run(): void
@@ -71,6 +73,7 @@ export async function openIndex(owner: IndexOwner, defined: DefinedIndex): Promi
   return {
     context,
     catalog,
+    openedAtMs: node.runtime.clock.monotonicMs(),
     write: createWriter(context, catalog),
     run: () => startBackgroundWork(context, catalog),
     idle,

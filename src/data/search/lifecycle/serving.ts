@@ -4,6 +4,7 @@
 import { UnavailableError } from '../../../errors.ts'
 import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
 import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
+import { sleep } from '../../../runtime/sleep.ts'
 import { type FindOptions, type Found, find } from '../find.ts'
 import { analysisOf } from './contents.ts'
 import type { IndexContext } from './context.ts'
@@ -16,6 +17,10 @@ export interface Search {
   readonly options: FindOptions<unknown>
 }
 
+/** A small index is rebuilt within this time after the start, so a search waits that long for a new field. Later it fails at once. */
+const smallRebuildMs = 5_000
+const pollMs = 100
+
 function findMissingField(
   { layout }: IndexContext,
   serving: Generation,
@@ -26,6 +31,28 @@ function findMissingField(
     const kind = layout.fields.get(name)?.kind
     return kind !== undefined && kind !== serving.layout.fields.get(name)?.kind
   })
+}
+
+/** @returns the serving generation, if it has the fields that the search uses. */
+async function awaitFields(
+  { context, catalog, openedAtMs }: OpenIndex,
+  options: FindOptions<unknown>,
+  deadlineMs: number,
+): Promise<Generation> {
+  const { clock, timers } = context.node.runtime
+  for (let isFresh = false; ; isFresh = true) {
+    const { serving } = await catalog.usable()
+    const missing = findMissingField(context, serving, options)
+    if (missing === undefined) return serving
+    if (isFresh && clock.monotonicMs() >= Math.min(deadlineMs, openedAtMs + smallRebuildMs)) {
+      throw new UnavailableError(
+        `the field "${missing}" of the search index "${context.name}" cannot be used until generation ${context.generation} has been filled; wait for ready()`,
+      )
+    }
+    if (isFresh) await sleep(timers, pollMs, { signal: options.signal })
+    // Another process may have finished the rebuild.
+    await catalog.read(pollMs)
+  }
 }
 
 export async function findInServing(
@@ -45,17 +72,9 @@ export async function findInServing(
     outcome: 'not-applied',
   } as const
   const searched = await limitCall(runtime, limit, async () => {
-    const { context, catalog } = await open()
-    let { serving } = await catalog.usable()
-    // Another process may just have finished the rebuild.
-    if (findMissingField(context, serving, options))
-      serving = (await catalog.read(0)).serving ?? serving
-    const missing = findMissingField(context, serving, options)
-    if (missing !== undefined) {
-      throw new UnavailableError(
-        `the field "${missing}" of the search index "${index}" cannot be used until generation ${context.generation} has been filled; wait for ready()`,
-      )
-    }
+    const opened = await open()
+    const { context, catalog } = opened
+    const serving = await awaitFields(opened, options, beganMs + timeoutMs / 2)
     const { sets } = catalog.shardsOf(serving)
     const analysis = await analysisOf(serving.layout)
     const { values } = context

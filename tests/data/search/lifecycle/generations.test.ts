@@ -17,7 +17,7 @@ it(
     await fill(old.index, 300)
     const expected = await documentsOf(old.index)
     let next = await start(second, { latencyMs: 40 })
-    await expect(next.index.find('soap', byBrand)).rejects.toMatchObject({
+    await expect(next.index.find('soap', { ...byBrand, timeoutMs: 800 })).rejects.toMatchObject({
       outcome: 'not-applied',
       message: expect.stringContaining('"brand"'),
     })
@@ -142,7 +142,7 @@ it(
     const odd = { name: 'soap', brand: { id: 1 } }
     await old.index.set('before', odd)
     const { index } = await start(second)
-    await index.ready()
+    expect((await index.find('soap', byBrand)).total).toBe(0)
     await old.index.set('after', odd)
     await expect(index.set('own', odd)).rejects.toMatchObject({ outcome: 'invalid' })
     expect((await index.find('soap')).hits.map(({ id }) => id)).toEqual(['after', 'before'])
