@@ -85,6 +85,7 @@ export const metricSections = {
   Search: {
     searchDocumentsCopied:
       'Documents and deletions that were copied to another generation of an index.',
+    searchLagMs: 'The age of each batch of table changes when an index begins to apply it.',
     searchRows:
       'Rows that an index has loaded from its table: indexed, rejected as invalid, or failed to load.',
   },

@@ -4,7 +4,8 @@
  * While there are several, each process keeps changing a register of the ones that it needs. Another process times how long that has
  * stood still, so no clocks are compared.
  */
-import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
+import { errorText } from '../../../errors/describe-error.ts'
+import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { type Catalog, type View, viewAgeMaxMs } from './catalog.ts'
 import type { IndexContext } from './context.ts'
@@ -125,12 +126,25 @@ export async function dropGeneration(
       `generation ${context.generation} of the search index "${name}" is not ready, so generation ${number} was not dropped; wait for ready()`,
     )
   }
-  await retire(context, catalog, generation, own)
-  // If this is interrupted, any process completes it.
-  await sleep(node.runtime.timers, retiredMs, { signal }).catch(() => {})
-  const isRetired = (one: Generation) => one.number === number && one.phase === 'retired'
-  if (!signal.aborted && (await catalog.read(0)).generations.some(isRetired))
-    await dropRetired(context, catalog, generation)
+  await inSeveralSteps(`generation ${number} of the search index "${name}"`, async () => {
+    await retire(context, catalog, generation, own)
+    // If this is interrupted, any process completes it.
+    await sleep(node.runtime.timers, retiredMs, { signal })
+    const isRetired = (one: Generation) => one.number === number && one.phase === 'retired'
+    if ((await catalog.read(0)).generations.some(isRetired))
+      await dropRetired(context, catalog, generation)
+  })
+}
+
+async function inSeveralSteps(subject: string, drop: () => Promise<void>): Promise<void> {
+  try {
+    await drop()
+  } catch (cause) {
+    throw new OutcomeUnknownError(
+      `${subject} may be dropped in part; it is safe to repeat: ${errorText(cause)}`,
+      { cause },
+    )
+  }
 }
 
 /** The state goes last, so that a repetition finds what is left. */
@@ -142,6 +156,8 @@ export async function dropIndex(context: IndexContext, { generations }: View): P
     { number: 1, attempt: 0 },
     { number, attempt: last + 1 },
   ].map((one): Generation => ({ ...one, phase: 'filling', layout }))
-  for (const generation of [...generations, ...unrecorded]) await dropStored(context, generation)
-  await store.drop?.(stateName(name))
+  await inSeveralSteps(`the search index "${name}"`, async () => {
+    for (const generation of [...generations, ...unrecorded]) await dropStored(context, generation)
+    await store.drop?.(stateName(name))
+  })
 }

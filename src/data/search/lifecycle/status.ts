@@ -50,7 +50,7 @@ async function countDocuments(catalog: Catalog, generation: Generation): Promise
   const counts = await Promise.all(
     catalog
       .shardsOf(generation)
-      .sets.map((set) => set.read(async (shard) => shard.statistics?.([]))),
+      .sets.map((set) => set.read(async (shard) => shard.statistics?.(['any']))),
   )
   return counts.reduce((sum, count) => sum + (count?.documents ?? 0), 0)
 }

@@ -53,6 +53,8 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
 
   async function followOwn(own: Generation, name: string, stopping: AbortSignal): Promise<void> {
     async function apply(batch: Batch): Promise<void> {
+      const position = await (await source.changes.reader()).positionOf(name)
+      node.observer.measure('searchLagMs', position?.lagMs ?? 0, { index })
       if (batch.changes.some(({ kind }) => kind === 'reset')) await requestFill(own)
       const request = {
         generation: own,
