@@ -10,6 +10,10 @@
  *
  *   node bench/map-reduce/run.mjs --duckdb [--megabytes 200] [--measure csv,parquet]
  *
+ * With `--small-heap`, it reads many small files and a large row group under a heap of 256 MB. DuckDB writes the latter.
+ *
+ *   node bench/map-reduce/run.mjs --small-heap [--files 100000] [--measure small-files,row-group]
+ *
  * `cpuSeconds` is of all processes together, `peakMB` the resident memory of the largest. The run with kills is a test:
  *
  *   HOLDFAST_VOLUME=1 npm run test:live -- --all tests/compute/map-reduce/kills -t SQLite
@@ -22,13 +26,23 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { bench, now, root } from '../peers/lib.mjs'
 import { writeOrders } from './orders.mjs'
+import { underSmallHeap } from './small-heap.mjs'
 import { compareWithDuckdb } from './versus-duckdb.mjs'
 
 const { values } = parseArgs({
-  options: { megabytes: { type: 'string' }, duckdb: { type: 'boolean' } },
+  options: {
+    megabytes: { type: 'string' },
+    duckdb: { type: 'boolean' },
+    'small-heap': { type: 'boolean' },
+    files: { type: 'string' },
+  },
   strict: false,
 })
 const megabytes = Number(values.megabytes ?? (values.duckdb ? 200 : 128))
+if (values['small-heap']) {
+  await bench(underSmallHeap(root, Number(values.files ?? 100_000)))
+  process.exit()
+}
 if (values.duckdb) {
   await bench(compareWithDuckdb(root, megabytes))
   process.exit()

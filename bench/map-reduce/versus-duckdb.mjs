@@ -13,9 +13,13 @@ const formats = {
   csv: { file: 'sales.csv', copy: 'format csv', reader: 'read_csv' },
   jsonLines: { file: 'sales.jsonl', copy: 'format json', reader: 'read_json' },
   parquet: { file: 'sales.parquet', copy: 'format parquet', reader: 'read_parquet' },
+  // Without the option `columns`, so that `map` gets all six.
+  wholeParquet: { file: 'whole.parquet', copy: 'format parquet', reader: 'read_parquet' },
 }
 
-async function connect() {
+export const sampleProgram = fileURLToPath(import.meta.url)
+
+export async function connect() {
   const { DuckDBInstance } = createRequire(new URL('../peers/', import.meta.url))(
     '@duckdb/node-api',
   )
@@ -43,8 +47,9 @@ const contestants = {
     const revenue = compute.mapReduce(node, 'revenue', { map, combine: total, reduce: total })
     await node.start()
     const options = format === 'parquet' ? { columns: ['sku', 'cents'] } : {}
+    const input = compute[format === 'wholeParquet' ? 'parquet' : format](path, options)
     const result = []
-    for await (const pair of await revenue.run(compute[format](path, options))) result.push(pair)
+    for await (const pair of await revenue.run(input)) result.push(pair)
     await node.stop()
     return result
   },
@@ -73,7 +78,7 @@ export function compareWithDuckdb(folder, megabytes) {
     async function run(_instance, _ms, { name }) {
       path ??= await writeSales(folder, format, megabytes * 1e6)
       const cwd = mkdtempSync(join(folder, 'sample-'))
-      const words = [fileURLToPath(import.meta.url), name, format, path]
+      const words = [sampleProgram, name, format, path]
       const sample = JSON.parse(execFileSync(process.execPath, words, { cwd }))
       if (name === 'duckdb') peer = sample
       deepStrictEqual(sample.answer, peer.answer)
@@ -93,7 +98,7 @@ export function compareWithDuckdb(folder, megabytes) {
   }
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (process.argv[1] === sampleProgram) {
   const [name, format, path] = process.argv.slice(2)
   const result = await contestants[name](format, path)
   const { userCPUTime, systemCPUTime, maxRSS } = process.resourceUsage()

@@ -1,8 +1,9 @@
 /**
  * The program that a Spark executor starts for a task of a map-reduce. It reads lines from standard input and writes lines to
- * descriptor 3. `compute/spark/task-command.ts` makes its command.
+ * descriptor 3. The launcher in `compute/spark/task-command.ts` calls it.
  */
 import { existsSync, writeSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import process from 'node:process'
 import { runTask } from '../../compute/spark-map-reduce/executor-tasks.ts'
 import type { TaskSetup } from '../../compute/spark-map-reduce/task-lines.ts'
@@ -12,8 +13,8 @@ import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 const output = 3
 const bufferLength = 2 ** 16
 
-export async function main(): Promise<void> {
-  const setup: TaskSetup = JSON.parse(Buffer.from(process.argv[2] ?? '', 'base64').toString())
+/** @param tasks the folder that has a file for each map task. */
+export async function main(setup: TaskSetup, moduleUrl: string, tasks: string): Promise<void> {
   // Without the folder, a relative path is reported as a missing file.
   if (existsSync(setup.directory)) process.chdir(setup.directory)
   let unwritten = ''
@@ -27,8 +28,9 @@ export async function main(): Promise<void> {
     if (unwritten.length >= bufferLength) flush()
   }
   try {
-    const load = (url: string) => import(url)
-    await runTask({ runtime: nodeRuntime(), lines: readLines(), emit, load }, setup)
+    const load = () => import(moduleUrl)
+    const inputOf = async (task: number) => JSON.parse(await readFile(`${tasks}/${task}`, 'utf8'))
+    await runTask({ runtime: nodeRuntime(), lines: readLines(), emit, load, inputOf }, setup)
     flush()
   } catch (error) {
     writeSync(2, `${errorReport(error)}\n`)

@@ -7,8 +7,8 @@ import type { Input } from './input.ts'
 
 export type Partition = Readonly<Record<string, string | number | boolean | null>>
 
-/** The list of files is part of the job's record. About 3_000 files fit, which also bounds the tasks. */
-const listBytesMax = 400_000
+/** The process that begins a job sorts the list in memory. */
+const filesMax = 1_000_000
 const folderDepthMax = 8
 /** What editors, archivers, Hadoop and Spark leave beside the data. */
 const ignoredNames =
@@ -20,35 +20,40 @@ const ignoredNames =
  */
 export async function listFiles(source: FileSource, { files }: Input): Promise<SourceFile[]> {
   const matches: SourceFile[] = []
-  let listBytes = 0
 
-  async function add(pattern: string): Promise<void> {
+  async function add(pattern: string, found: AsyncIterable<SourceFile>): Promise<void> {
     const parts = pattern.split('/')
-    for await (const file of source.find(pattern)) {
-      const matched = file.path.split('/').filter((_, level) => parts[level]?.startsWith('*'))
+    for await (const file of found) {
+      const matched = file.path
+        .split('/')
+        .filter((_, level) => parts[level]?.startsWith('*') ?? true)
       if (matched.some((name) => name === '_delta_log' || name === '.hoodie')) {
         throw new InvalidArgumentError(
           `"${files}" is a Delta Lake or Hudi table, whose files include deleted rows; expected an export of the table`,
         )
       }
       if (file.path.endsWith('/') || matched.some((name) => ignoredNames.test(name))) continue
-      listBytes += new TextEncoder().encode(JSON.stringify(file)).length
-      if (listBytes > listBytesMax) {
+      if (matches.length === filesMax) {
         throw new InvalidArgumentError(
-          `"${files}" matches more than ${matches.length} files; expected fewer and larger ones`,
+          `"${files}" matches more than ${filesMax} files; expected fewer and larger ones`,
         )
       }
       matches.push(file)
     }
   }
 
-  await add(files)
+  await add(files, source.find(files))
   if (matches.length === 0) {
-    for (let depth = 1; depth <= folderDepthMax; depth++)
-      await add(files.replace(/\/$/, '') + '/*'.repeat(depth))
+    const folders = files.replace(/\/$/, '')
+    await add(folders, source.findBelow?.(folders, folderDepthMax) ?? findByLevel(source, folders))
   }
   if (matches.length > 0) return matches.sort((one, other) => (one.path < other.path ? -1 : 1))
   throw new InvalidArgumentError(`"${files}" matches no file; expected at least one`)
+}
+
+async function* findByLevel(source: FileSource, folders: string): AsyncGenerator<SourceFile> {
+  for (let depth = 1; depth <= folderDepthMax; depth++)
+    yield* source.find(folders + '/*'.repeat(depth))
 }
 
 /**
@@ -56,7 +61,9 @@ export async function listFiles(source: FileSource, { files }: Input): Promise<S
  * in CSV.
  */
 export function parsePartitions(input: Input, files: readonly SourceFile[]): Partition[] {
-  const all = files.map(({ path }) => (input.partitions === false ? [] : parseFolders(path)))
+  const folderOf = ({ path }: SourceFile): string => path.slice(0, path.lastIndexOf('/') + 1)
+  const paths = [...new Set(files.map(folderOf))]
+  const all = paths.map((path) => (input.partitions === false ? [] : parseFolders(path)))
   const kinds = new Map<string, string>()
   for (const [name, text] of all.flat()) {
     if (text === null) continue
@@ -64,13 +71,15 @@ export function parsePartitions(input: Input, files: readonly SourceFile[]): Par
     const kind = isText ? 'string' : kindOf(text)
     kinds.set(name, (kinds.get(name) ?? kind) === kind ? kind : 'string')
   }
-  return all.map((folders) =>
+  const partitions = all.map((folders) =>
     Object.fromEntries(
       folders
         .filter(([name]) => input.columns?.includes(name) ?? true)
         .map(([name, text]) => [name, kinds.get(name) === 'string' ? text : JSON.parse(`${text}`)]),
     ),
   )
+  const byFolder = new Map(paths.map((path, index) => [path, partitions[index]]))
+  return files.map((file) => byFolder.get(folderOf(file)) as Partition)
 }
 
 function kindOf(text: string): string {

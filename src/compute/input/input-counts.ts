@@ -4,7 +4,7 @@
  */
 import { HoldfastError } from '../../errors.ts'
 import type { BadRecord } from './bad-record.ts'
-import type { Split } from './splits.ts'
+import type { TaskInput } from './pages.ts'
 
 export interface InputCounts {
   /** The number of records used. Each counts once, however often its task ran. */
@@ -18,19 +18,31 @@ export interface InputCounts {
   }[]
 }
 
+/** Where a task found a record. `line` is counted from the start of its split. Releases before 0.6 set no `file`. */
+export interface Place {
+  readonly line: number
+  readonly file?: string | undefined
+}
+
 export interface SplitCounts {
+  /** Of the task's last split. */
   lines: number
+  /** Set if the task read a page: the first byte of its first split. */
+  readonly start?: number
   records: number
   skipped: number
-  readonly badRecords: (BadRecord & { readonly line: number })[]
+  readonly badRecords: (BadRecord & Place)[]
   /** Fails the job whatever `skipMax` is. It is also the first of `badRecords`, for a coordinator of 0.2. */
-  readonly ambiguity?: BadRecord & { readonly line: number }
+  readonly ambiguity?: BadRecord & Place
 }
 
 export interface InputCounter {
   readonly total: InputCounts
-  /** @returns the lines of the file before this split. @throws more records are bad than may be skipped. */
-  add(split: Split, counts: SplitCounts): number
+  /**
+   * @returns a function that gives the file and line of a place in this task.
+   * @throws more records are bad than may be skipped.
+   */
+  add(split: TaskInput, counts: SplitCounts): (place: Place) => { file: string; line: number }
 }
 
 export const badRecordsMax = 10
@@ -42,24 +54,24 @@ export function createInputCounter(): InputCounter {
   let firstCode = ''
   return {
     total,
-    add({ file, start, input: { skipMax } }, counts) {
+    add(split, counts) {
+      const { skipMax } = split.input
+      const [path, start] = 'page' in split ? ['', counts.start] : [split.file.path, split.start]
       const before = start === 0 ? 0 : lines
+      const locate = ({ file = path, line }: Place) => ({ file, line: before + line })
       if (counts.ambiguity) {
-        const { code, line, reason } = counts.ambiguity
-        throw recordError(code, '', { file: file.path, line: before + line, reason })
+        const { code, reason } = counts.ambiguity
+        throw recordError(code, '', { ...locate(counts.ambiguity), reason })
       }
       lines = before + counts.lines
       total.records += counts.records
       total.skipped += counts.skipped
-      for (const { line, reason, code } of counts.badRecords.slice(
-        0,
-        badRecordsMax - badRecords.length,
-      )) {
-        badRecords.push({ file: file.path, line: before + line, reason })
-        firstCode ||= code
+      for (const bad of counts.badRecords.slice(0, badRecordsMax - badRecords.length)) {
+        badRecords.push({ ...locate(bad), reason: bad.reason })
+        firstCode ||= bad.code
       }
       const [first] = badRecords
-      if (first === undefined || total.skipped <= skipMax) return before
+      if (first === undefined || total.skipped <= skipMax) return locate
       const many = skipMax === 0 ? '' : `more than ${skipMax} records are bad; the first is `
       throw recordError(firstCode, many, first)
     },

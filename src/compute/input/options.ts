@@ -12,8 +12,8 @@ export interface InputOptions {
    */
   readonly skipMax?: number
   /**
-   * The bytes that one task reads, raised to at least 1/4,096 of the input. Smaller splits repeat less work after a crash
-   * and cost the engine more. Range: 1 to 2^40.
+   * The most bytes that one task reads, of one large file or several small ones. It is raised to at least 1/4,096 of the
+   * input. Smaller splits repeat less work after a crash and cost the engine more. Range: 1 to 2^40.
    * @defaultValue 16 MiB
    */
   readonly splitBytes?: number

@@ -1,5 +1,5 @@
 /**
- * The scan of a split: reads its records, checks them against the schema, and hands them to a sink. Bad records are counted
+ * The scan of a task's input: reads its records, checks them against the schema, and hands them to a sink. Bad records are counted
  * with their line, until there are more than may be skipped.
  */
 import type { FileSource } from '../../ports/data/object-store.ts'
@@ -10,9 +10,11 @@ import { findMisspelling, trackReads } from './column-names.ts'
 import { readCsv } from './csv/records.ts'
 import { badRecordsMax, type SplitCounts } from './input-counts.ts'
 import { LoneArray, readJson } from './json/records.ts'
+import type { FileRange, TaskInput } from './pages.ts'
 import { readParquet } from './parquet/records.ts'
 import type { Row } from './row-builder.ts'
-import { createReader, type Split, withLegacyOptions } from './splits.ts'
+import { readAhead } from './sources.ts'
+import { createReader, type ReadAt, type Split, withLegacyOptions } from './splits.ts'
 import { openText } from './text-file.ts'
 import { createFieldConverter } from './types/column-types.ts'
 
@@ -22,6 +24,8 @@ export interface ScanContext {
   readonly schema: Schema<unknown> | undefined
   /** The rows of a query, to read instead of the split's file. */
   readonly batches?: AsyncIterable<Batch>
+  /** Reads a stored page of the job's input. */
+  readPage(page: number): Promise<readonly FileRange[]>
   /** Yields to the event loop if it has been blocked for long, and then rejects if the task was cancelled. */
   pause(): Promise<void> | undefined
 }
@@ -35,18 +39,47 @@ export interface Sink<Converted> {
    * An exception fails the task.
    * @param line counted from the start of the split.
    */
-  add(converted: Converted, line: number): Promise<void> | undefined
+  add(converted: Converted, line: number, file: string): Promise<void> | undefined
 }
 
 export async function scan<Converted>(
   context: ScanContext,
-  split: Split,
+  task: TaskInput,
   sink: Sink<Converted>,
 ): Promise<SplitCounts> {
+  const ranges = 'page' in task ? await context.readPage(task.page) : [task]
+  const counts: SplitCounts = {
+    lines: 0,
+    records: 0,
+    skipped: 0,
+    badRecords: [],
+    ...('page' in task && { start: ranges[0]?.start ?? 0 }),
+  }
+  const files = ranges.map(({ file }) => file)
+  const sourceOf = ranges.length > 1 ? readAhead(context.source, files) : () => context.source
+  for (const [index, range] of ranges.entries()) {
+    const split = { ...range, input: task.input }
+    const read = createReader(sourceOf(index), split.file)
+    const batches = context.batches ?? readBatches(context.disk, read, withLegacyOptions(split))
+    counts.lines = 0
+    const finalCounts = await scanSplit(context, split, batches, sink, counts)
+    if (finalCounts) return finalCounts
+  }
+  return counts
+}
+
+/** Adds to `counts`. @returns the counts of the task, if a bad record has ended it. */
+async function scanSplit<Converted>(
+  context: ScanContext,
+  split: Split,
+  batches: AsyncIterable<Batch>,
+  sink: Sink<Converted>,
+  counts: SplitCounts,
+): Promise<SplitCounts | undefined> {
   const { schema, pause } = context
   const { prepare, convert, add } = sink
   const { skipMax, format, types } = split.input
-  const counts: SplitCounts = { lines: 0, records: 0, skipped: 0, badRecords: [] }
+  const { path } = split.file
   let checksNames = format === 'csv' && split.start === 0 && !schema && !prepare
   let finalCounts: SplitCounts | undefined
   let index = 0
@@ -57,6 +90,7 @@ export async function scan<Converted>(
       ...bad,
       reason: bad.reason + (isUntyped ? typesHint : ''),
       line: counts.lines,
+      file: path,
     }
     counts.skipped += 1
     if (counts.skipped <= badRecordsMax) counts.badRecords.push(located)
@@ -76,27 +110,35 @@ export async function scan<Converted>(
 
   /** Takes entries from `index` on, until it must wait. It is not async, because V8 optimises plain loops better. */
   function consume(batch: Batch): Promise<void> | undefined {
-    while (index < batch.length && finalCounts === undefined) {
+    for (let at = index; at < batch.length; at++) {
       const pausing = pause()
-      if (pausing) return pausing
-      const entry = batch[index++]
+      if (pausing) {
+        index = at
+        return pausing
+      }
+      const entry = batch[at]
       counts.lines += 1
       if (entry === undefined) continue
       let converted: Converted | BadRecord
       if (entry instanceof BadRecord) converted = entry
       else converted = checksNames ? convertFirst(entry as object) : tryConvert(convert, entry)
-      if (converted instanceof BadRecord) countBadRecord(converted)
-      else {
-        counts.records += 1
-        const adding = add(converted, counts.lines)
-        if (adding) return adding
+      if (converted instanceof BadRecord) {
+        countBadRecord(converted)
+        if (finalCounts) return undefined
+        continue
+      }
+      counts.records += 1
+      const adding = add(converted, counts.lines, path)
+      if (adding) {
+        index = at + 1
+        return adding
       }
     }
     return undefined
   }
 
   const complete = createBatchCompleter(split)
-  for await (const read of context.batches ?? readBatches(context, withLegacyOptions(split))) {
+  for await (const read of batches) {
     const parsed =
       read[0] instanceof LoneArray ? await resolveLoneArray(read[0], schema, sink, split) : read
     complete?.(parsed)
@@ -106,14 +148,13 @@ export async function scan<Converted>(
     for (let waiting = pause() ?? consume(batch); waiting; waiting = consume(batch)) await waiting
     if (finalCounts) return finalCounts
   }
-  return counts
+  return undefined
 }
 
 const typesHint =
   '. CSV cells are text: the option types reads decimal commas, thousands separators and missing values'
 
-async function* readBatches({ disk, source }: ScanContext, split: Split): AsyncGenerator<Batch> {
-  const read = createReader(source, split.file)
+async function* readBatches(disk: Disk, read: ReadAt, split: Split): AsyncGenerator<Batch> {
   if (split.input.format === 'parquet') return yield* readParquet(read, split)
   const file = await openText(disk, read, split)
   if (file) yield* (split.input.format === 'csv' ? readCsv : readJson)(file, split)

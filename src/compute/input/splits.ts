@@ -1,11 +1,8 @@
 /**
- * Input splits: cuts the files of an input into ranges of bytes, one for each task. A record belongs to the
- * split in which it begins.
+ * Input splits: cuts the files of an input into ranges of bytes. A record belongs to the split in which it begins.
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import type { FileSource, SourceFile } from '../../ports/data/object-store.ts'
-import type { Disk } from '../../runtime/disk.ts'
-import { globExpression, listGlobFolders } from '../../runtime/text/glob.ts'
 import { type Partition, parsePartitions } from './files.ts'
 import type { Input, StoredInput } from './input.ts'
 
@@ -28,15 +25,11 @@ const splitPointsMax = 4_096
  * The ranges depend only on names and sizes, and are those of 0.2. If a file turns out to be readable only from its start,
  * its first split reads all of it.
  */
-export function computeSplits(
-  { input: stored, reading }: StoredInput,
-  files: readonly SourceFile[],
-): Split[] {
-  const { delimiter: _, ...detecting } = stored
-  const input = reading?.detectsDelimiter ? detecting : stored
+export function computeSplits(stored: StoredInput, files: readonly SourceFile[]): Split[] {
+  const input = inputOfSplits(stored)
   const totalBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   const splitBytes = Math.max(input.splitBytes, Math.ceil(totalBytes / splitPointsMax))
-  const partitions = reading ? parsePartitions(input, files) : []
+  const partitions = stored.reading ? parsePartitions(input, files) : []
   const splits: Split[] = []
   for (const [index, file] of files.entries()) {
     const step = input.multiline || file.path.endsWith('.gz') ? file.sizeBytes : splitBytes
@@ -49,6 +42,11 @@ export function computeSplits(
   return splits
 }
 
+export function inputOfSplits({ input, reading }: StoredInput): Input {
+  const { delimiter: _, ...detecting } = input
+  return reading?.detectsDelimiter ? detecting : input
+}
+
 /** A job that release 0.2 started keeps that release's defaults, so that its remaining tasks agree with its finished ones. */
 export function withLegacyOptions(split: Split): Split {
   if (split.partition !== undefined) return split
@@ -56,7 +54,7 @@ export function withLegacyOptions(split: Split): Split {
   return { ...split, input: { ...old, ...split.input } }
 }
 
-export function createReader(source: FileSource, file: SourceFile): ReadAt {
+export function createReader(source: Pick<FileSource, 'read'>, file: SourceFile): ReadAt {
   return async (position, lengthMax) => {
     const length = Math.min(lengthMax, file.sizeBytes - position)
     const bytes = length > 0 ? await source.read(file, position, length) : new Uint8Array()
@@ -64,28 +62,5 @@ export function createReader(source: FileSource, file: SourceFile): ReadAt {
     throw new InvalidArgumentError(
       `${file.path} is gone or has changed since the job began; expected the same file for every worker`,
     )
-  }
-}
-
-export function diskSource(disk: Disk): FileSource {
-  const isSame = async ({ path, revision }: SourceFile) =>
-    (await disk.stat(path))?.revision === revision
-  return {
-    async *find(pattern) {
-      const expression = globExpression(pattern)
-      const entries = await listGlobFolders(disk, pattern, (_path, error) => {
-        throw error
-      })
-      for (const path of entries.filter((entry) => expression.test(entry))) {
-        const status = await disk.stat(path)
-        if (status) yield { path, sizeBytes: status.sizeBytes, revision: status.revision }
-      }
-    },
-    async read(file, position, length) {
-      if (!(await isSame(file))) return undefined
-      const opened = await disk.open(file.path, 'read')
-      const bytes = await opened.readAt(position, length).finally(() => opened.close())
-      return (await isSame(file)) ? bytes : undefined
-    },
   }
 }

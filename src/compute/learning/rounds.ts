@@ -12,8 +12,8 @@ import {
 } from '../../ports/arguments.ts'
 import type { Probe } from '../../runtime/runtime.ts'
 import { createInputCounter, type SplitCounts } from '../input/input-counts.ts'
+import type { TaskInput } from '../input/pages.ts'
 import { scan } from '../input/scan.ts'
-import type { Split } from '../input/splits.ts'
 import type { Attempt, RunningComputation } from '../tasks/types.ts'
 import type { Learner } from './learner.ts'
 import { isMissing, requireNoCoercion, withoutCoercion } from './missing-values.ts'
@@ -22,7 +22,7 @@ import type { ModelData, TrainingOptions } from './types.ts'
 import { at, type Vector } from './vector.ts'
 
 export interface RoundWork {
-  readonly split: Split
+  readonly split: TaskInput
   readonly state: unknown
 }
 
@@ -30,7 +30,7 @@ interface RoundOutput {
   readonly counts: SplitCounts
   readonly partial: PartialStatistics
   /** Each number of features, with the first line that has it. Only the coordinator knows which is right. */
-  readonly shapes: readonly (readonly [dimensions: number, line: number])[]
+  readonly shapes: readonly (readonly [dimensions: number, line: number, file?: string])[]
 }
 
 interface Checkpoint {
@@ -94,7 +94,7 @@ export async function sumSplit<Item, Prediction>(
   attempt: Attempt,
 ): Promise<RoundOutput> {
   const sums = createStatistics()
-  const shapes = new Map<number, number>()
+  const shapes = new Map<number, RoundOutput['shapes'][number]>()
   const checkLabel = learner.labelType && labelChecks[learner.labelType]
   const valuesOf = (item: Item) => [...features(item), label?.(item)]
   const schema = attempt.schema && withoutCoercion(attempt.schema)
@@ -105,12 +105,13 @@ export async function sumSplit<Item, Prediction>(
       requireNoCoercion(item, valuesOf)
       return row
     },
-    add(row, line): undefined {
-      if (!shapes.has(row.point.length)) shapes.set(row.point.length, line)
+    add(row, line, file): undefined {
+      const { length } = row.point
+      if (!shapes.has(length)) shapes.set(length, [length, line, file])
       if (shapes.size === 1) learner.add(sums, state, row.point, row.label)
     },
   })
-  return { counts, partial: requireFinite(sums.partial()), shapes: [...shapes] }
+  return { counts, partial: requireFinite(sums.partial()), shapes: [...shapes.values()] }
 }
 
 export async function runRounds<Parameters>(
@@ -142,12 +143,11 @@ async function runRound(computation: RunningComputation<RoundWork>, stage: strin
   let dimensions = 0
   const works = computation.splits.map((split) => ({ split, state }))
   await computation.stage<RoundOutput>(stage, works, ({ counts, partial, shapes }, index) => {
-    const split = at(computation.splits, index)
-    const linesBefore = counter.add(split, counts)
-    for (const [length, line] of shapes) {
+    const locate = counter.add(at(computation.splits, index), counts)
+    for (const [length, line, file] of shapes) {
       dimensions ||= length
       if (length === dimensions) continue
-      const details = { file: split.file.path, line: linesBefore + line }
+      const details = locate({ file, line })
       throw new InvalidArgumentError(
         `${details.file}:${details.line}: the record has ${length} features; expected ${dimensions}, as the first has`,
         { details },

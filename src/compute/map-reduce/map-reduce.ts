@@ -12,7 +12,7 @@ import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { createInputCounter, type InputCounts } from '../input/input-counts.ts'
-import type { Split } from '../input/splits.ts'
+import type { TaskInput } from '../input/pages.ts'
 import { requireSynchronous } from '../input/synchronous.ts'
 import type { SparkEngine } from '../spark/spark.ts'
 import { onSpark } from '../spark-map-reduce/on-spark.ts'
@@ -45,8 +45,8 @@ export interface MapReduceOptions<Item, Value, Result> extends JobOptions<Item> 
   readonly shuffle?: ObjectStorage
   /**
    * Runs the job on a Spark cluster: `spark(url)`. `map` must be the URL of a module that also exports `reduce`, and
-   * `combine`, `schema` and `from` if they are given. Executors need Node.js, and the module, Holdfast and the input files at
-   * the same paths.
+   * `combine`, `schema` and `from` if they are given. It is sent with what it imports, so executors need only Node.js and
+   * access to the input.
    * @defaultValue the started processes
    */
   readonly engine?: SparkEngine
@@ -177,7 +177,7 @@ async function coordinate(
   for (let losses = 0; losses < lossesMax; losses++) {
     const counter = createInputCounter()
     await computation.stage<MapOutput>('map', maps, ({ counts }, index) =>
-      counter.add(splits[index] as Split, counts),
+      counter.add(splits[index] as TaskInput, counts),
     )
     const runs: SortedRun[] = []
     const lostByPartition = new Map<number, readonly number[]>()

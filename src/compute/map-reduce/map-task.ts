@@ -1,5 +1,5 @@
 /**
- * The map task: maps the records of one split, gathers the pairs in a bounded buffer, and spills it as one sorted run for each
+ * The map task: maps the records of its input, gathers the pairs in a bounded buffer, and spills it as one sorted run for each
  * partition. A hash of the key chooses the partition.
  */
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -7,15 +7,15 @@ import type { Thread, ThreadResult } from '../../runtime/tasks.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { isRecord } from '../input/bad-record.ts'
 import type { SplitCounts } from '../input/input-counts.ts'
+import type { TaskInput } from '../input/pages.ts'
 import { type Sink, scan } from '../input/scan.ts'
-import type { Split } from '../input/splits.ts'
 import { PairBuffer } from './pair-buffer.ts'
 import { compactRuns, type Entry, type SortedRun, type TaskContext } from './sorted-runs.ts'
 import { stringifyValue } from './value-text.ts'
 import { callFold, type Pair, sizeOf, type UserFunctions, validatePairs } from './values.ts'
 
 export interface MapWork {
-  readonly split: Split
+  readonly split: TaskInput
   readonly partitions: number
 }
 

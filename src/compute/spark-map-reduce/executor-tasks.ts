@@ -6,10 +6,10 @@
  */
 import { errorText } from '../../errors/describe-error.ts'
 import { ConfigurationError, isHoldfastError } from '../../errors.ts'
-import type { FileStorage } from '../../ports/data/object-store.ts'
+import type { FileSource, FileStorage } from '../../ports/data/object-store.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { diskSource, type Split } from '../input/splits.ts'
+import { diskSource } from '../input/sources.ts'
 import { runMapTask } from '../map-reduce/map-task.ts'
 import { reduceEntries } from '../map-reduce/reduce-task.ts'
 import type { Entry, TaskContext, WriteRun } from '../map-reduce/sorted-runs.ts'
@@ -20,6 +20,7 @@ import {
   decodeKey,
   encodeKey,
   encodePosition,
+  type MapInput,
   type MapSummary,
   type ReduceSummary,
   type TaskSetup,
@@ -29,7 +30,9 @@ export interface Executor {
   readonly runtime: Runtime
   readonly lines: AsyncIterable<readonly string[]>
   emit(line: string): void
-  load(moduleUrl: string): Promise<Record<string, unknown>>
+  /** Loads the job's module. */
+  load(): Promise<Record<string, unknown>>
+  inputOf(task: number): Promise<MapInput>
 }
 
 interface Exports extends UserFunctions {
@@ -41,7 +44,7 @@ export const runTask = (executor: Executor, setup: TaskSetup): Promise<void> =>
   (setup.phase === 'map' ? mapSplits : reducePartition)(executor, setup)
 
 async function loadExports({ load }: Executor, { moduleUrl, uses }: TaskSetup): Promise<Exports> {
-  const exported = await load(moduleUrl).catch((cause: unknown) => {
+  const exported = await load().catch((cause: unknown) => {
     const message = `${moduleUrl} does not load on a Spark executor: ${errorText(cause)}`
     throw new ConfigurationError(message, { cause })
   })
@@ -60,19 +63,14 @@ function toPermanentFailure(error: unknown): { failure: Failure } {
 async function mapSplits(executor: Executor, setup: TaskSetup): Promise<void> {
   for await (const lines of executor.lines) {
     for (const line of lines) {
-      const [index, split] = JSON.parse(line) as [number, Split]
-      const summary = await mapSplit(executor, setup, index, split).catch(toPermanentFailure)
+      const index = Number(line)
+      const summary = await mapSplit(executor, setup, index).catch(toPermanentFailure)
       executor.emit(`m${index}\t0\t${JSON.stringify(summary)}`)
     }
   }
 }
 
-async function mapSplit(
-  executor: Executor,
-  setup: TaskSetup,
-  index: number,
-  split: Split,
-): Promise<MapSummary> {
+async function mapSplit(executor: Executor, setup: TaskSetup, index: number): Promise<MapSummary> {
   const { runtime, emit } = executor
   const { schema, from, ...functions } = await loadExports(executor, setup)
   let entries = 0
@@ -83,13 +81,38 @@ async function mapSplit(
     }
     return { text: '' }
   }
-  const source = (await from?.fileSource()) ?? diskSource(runtime.disk)
+  const source = (await from?.fileSource()) ?? executorDisk(runtime)
+  const { input, ranges } = await executor.inputOf(index)
   const { signal } = new AbortController()
   // Only what a scan needs. No block is read, because every run is empty.
-  const attempt = { disk: runtime.disk, source, schema, signal, pause: () => undefined } as Attempt
+  const scanning = { disk: runtime.disk, source, schema, signal, pause: () => undefined }
+  const attempt = { ...scanning, readPage: async (_page) => ranges } as Attempt
   const context = { attempt, functions, write } as TaskContext
-  const { counts } = await runMapTask(runtime, context, { split, partitions: 1 })
+  const { counts } = await runMapTask(runtime, context, {
+    split: { input, page: index },
+    partitions: 1,
+  })
   return { counts, entries }
+}
+
+/** The client has listed the files on its own disk. */
+function executorDisk({ disk, identity }: Runtime): FileSource {
+  const source = diskSource(disk)
+  return {
+    ...source,
+    async read(file, position, length) {
+      const bytes = await source.read(file, position, length)
+      if (bytes !== undefined) return bytes
+      const executor = `the Spark executor on ${identity.machine}`
+      const problem = (await disk.stat(file.path))
+        ? `has another size or modification time for ${executor} than the client saw`
+        : `was found by the client, but ${executor} does not have it`
+      throw new ConfigurationError(
+        `${file.path} ${problem}; input files are not sent to Spark, so expected them unchanged on a shared file system, or in a bucket given by the option from`,
+        { details: { file: file.path } },
+      )
+    },
+  }
 }
 
 async function reducePartition(executor: Executor, setup: TaskSetup): Promise<void> {

@@ -1,14 +1,14 @@
 /**
- * A map-reduce on Spark: the whole job is one task, which runs one statement. The statement gives each split to a map task on an
- * executor, sorts the pairs by key and position, and gives each partition to a reduce task.
+ * A map-reduce on Spark: the whole job is one task, which runs one statement. The job's code goes with it as an artifact.
+ * The statement starts the map tasks on the executors, sorts the pairs by key and position, and gives each partition to a reduce
+ * task.
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { ConfigurationError, InvalidArgumentError } from '../../errors.ts'
 import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
-import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import { computeSplits, type Split } from '../input/splits.ts'
+import type { TaskInput } from '../input/pages.ts'
 import { createBlockStore } from '../map-reduce/block-store.ts'
 import {
   compactRuns,
@@ -18,9 +18,11 @@ import {
   type TaskContext,
 } from '../map-reduce/sorted-runs.ts'
 import type { SparkEngine } from '../spark/spark.ts'
+import type { SparkQueryOptions } from '../spark/spark-execution.ts'
 import { observeQuery } from '../sql/query-task.ts'
 import type { SqlStatement } from '../sql/sql-engine.ts'
 import type { ComputationDefinition } from '../tasks/definition.ts'
+import { taskInputsOf } from '../tasks/plan.ts'
 import type {
   Attempt,
   ComputationPlan,
@@ -28,7 +30,7 @@ import type {
   RunningComputation,
 } from '../tasks/types.ts'
 import { type SparkResults, storeResults } from './spark-results.ts'
-import type { TaskSetup } from './task-lines.ts'
+import type { MapInput, TaskSetup } from './task-lines.ts'
 
 interface Options {
   readonly engine?: SparkEngine
@@ -103,18 +105,25 @@ async function runSparkTask(
   attempt: Attempt,
 ): Promise<SparkResults> {
   const { engine, shuffle } = options
-  const { loadModule, taskCommand } = await import('../spark/task-command.ts')
+  const { loadModule, packJob } = await import('../spark/task-command.ts')
   const { href: moduleUrl } = options.map as URL
   const uses = optionalExports.filter((name) => options[name] !== undefined)
   requireExports(moduleUrl, await loadModule(moduleUrl), options)
-  const splits = computeSplits(plan as StoredInput, plan.files)
-  const statement = buildStatement(splits, (phase) =>
-    taskCommand(engine.executorNode, { phase, moduleUrl, uses }),
-  )
+  const splits = taskInputsOf(plan)
+  const tasks: string[] = []
+  for (const split of splits) tasks.push(JSON.stringify(await toMapInput(split, attempt)))
+  const peers = [
+    ...(plan.input.format === 'parquet' ? ['hyparquet', 'hyparquet-compressors'] : []),
+    ...(options.from === undefined ? [] : ['@aws-sdk/client-s3']),
+  ]
+  const { artifacts, commandOf } = await packJob({ moduleUrl, uses, peers, tasks })
+  const statement = buildStatement(splits.length, (phase) => commandOf(engine.executorNode, phase))
+  const observed = observeQuery(definition, jobId, attempt).options
+  const queryOptions: SparkQueryOptions = { ...observed, artifacts }
   const blocks = createBlockStore(definition.node, shuffle, attempt.jobKey, plan.machine)
   const write = createRunWriter(blocks, attempt)
   try {
-    const batches = engine.query(statement, observeQuery(definition, jobId, attempt).options)
+    const batches = engine.query(statement, queryOptions)
     const { counts, runs } = await storeResults(batches, splits, write)
     return {
       counts,
@@ -123,10 +132,16 @@ async function runSparkTask(
   } catch (cause) {
     if (!cannotStart.test(errorMessage(cause))) throw cause
     throw new ConfigurationError(
-      `a Spark executor could not start a task; expected "${engine.executorNode}" there, and Holdfast at the same path as here: ${errorMessage(cause)}`,
+      `a Spark executor could not start a task; expected "${engine.executorNode}" there, of version 20 or newer: ${errorMessage(cause)}`,
       { cause },
     )
   }
+}
+
+async function toMapInput(split: TaskInput, attempt: Attempt): Promise<MapInput> {
+  if ('page' in split) return { input: split.input, ranges: await attempt.readPage(split.page) }
+  const { input, ...range } = split
+  return { input, ranges: [range] }
 }
 
 /** Executors use the module's exports, so an option that differs from its export would give another answer than locally. */
@@ -143,7 +158,7 @@ function requireExports(url: string, exported: Record<string, unknown>, options:
 }
 
 function buildStatement(
-  splits: readonly Split[],
+  maps: number,
   commandOf: (phase: TaskSetup['phase']) => string,
 ): SqlStatement {
   const tabs = "row format delimited fields terminated by '\\t'"
@@ -151,14 +166,10 @@ function buildStatement(
     select transform(k, v) ${tabs} using '${commandOf('reduce')}' as (k, v) ${tabs}
     from (
       select k, v from (
-        select transform(task) ${tabs} using '${commandOf('map')}' as (k, position, v) ${tabs}
-        from (
-          select element_at(split(:tasks, '\\n'), cast(id as int) + 1) as task
-          from range(0, ${splits.length}, 1, ${splits.length})
-        )
+        select transform(id) ${tabs} using '${commandOf('map')}' as (k, position, v) ${tabs}
+        from range(0, ${maps}, 1, ${maps})
       )
       distribute by k sort by k, position
     )`
-  const tasks = splits.map((split, index) => JSON.stringify([index, split])).join('\n')
-  return { sql, parameters: { tasks } }
+  return { sql }
 }

@@ -4,7 +4,7 @@
  */
 import { UnavailableError } from '../../errors.ts'
 import { createInputCounter, type InputCounts } from '../input/input-counts.ts'
-import type { Split } from '../input/splits.ts'
+import type { TaskInput } from '../input/pages.ts'
 import type { Entry, SortedRun, WriteRun } from '../map-reduce/sorted-runs.ts'
 import type { SqlRow } from '../sql/sql-engine.ts'
 import { unwrapOutput } from '../tasks/task-table.ts'
@@ -18,7 +18,7 @@ export interface SparkResults {
 /** @throws the first failure in the order of the input, as the local engine does. */
 export async function storeResults(
   batches: AsyncIterable<readonly SqlRow[]>,
-  splits: readonly Split[],
+  splits: readonly TaskInput[],
   write: WriteRun,
 ): Promise<SparkResults> {
   const maps = new Map<number, MapSummary>()
@@ -68,7 +68,7 @@ export async function storeResults(
 }
 
 function verifyCounts(
-  splits: readonly Split[],
+  splits: readonly TaskInput[],
   maps: ReadonlyMap<number, MapSummary>,
   reduces: readonly ReduceSummary[],
   results: number,

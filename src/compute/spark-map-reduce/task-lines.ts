@@ -6,20 +6,29 @@
  * | --- | --- | --- |
  * | `k` | key, position, a list of values | map |
  * | `k` | key, a result | reduce |
- * | `m` | the number of a split, position, `MapSummary` | map; reduce passes it on without the position |
+ * | `m` | the number of a map task, position, `MapSummary` | map; reduce passes it on without the position |
  * | `r` | nothing, `ReduceSummary` | reduce, as its last line |
  */
+import type { Input } from '../input/input.ts'
 import type { SplitCounts } from '../input/input-counts.ts'
+import type { FileRange } from '../input/pages.ts'
 import type { Failure } from '../tasks/task-table.ts'
 
 /** The argument of both tasks. */
 export interface TaskSetup {
   readonly phase: 'map' | 'reduce'
+  /** As the client knows it. */
   readonly moduleUrl: string
   /** Which of the module's exports the job uses, beside `map` and `reduce`. */
   readonly uses: readonly OptionalExport[]
   /** Relative paths of input files start here. */
   readonly directory: string
+}
+
+/** What a map task reads. Its line of input is only its number. */
+export interface MapInput {
+  readonly input: Input
+  readonly ranges: readonly FileRange[]
 }
 
 export type OptionalExport = 'combine' | 'schema' | 'from'

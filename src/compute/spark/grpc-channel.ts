@@ -1,5 +1,5 @@
 /**
- * One gRPC connection to Spark Connect, over `node:http2`. A call sends one message and reads a stream of them, no faster than
+ * One gRPC connection to Spark Connect, over `node:http2`. A call sends its messages and then reads a stream of them, no faster than
  * its caller does.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
@@ -17,9 +17,11 @@ export interface ChannelOptions extends Pick<SparkUrl, 'address' | 'headers' | '
   readonly silenceMs: number
 }
 
+type Request = Uint8Array | Generator<Uint8Array>
+
 export interface Channel {
   /** @throws {CallFailure} also when the signal aborts. */
-  call(method: string, request: Uint8Array, signal?: AbortSignal): AsyncGenerator<Uint8Array>
+  call(method: string, request: Request, signal?: AbortSignal): AsyncGenerator<Uint8Array>
   close(): void
 }
 
@@ -88,7 +90,7 @@ async function* call(
   session: ClientHttp2Session,
   options: ChannelOptions,
   method: string,
-  request: Uint8Array,
+  request: Request,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
   const headers = {
@@ -113,11 +115,10 @@ async function* call(
     .on('response', onHeaders)
     .on('trailers', onHeaders)
     .on('error', () => {})
-  const prefix = Buffer.alloc(prefixBytes)
-  prefix.writeUInt32BE(request.length, 1)
-  stream.end(Buffer.concat([prefix, request]))
   const decode = createMessageDecoder(options.messageBytesMax)
   try {
+    if (request instanceof Uint8Array) stream.end(frame(request))
+    else await writeMessages(stream, request, options.silenceMs)
     for await (const chunk of readChunks(stream, options.silenceMs)) {
       if (!`${response['content-type']}`.startsWith('application/grpc')) break
       yield* decode(chunk)
@@ -129,19 +130,54 @@ async function* call(
   if (response['grpc-status'] !== '0') throw toCallFailure(response)
 }
 
+function frame(message: Uint8Array): Buffer {
+  const prefix = Buffer.alloc(prefixBytes)
+  prefix.writeUInt32BE(message.length, 1)
+  return Buffer.concat([prefix, message])
+}
+
+/** Stops early if the server has ended the call or the stream is closed. The reader then learns why. */
+async function writeMessages(
+  stream: ClientHttp2Stream,
+  messages: Iterable<Uint8Array>,
+  silenceMs: number,
+): Promise<void> {
+  let isStopped = false
+  let proceed = (): void => {}
+  const stop = (): void => {
+    isStopped = true
+    proceed()
+  }
+  stream.once('close', stop).once('trailers', stop)
+  stream.once('response', (headers) => 'grpc-status' in headers && stop())
+  for (const message of messages) {
+    if (isStopped) break
+    const written = new Promise<void>((resolve) => {
+      proceed = resolve
+      stream.write(frame(message), () => resolve())
+    })
+    await limitSilence(written, silenceMs)
+  }
+  stream.end()
+}
+
+function limitSilence<Result>(work: Promise<Result>, silenceMs: number): Promise<Result> {
+  let timer: NodeJS.Timeout | undefined
+  const silence = new Promise<never>((_, reject) => {
+    const failure = () =>
+      Object.assign(unavailableFailure(`no answer in ${silenceMs} ms`), { isSilence: true })
+    timer = setTimeout(() => reject(failure()), silenceMs)
+  })
+  return Promise.race([work, silence]).finally(() => clearTimeout(timer))
+}
+
 async function* readChunks(stream: ClientHttp2Stream, silenceMs: number): AsyncGenerator<Buffer> {
   const chunks = stream[Symbol.asyncIterator]()
   for (;;) {
-    let timer: NodeJS.Timeout | undefined
-    const silence = new Promise<never>((_, reject) => {
-      const failure = () =>
-        Object.assign(unavailableFailure(`no answer in ${silenceMs} ms`), { isSilence: true })
-      timer = setTimeout(() => reject(failure()), silenceMs)
-    })
     const next = chunks.next().catch((cause: unknown) => {
       throw unavailableFailure(errorMessage(cause), cause)
     })
-    const { done, value } = await Promise.race([next, silence]).finally(() => clearTimeout(timer))
+    const { done, value } = await limitSilence(next, silenceMs)
     if (done) return
     yield value
   }

@@ -14,13 +14,17 @@ import { loadArrowReader } from './arrow-rows.ts'
 import { type Channel, type ChannelOptions, openChannel } from './grpc-channel.ts'
 import { CallFailure, isDisconnection, translateSparkError } from './spark-errors.ts'
 import {
+  type Artifact,
+  artifactRequests,
   configRequest,
   executeRequest,
   interruptRequest,
+  isArtifactAccepted,
   type Operation,
   parseResponse,
   reattachRequest,
   releaseRequest,
+  releaseSessionRequest,
   type SparkResponse,
 } from './spark-messages.ts'
 
@@ -30,6 +34,11 @@ export interface SparkClient extends ChannelOptions, Pick<Operation, 'userId' | 
   /** The URL names the session, so it is never replaced. */
   readonly isSessionGiven: boolean
   sessionId: string | undefined
+}
+
+export interface SparkQueryOptions extends SqlQueryOptions {
+  /** Spark keeps them as long as their session, so the statement gets its own unless the URL names one. */
+  readonly artifacts?: readonly Artifact[]
 }
 
 interface Execution {
@@ -44,11 +53,13 @@ const backoff = { baseMs: 100, capMs: 5_000 }
 const cleanupTimeoutMs = 10_000
 
 export async function* execute(
-  client: SparkClient,
+  shared: SparkClient,
   statement: SqlStatement,
-  options: SqlQueryOptions,
+  options: SparkQueryOptions,
 ): AsyncGenerator<SqlRow[]> {
-  const { signal } = options
+  const { signal, artifacts = [] } = options
+  const hasOwnSession = artifacts.length > 0 && !shared.isSessionGiven
+  const client = hasOwnSession ? { ...shared, sessionId: undefined } : shared
   const readRows = await loadArrowReader()
   client.sessionId ??= randomUUID()
   const { sessionId, userId, clientType, address } = client
@@ -61,6 +72,7 @@ export async function* execute(
   let hasRows = false
   try {
     await openSession(execution, signal)
+    for (const artifact of artifacts) await addArtifact(execution, artifact, signal)
     for await (const { batch, percent } of streamResponses(execution, statement, options)) {
       if (percent !== undefined) notify(options.progress, percent)
       if (batch === undefined) continue
@@ -83,6 +95,7 @@ export async function* execute(
   } finally {
     signal?.removeEventListener('abort', end)
     await end()
+    if (hasOwnSession) await releaseSession(execution)
     execution.channel?.close()
   }
 }
@@ -116,6 +129,27 @@ async function openSession(execution: Execution, signal: AbortSignal | undefined
     execution.operation = { ...operation, sessionId: client.sessionId as string }
     await configure()
   }
+}
+
+async function addArtifact(
+  { channel, operation }: Execution,
+  artifact: Artifact,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  let isAccepted = false
+  const requests = artifactRequests(operation, artifact)
+  for await (const response of (channel as Channel).call('AddArtifacts', requests, signal))
+    isAccepted = isArtifactAccepted(response)
+  if (!isAccepted) throw new UnavailableError(`the artifact ${artifact.name} reached Spark damaged`)
+}
+
+/** Never rejects, because Spark also releases a session that has been idle for an hour. */
+async function releaseSession({ client, channel, operation }: Execution): Promise<void> {
+  if (channel === undefined) return
+  const signal = AbortSignal.timeout(Math.min(cleanupTimeoutMs, client.silenceMs))
+  await callUnary(channel, 'ReleaseSession', releaseSessionRequest(operation), signal).catch(
+    () => {},
+  )
 }
 
 async function* streamResponses(

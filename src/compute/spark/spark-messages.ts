@@ -3,6 +3,7 @@
  * `relations.proto` and `expressions.proto` in Spark 4.
  */
 
+import { gzipSync } from 'node:zlib'
 import {
   concatFields,
   double,
@@ -30,7 +31,14 @@ export interface SparkResponse {
   readonly isComplete: boolean
 }
 
+/** A file that Spark copies to each executor of the session. */
+export interface Artifact {
+  readonly name: string
+  readonly bytes: Uint8Array
+}
+
 const interruptByOperationId = 3
+const artifactChunkBytes = 2 ** 18
 /** The fields of `DataType`, in `types.proto`. */
 const dataTypes = { null: 1, boolean: 3, integer: 6, bigint: 7, double: 9, wide: 10, string: 11 }
 const widePrecision = 38
@@ -52,6 +60,40 @@ export function configRequest(
     text(4, operation.clientType),
   ])
 }
+
+/** The messages of one `AddArtifacts` call. */
+export function* artifactRequests(
+  operation: Operation,
+  { name, bytes }: Artifact,
+): Generator<Uint8Array> {
+  const chunks = Math.ceil(bytes.length / artifactChunkBytes)
+  const path = text(1, `files/${name}`)
+  const sizes = [integer(2, bytes.length), integer(3, chunks)]
+  // Spark completes a chunked artifact only at a later chunk, so one of a single chunk goes as a batch.
+  const begin = (chunk: readonly Uint8Array[]) =>
+    chunks === 1
+      ? nested(3, nested(1, path, nested(2, ...chunk)))
+      : nested(4, path, ...sizes, nested(4, ...chunk))
+  for (let at = 0; at < bytes.length; at += artifactChunkBytes) {
+    const data = bytes.subarray(at, at + artifactChunkBytes)
+    const chunk = [nested(1, data), integer(2, crc32(data))]
+    const payload = at === 0 ? begin(chunk) : nested(5, ...chunk)
+    yield concatFields([encodeSession(operation), payload, text(6, operation.clientType)])
+  }
+}
+
+/** From the trailer of gzip, because `zlib.crc32` needs Node 20.15. */
+function crc32(bytes: Uint8Array): number {
+  const stored = gzipSync(bytes, { level: 0 })
+  return stored.readUInt32LE(stored.length - 8)
+}
+
+/** Spark drops an artifact whose checksum is wrong, and says so only here. */
+export const isArtifactAccepted = (response: Uint8Array): boolean =>
+  parseFields(response).messages(1)[0]?.count(2) === 1
+
+export const releaseSessionRequest = (operation: Operation): Uint8Array =>
+  concatFields([encodeSession(operation), text(3, operation.clientType)])
 
 export function executeRequest(
   operation: Operation,

@@ -7,6 +7,7 @@ import type { ObjectStorage } from '../../ports/data/object-store.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import type { InputCounts } from '../input/input-counts.ts'
+import type { TaskInput } from '../input/pages.ts'
 import type { Split } from '../input/splits.ts'
 import { createBlockStore } from '../map-reduce/block-store.ts'
 import type { ComputationDefinition } from '../tasks/definition.ts'
@@ -58,7 +59,7 @@ const inputNames = optionNames<SqlInput>(
 )
 
 export function withQueryInput<
-  Work extends { readonly split: Split },
+  Work extends { readonly split: TaskInput },
   Stored extends InputCounts,
   End,
 >(

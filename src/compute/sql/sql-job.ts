@@ -114,6 +114,7 @@ function createProgram<Row>(
   const { node, name } = definition
   const { discard, sweep } = createRowCleaner(node, shuffle)
   return {
+    takesOnlyQueries: true,
     queryOf(input) {
       const statement = typeof input === 'string' ? { sql: input } : (input as SqlJobStatement)
       checkOptionNames(node, `a statement of the sql-job "${name}"`, statement, statementNames)

@@ -19,15 +19,15 @@ import { guardedCall } from '../../runtime/lifecycle/guarded-call.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
-import { listFiles } from '../input/files.ts'
-import { type Input, toStoredInput, validateInput } from '../input/input.ts'
+import { type Input, validateInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import { type ComputationState, type Coordinator, createCoordinator } from './coordinator.ts'
 import type { ComputationDefinition } from './definition.ts'
+import { createPlan, toStoredForm } from './plan.ts'
 import { showProgress, toStep } from './progress.ts'
 import { type Completion, openTaskTable, toFailure, unwrapOutput } from './task-table.ts'
 import type { ComputationPlan, ComputationProgram, Jobs, JobWaiting } from './types.ts'
-import { createTaskHandler } from './worker.ts'
+import { consumeTasks } from './worker.ts'
 
 const callNames = optionNames<BeginOptions & JobWaiting>(
   { id: true, signal: true, progress: true },
@@ -38,7 +38,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
   definition: ComputationDefinition,
   program: ComputationProgram<Work, Stored, End>,
 ): Jobs<End, Given> & Part {
-  const { node, name, version, concurrency, ttlMs, timeoutMs } = definition
+  const { node, name } = definition
   const { runtime, observer } = node
   const subject = `${definition.kind} "${name}"`
   const lifecycle = createLifecycle(`the ${subject}`, {
@@ -72,11 +72,7 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     },
   })
   const unpublish = observer.snapshot(`jobs/${definition.kind}/${name}`, kind.statuses)
-  if (concurrency > 0) {
-    // The task's record counts the attempts and fails the computation, so no message is dead-lettered.
-    const options = { concurrency, ttlMs, holdMaxMs: timeoutMs, attemptsMax: 1_000_000 }
-    tasks.queue.consume(createTaskHandler(definition, tasks, program), options)
-  }
+  consumeTasks(definition, tasks, program)
 
   function keyOf(id: string): string {
     requireText(`id for the ${subject}`, id, 200)
@@ -95,22 +91,13 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
 
   /** Returns the existing computation if another caller created this id first. */
   async function create(id: string, input: ComputationPlan['input']) {
-    const files = input.format === 'sql' ? [] : await listFiles(await definition.source(), input)
-    const {
-      random,
-      clock,
-      identity: { machine },
-    } = runtime
-    const plan = {
-      key: random.id('job'),
-      version,
-      ...toStoredForm(input),
-      files,
-      machine,
-      beganAtMs: clock.wallMs(),
-    }
+    const { plan, pages } = await createPlan(definition, input)
+    await tasks.createPages(plan.key, pages)
     const begun = await (await open()).open(kind, id, () => ({ plan }))
-    return begun.status === 'found' ? begun.decision : undefined
+    if (begun.status === 'created') return undefined
+    if (pages.length > 0 && begun.decision.state?.plan?.key !== plan.key)
+      await tasks.removeAll(plan.key).catch(() => {}) // They also expire.
+    return begun.decision
   }
 
   async function begin(
@@ -209,11 +196,6 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     start: async () => (await open()).start(),
   }
 }
-
-const toStoredForm = (
-  input: ComputationPlan['input'],
-): Pick<ComputationPlan, 'input' | 'reading'> =>
-  input.format === 'sql' ? { input } : toStoredInput(input)
 
 function requireWaiting(subject: string, options: JobWaiting): void {
   requireOptions(`options for the ${subject}`, options)

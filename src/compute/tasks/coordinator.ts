@@ -6,11 +6,10 @@
 import { DeadlineExceededError, isHoldfastError } from '../../errors.ts'
 import type { DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
-import type { StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
-import { computeSplits } from '../input/splits.ts'
 import type { ComputationStatus, StageProgress } from './computation-status.ts'
 import type { ComputationDefinition } from './definition.ts'
+import { scopeOf, sizeBytesOf, taskInputsOf, versionOf } from './plan.ts'
 import { runStage } from './stage.ts'
 import { type Completion, isFinal, type TaskTable, taskKey, toFailure } from './task-table.ts'
 import type { ComputationPlan, ComputationProgram, RunningComputation } from './types.ts'
@@ -71,12 +70,13 @@ export function createCoordinator<Work, Stored extends InputCounts>(
     return {
       id,
       plan,
-      splits: plan.input.format === 'sql' ? [] : computeSplits(plan as StoredInput, plan.files),
+      splits: taskInputsOf(plan),
       checkpoint: ownership.state?.checkpoint,
       save: (checkpoint) => ownership.save({ ...ownership.state, checkpoint }),
       stage: (stage, works, accept) =>
         runStage(runtime, tasks, {
-          jobKey: plan.key,
+          scope: scopeOf(plan),
+          queue: plan.paged ? tasks.pagedQueue() : tasks.queue,
           name: stage,
           works,
           signal,
@@ -87,7 +87,7 @@ export function createCoordinator<Work, Stored extends InputCounts>(
       async reset(stage, indexes) {
         for (const index of indexes) {
           signal.throwIfAborted()
-          await tasks.remove(taskKey(plan.key, stage, index))
+          await tasks.remove(taskKey(scopeOf(plan), stage, index))
         }
       },
     }
@@ -95,7 +95,7 @@ export function createCoordinator<Work, Stored extends InputCounts>(
 
   /** Returns permanent failures, and throws errors that another coordinator may not meet. */
   async function runProgram(computation: RunningComputation<Work>): Promise<Completion<Stored>> {
-    if (isOverdue(computation.plan) || computation.plan.version !== version)
+    if (isOverdue(computation.plan) || versionOf(computation.plan) !== version)
       return toFailure(overdueError())
     try {
       return { output: await program.coordinate(computation) }
@@ -123,13 +123,12 @@ export function createCoordinator<Work, Stored extends InputCounts>(
   }
 
   async function decide(ownership: Owned, plan: ComputationPlan): Promise<void> {
-    const sizeBytes = plan.files.reduce((sum, file) => sum + file.sizeBytes, 0)
     const id = ownership.key.slice(prefix.length)
     const status: ComputationStatus = {
       kind,
       name,
       id,
-      sizeBytes,
+      sizeBytes: sizeBytesOf(plan),
       beganAtMs: plan.beganAtMs,
       ...(plan.input.format === 'sql' && { isQuery: true }),
     }
@@ -168,7 +167,7 @@ export function createCoordinator<Work, Stored extends InputCounts>(
     // Any version may clean up, or fail an overdue computation whose own version no longer runs.
     accepts(state) {
       const { plan, isSwept = false } = state ?? {}
-      return plan === undefined || isSwept || plan.version === version || isOverdue(plan)
+      return plan === undefined || isSwept || versionOf(plan) === version || isOverdue(plan)
     },
     async work(ownership) {
       const plan = ownership.state?.plan

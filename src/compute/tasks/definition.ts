@@ -13,7 +13,7 @@ import {
 import type { FileSource } from '../../ports/data/object-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { requireSchema, type Schema } from '../../ports/schema.ts'
-import { diskSource } from '../input/splits.ts'
+import { diskSource } from '../input/sources.ts'
 import type { JobOptions } from './types.ts'
 
 export interface ComputationDefinition

@@ -10,7 +10,8 @@ import type { StageProgress } from './computation-status.ts'
 import { type Task, type TaskTable, taskKey, unwrapOutput } from './task-table.ts'
 
 export interface Stage {
-  readonly jobKey: string
+  readonly scope: string
+  readonly queue: TaskTable['queue']
   readonly name: string
   readonly works: readonly unknown[]
   readonly signal: AbortSignal
@@ -41,7 +42,7 @@ const stragglerMinMs = 1_000
 
 export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage): Promise<void> {
   const { clock, timers } = runtime
-  const { jobKey, name, works, signal } = stage
+  const { scope, queue, name, works, signal } = stage
   const window: Slot[] = []
   const durationsMs: number[] = []
   let accepted = 0
@@ -73,7 +74,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
   async function areMessagesLost(): Promise<boolean> {
     if (clock.monotonicMs() < lossCheckedAtMs + lossCheckEveryMs) return false
     lossCheckedAtMs = clock.monotonicMs()
-    const { waiting, inFlight } = await withStoreRetries(runtime, tasks.queue.stats)
+    const { waiting, inFlight } = await withStoreRetries(runtime, queue.stats)
     return waiting + inFlight === 0
   }
 
@@ -87,9 +88,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
     const late = findStragglers(open)
     const slots = [...open.filter(({ sent }) => sent === 0), ...late]
     if (slots.length === 0) return
-    await withStoreRetries(runtime, () =>
-      tasks.queue.sendAll(slots.map(({ key }) => ({ payload: key }))),
-    )
+    await withStoreRetries(runtime, () => queue.sendAll(slots.map(({ key }) => ({ payload: key }))))
     for (const slot of slots) slot.sent += 1
     for (const { index } of late) stage.onStragglerCopied(index)
   }
@@ -102,7 +101,7 @@ export async function runStage(runtime: Runtime, tasks: TaskTable, stage: Stage)
       wake.clear()
       const end = Math.min(works.length, accepted + windowMax)
       for (let index = accepted + window.length; index < end; index++) {
-        window.push({ index, key: taskKey(jobKey, name, index), sent: 0 })
+        window.push({ index, key: taskKey(scope, name, index), sent: 0 })
       }
       await Promise.all(unfinished().map(poll))
       for (; window[0]?.task?.end !== undefined; window.shift()) {

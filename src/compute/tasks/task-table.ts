@@ -6,6 +6,7 @@ import { HoldfastError, UnavailableError } from '../../errors.ts'
 import { type Queue, queue } from '../../messaging/queue/queue.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
+import type { FileRange } from '../input/pages.ts'
 import type { TaskProgress } from './computation-status.ts'
 import type { ComputationDefinition } from './definition.ts'
 
@@ -29,6 +30,11 @@ export interface Task {
 
 export interface TaskTable {
   readonly queue: Queue<string>
+  /** The queue of tasks that read pages. Workers before 0.6 do not consume it. */
+  pagedQueue(): Queue<string>
+  /** They expire when the computation is overdue, also if it was never opened. */
+  createPages(computationKey: string, pages: readonly FileRange[][]): Promise<void>
+  readPage(computationKey: string, page: number): Promise<FileRange[]>
   get(key: string): Promise<Task | undefined>
   /** Does nothing if it exists. */
   create(key: string, work: unknown): Promise<void>
@@ -36,15 +42,19 @@ export interface TaskTable {
   update(key: string, change: (task: Task) => Task | undefined): Promise<Task | undefined>
   remove(key: string): Promise<void>
   removeAll(computationKey: string): Promise<void>
-  outputsOf<Output>(computationKey: string, stage: string, count: number): AsyncIterable<Output>
+  outputsOf<Output>(scope: string, stage: string, count: number): AsyncIterable<Output>
   /** Calls `wake` when a task may have ended. Resolves with a function that unsubscribes. */
   watch(wake: () => void): Promise<() => void>
 }
 
-const pageLength = 32
+const batchLength = 32
+const concurrentPagesMax = 8
 
-export const taskKey = (computationKey: string, stage: string, index: number): string =>
-  `${computationKey}/${stage}/${index}`
+/** @param scope the computation's key, or a path that begins with it. */
+export const taskKey = (scope: string, stage: string, index: number): string =>
+  `${scope}/${stage}/${index}`
+export const scopeOfTask = (key: string): string => key.split('/').slice(0, -2).join('/')
+const pageKey = (computationKey: string, page: number): string => `${computationKey}/files/${page}`
 export const computationKeyOf = (key: string): string => key.slice(0, key.indexOf('/'))
 
 export function toFailure({ code, outcome, message, details }: HoldfastError): {
@@ -97,14 +107,36 @@ export function openTaskTable({
       }
     })
 
+  async function create(key: string, value: unknown): Promise<void> {
+    const write = { space, key, value: JSON.stringify(value), expiresInMs: timeoutMs }
+    await withRecords((records) => records.put({ ...write, expected: 'absent' }))
+  }
+
+  let pagedQueue: Queue<string> | undefined
   return {
     queue: queue<string>(node, `${kind}.${name}.v${version}`),
+    pagedQueue: () => (pagedQueue ??= queue<string>(node, `${kind}.${name}.p${version}`)),
     get,
     remove,
-    async create(key, work) {
-      const task: Task = { id: node.runtime.random.id('job-task'), work, attempts: 0 }
-      const write = { space, key, value: JSON.stringify(task), expiresInMs: timeoutMs }
-      await withRecords((records) => records.put({ ...write, expected: 'absent' }))
+    create: (key, work) =>
+      create(key, { id: node.runtime.random.id('job-task'), work, attempts: 0 } satisfies Task),
+    async createPages(computationKey, pages) {
+      for (let first = 0; first < pages.length; first += concurrentPagesMax) {
+        const batch = pages.slice(first, first + concurrentPagesMax)
+        await Promise.all(
+          batch.map((page, at) => create(pageKey(computationKey, first + at), page)),
+        )
+      }
+    },
+    async readPage(computationKey, page) {
+      const key = pageKey(computationKey, page)
+      const stored = await withRecords((records) => records.get(space, key))
+      if (stored) return JSON.parse(stored.value)
+      throw finalError(
+        new UnavailableError(
+          "the job's list of files has expired, or the engine has lost it; run the job again under a new id",
+        ),
+      )
     },
     update: (key, change) =>
       withRecords(async (records) => {
@@ -121,19 +153,17 @@ export function openTaskTable({
     async removeAll(computationKey) {
       for (;;) {
         const page = await withRecords((records) =>
-          records.list(space, { after: computationKey, limit: pageLength }),
+          records.list(space, { after: computationKey, limit: batchLength }),
         )
         const matching = page.filter(({ key }) => computationKeyOf(key) === computationKey)
         await Promise.all(matching.map(({ key }) => remove(key)))
-        if (matching.length < pageLength) return
+        if (matching.length < batchLength) return
       }
     },
-    async *outputsOf<Output>(computationKey: string, stage: string, count: number) {
-      for (let first = 0; first < count; first += pageLength) {
-        const length = Math.min(pageLength, count - first)
-        const page = Array.from({ length }, (_, at) =>
-          get(taskKey(computationKey, stage, first + at)),
-        )
+    async *outputsOf<Output>(scope: string, stage: string, count: number) {
+      for (let first = 0; first < count; first += batchLength) {
+        const length = Math.min(batchLength, count - first)
+        const page = Array.from({ length }, (_, at) => get(taskKey(scope, stage, first + at)))
         for (const task of await Promise.all(page)) {
           if (!task?.end) throw new UnavailableError(`a task of the stage ${stage} has no output`)
           yield unwrapOutput(task.end) as Output

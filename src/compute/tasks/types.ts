@@ -11,8 +11,8 @@ import type { Waiting } from '../../ports/node.ts'
 import type { Schema } from '../../ports/schema.ts'
 import type { Input, StoredInput } from '../input/input.ts'
 import type { InputCounts } from '../input/input-counts.ts'
+import type { TaskInput } from '../input/pages.ts'
 import type { ScanContext } from '../input/scan.ts'
-import type { Split } from '../input/splits.ts'
 import type { TaskProgress } from './computation-status.ts'
 
 export interface JobOptions<Item> {
@@ -69,6 +69,8 @@ export interface ComputationProgram<Work, Stored extends InputCounts, End> {
    * @throws {InvalidArgumentError}
    */
   queryOf?(input: unknown): StoredQuery | undefined
+  /** Set if the input is never files. */
+  readonly takesOnlyQueries?: true
   /** Runs from the start in each new coordinator. An `invalid` error fails the computation. */
   coordinate(computation: RunningComputation<Work>): Promise<Stored>
   /**
@@ -86,7 +88,7 @@ export interface ComputationProgram<Work, Stored extends InputCounts, End> {
 export interface RunningComputation<Work> {
   readonly id: string
   readonly plan: ComputationPlan
-  readonly splits: readonly Split[]
+  readonly splits: readonly TaskInput[]
   /** What an earlier coordinator has saved. */
   readonly checkpoint: unknown
   save(checkpoint: unknown): Promise<void>
@@ -132,9 +134,12 @@ export interface StoredQuery {
 export interface ComputationPlan extends Pick<StoredInput, 'reading'> {
   /** A random key that names tasks and files, because the user's id can be reused after `retainMs`. */
   readonly key: string
+  /** Negated if `files` is empty because they are too many; see `plan.ts`. */
   readonly version: number
   readonly input: Input | StoredQuery
   readonly files: readonly SourceFile[]
+  /** Set if each task reads a stored page. */
+  readonly paged?: { readonly pages: number; readonly sizeBytes: number }
   /** The machine on which the computation started. */
   readonly machine: string
   readonly beganAtMs: number

@@ -4,6 +4,7 @@
  */
 import { CancelledError, isHoldfastError, UnavailableError } from '../../errors.ts'
 import type { Handler } from '../../messaging/queue/handler.ts'
+import { createLocalSemaphore } from '../../messaging/topic/local-semaphore.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { reasonOf } from '../input/bad-record.ts'
@@ -14,11 +15,17 @@ import {
   type Completion,
   computationKeyOf,
   isFinal,
+  scopeOfTask,
   type Task,
   type TaskTable,
   toFailure,
 } from './task-table.ts'
 import type { Attempt, ComputationProgram } from './types.ts'
+
+type WorkerProgram<Work> = Pick<
+  ComputationProgram<Work, InputCounts, unknown>,
+  'perform' | 'discard' | 'takesOnlyQueries'
+>
 
 /**
  * The computation fails after this many attempts at a task. With the queue's backoff, they outlast an outage of about five
@@ -29,10 +36,35 @@ const heartbeatEveryMs = 1_000
 /** How long a task may block the event loop, which also serves the user's requests. */
 const timeSliceMs = 20
 
-export function createTaskHandler<Work>(
+/** Both queues share the `concurrency` of this process. */
+export function consumeTasks<Work>(
+  definition: ComputationDefinition,
+  tasks: TaskTable,
+  program: WorkerProgram<Work>,
+): void {
+  const { concurrency, ttlMs, timeoutMs } = definition
+  if (concurrency === 0) return
+  const handle = createTaskHandler(definition, tasks, program)
+  const slots = createLocalSemaphore(concurrency)
+  const handleInSlot: Handler<string> = async (key, delivery) => {
+    await slots.acquire()
+    try {
+      delivery.signal.throwIfAborted()
+      await handle(key, delivery)
+    } finally {
+      slots.release()
+    }
+  }
+  // The task's record counts the attempts and fails the computation, so no message is dead-lettered.
+  const options = { concurrency, ttlMs, holdMaxMs: timeoutMs, attemptsMax: 1_000_000 }
+  tasks.queue.consume(handleInSlot, options)
+  if (!program.takesOnlyQueries) tasks.pagedQueue().consume(handleInSlot, options)
+}
+
+function createTaskHandler<Work>(
   { node: { runtime }, schema, source, ttlMs }: ComputationDefinition,
   tasks: TaskTable,
-  program: Pick<ComputationProgram<Work, InputCounts, unknown>, 'perform' | 'discard'>,
+  program: WorkerProgram<Work>,
 ): Handler<string> {
   const { clock, timers, disk } = runtime
 
@@ -82,7 +114,8 @@ export function createTaskHandler<Work>(
       schema,
       source: await source(),
       pause: createYielder(runtime, signal),
-      outputsOf: (stage, count) => tasks.outputsOf(jobKey, stage, count),
+      outputsOf: (stage, count) => tasks.outputsOf(scopeOfTask(key), stage, count),
+      readPage: (page) => tasks.readPage(jobKey, page),
     }
     const beganAtMs = clock.monotonicMs()
     const result = await perform(key, task, attempt)

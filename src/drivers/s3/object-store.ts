@@ -2,7 +2,7 @@
  * An object store in a bucket of S3, for backups and for the files of jobs.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import type { FileSource, ObjectStore } from '../../ports/data/object-store.ts'
+import type { FileSource, ObjectStore, SourceFile } from '../../ports/data/object-store.ts'
 import { globExpression } from '../../runtime/text/glob.ts'
 import { isDenied, type S3Client } from './client.ts'
 import { type CallOptions, read, type Timing, write } from './requests.ts'
@@ -62,6 +62,14 @@ export function s3ObjectStore(
       return undefined
     }
   }
+  /** Lists the bucket once, from what precedes the first `*` of `start`. */
+  async function* findAny(start: string, patterns: readonly string[]): AsyncGenerator<SourceFile> {
+    const expressions = patterns.map(globExpression)
+    for await (const { Key, Size, ETag } of listObjects(start.replace(/\*.*/s, ''))) {
+      if (expressions.some((expression) => expression.test(Key)))
+        yield { path: Key, sizeBytes: Size, revision: ETag }
+    }
+  }
   return {
     location: `s3://${Bucket}`,
     async create(Key, Body) {
@@ -73,12 +81,12 @@ export function s3ObjectStore(
     async *list(folder) {
       for await (const { Key } of listObjects(`${folder}/`)) yield Key.slice(folder.length + 1)
     },
-    async *find(pattern) {
-      const expression = globExpression(pattern)
-      for await (const { Key, Size, ETag } of listObjects(pattern.replace(/\*.*/s, ''))) {
-        if (expression.test(Key)) yield { path: Key, sizeBytes: Size, revision: ETag }
-      }
-    },
+    find: (pattern) => findAny(pattern, [pattern]),
+    findBelow: (folders, depthMax) =>
+      findAny(
+        `${folders}/`,
+        Array.from({ length: depthMax }, (_, level) => folders + '/*'.repeat(level + 1)),
+      ),
     read: ({ path, revision }, position, length) =>
       get(path, { Range: `bytes=${position}-${position + length - 1}`, IfMatch: revision }),
     async delete(Key) {

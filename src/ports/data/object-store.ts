@@ -26,6 +26,8 @@ export interface ObjectStorage {
 export interface FileSource {
   /** The files that match a glob pattern, in no order. */
   find(pattern: string): AsyncIterable<SourceFile>
+  /** The files up to `depthMax` levels below the folders that match a pattern. Without it, `find` is called for each level. */
+  findBelow?(folders: string, depthMax: number): AsyncIterable<SourceFile>
   /**
    * @param length 1 or more, and within the file.
    * @returns `undefined` if the file is gone, or is no longer of this revision.

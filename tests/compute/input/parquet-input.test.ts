@@ -1,5 +1,6 @@
 /** Parquet files of pyarrow and DuckDB; parquet/write.py wrote them. */
 import { readdirSync, readFileSync } from 'node:fs'
+import { parquetWriteBuffer } from 'hyparquet-writer'
 import { expect, it } from 'vitest'
 import { type ParquetOptions, parquet } from '../../../src/compute/index.ts'
 import { rowsOf } from './reading.ts'
@@ -21,6 +22,61 @@ it.each([
     quantity,
   }))
   expect(await rows(`${name}.parquet`, { splitBytes: 900 })).toEqual(sales)
+})
+
+it.each(['1.0', '2.0'])(
+  'MR-4: reads every encoding across ranges, in pages of version %s',
+  async (version) => {
+    const expected = Array.from({ length: 17_000 }, (_, row) => {
+      const [number, text] = [row % 50, `茶${row % 30}`]
+      const values = {
+        plain: number,
+        delta: new Date(number),
+        split: number,
+        fixed: number,
+        text,
+        lengths: text,
+        prefixes: text,
+        bits: row % 3 === 0,
+        runs: row % 40 < 25,
+        dictionary: text,
+        nothing: null,
+        lists: row === 8_191 ? [Array(20_000).fill(1)] : [[row % 5, null], []].slice(0, row % 3),
+        struct: { id: row % 9, tags: ['a', 'b'].slice(0, row % 3) },
+      }
+      const isNull = row % 7 === 3 || (row > 9_000 && row < 11_000)
+      return Object.values(values).map((value) => (isNull ? null : value))
+    })
+    // Text is compared many times faster than objects are.
+    const asText = (values: unknown) =>
+      JSON.stringify(values, (_, value) => (typeof value === 'bigint' ? Number(value) : value))
+    const input = parquet(`pyarrow-encodings-${version}.parquet`)
+    const actual = await rowsOf(input, files, { convert: (row) => asText(Object.values(row)) })
+    expect(actual).toHaveLength(expected.length)
+    expect(actual.findIndex((text, row) => text !== asText(expected[row]))).toBe(-1)
+  },
+)
+
+it('MR-4: decodes neither later ranges nor other columns, and reports damage when it gets there', async () => {
+  const data = Array.from({ length: 20_000 }, (_, row) => `row ${row}`)
+  const columnData = [
+    { name: 'id', data: data.map((_, row) => row) },
+    { name: 'text', data, encoding: 'PLAIN' as const },
+  ]
+  const options = {
+    columnData,
+    codec: 'UNCOMPRESSED',
+    rowGroupSize: 20_000,
+    statistics: false,
+  } as const
+  const file = Buffer.from(parquetWriteBuffer(options))
+  file.writeUInt32LE(2 ** 30, file.indexOf('row 19999') - 4)
+  expect(await rowsOf(parquet('a', { columns: ['id'] }), file)).toHaveLength(20_000)
+  let seen = 0
+  await expect(rowsOf(parquet('a'), file, { convert: () => seen++ })).rejects.toThrow(
+    'a cannot be read',
+  )
+  expect(seen).toBeGreaterThan(0)
 })
 
 it('keeps wide decimals and binary ids distinct, also inside lists', async () => {

@@ -2,8 +2,9 @@
 import { listFiles } from '../../../src/compute/input/files.ts'
 import { type Input, toStoredInput } from '../../../src/compute/input/input.ts'
 import { createInputCounter, type InputCounts } from '../../../src/compute/input/input-counts.ts'
+import { packSplits } from '../../../src/compute/input/pages.ts'
 import { scan } from '../../../src/compute/input/scan.ts'
-import { computeSplits, type Split } from '../../../src/compute/input/splits.ts'
+import { computeSplits } from '../../../src/compute/input/splits.ts'
 import type { FileSource } from '../../../src/ports/data/object-store.ts'
 import { nodeDisk } from '../../../src/runtime/nodejs/disk.ts'
 import { globExpression } from '../../../src/runtime/text/glob.ts'
@@ -34,15 +35,18 @@ export async function read(
     },
     read: async ({ path }, from, length) => stored.get(path)?.subarray(from, from + length),
   }
-  const context = { disk: nodeDisk(), source, schema: undefined, pause: () => undefined }
+  const all = splits(toStoredInput(input), await listFiles(source, input))
+  const pages = packSplits(all)
+  const readPage = async (page: number) => JSON.parse(JSON.stringify(pages[page]))
+  const context = { disk: nodeDisk(), source, schema: undefined, pause: () => undefined, readPage }
   const rows: unknown[] = []
   const sink = {
     convert: convert as (record: unknown) => unknown,
     add: (row: unknown) => void rows.push(row),
   }
   const counter = createInputCounter()
-  for (const made of splits(toStoredInput(input), await listFiles(source, input))) {
-    const split: Split = JSON.parse(JSON.stringify(made))
+  for (const page of pages.keys()) {
+    const split = JSON.parse(JSON.stringify({ input: all[0]?.input, page }))
     counter.add(split, await scan(context, split, sink))
   }
   return { ...counter.total, rows }

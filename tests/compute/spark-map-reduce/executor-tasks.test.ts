@@ -4,7 +4,8 @@ import { expect, it } from 'vitest'
 import { jsonLines, mapReduce, spark } from '../../../src/compute/index.ts'
 import { listFiles } from '../../../src/compute/input/files.ts'
 import { toStoredInput } from '../../../src/compute/input/input.ts'
-import { computeSplits, diskSource } from '../../../src/compute/input/splits.ts'
+import { diskSource } from '../../../src/compute/input/sources.ts'
+import { computeSplits, type Split } from '../../../src/compute/input/splits.ts'
 import type { Entry, WriteRun } from '../../../src/compute/map-reduce/sorted-runs.ts'
 import { runTask } from '../../../src/compute/spark-map-reduce/executor-tasks.ts'
 import { storeResults } from '../../../src/compute/spark-map-reduce/spark-results.ts'
@@ -22,13 +23,28 @@ const functions = {
   reduce: (_key: string, values: Iterable<unknown>) => [...values],
 }
 
-async function task(runtime: Runtime, phase: 'map' | 'reduce', input: string[]) {
+async function task(
+  runtime: Runtime,
+  phase: 'map' | 'reduce',
+  input: string[],
+  splits: Split[] = [],
+) {
   const output: string[] = []
   async function* lines() {
     yield input
   }
+  async function inputOf(index: number) {
+    const { input, ...range } = splits[index] as Split
+    return { input, ranges: [range] }
+  }
   await runTask(
-    { runtime, lines: lines(), emit: (line) => output.push(line), load: async () => functions },
+    {
+      runtime,
+      lines: lines(),
+      emit: (line) => output.push(line),
+      load: async () => functions,
+      inputOf,
+    },
     { phase, moduleUrl: 'file:///functions.js', uses: [], directory: '/' },
   )
   return output.map((line) => line.split('\t'))
@@ -51,8 +67,8 @@ it(
       toStoredInput(input),
       await listFiles(diskSource(runtime.disk), input),
     )
-    const tasks = splits.map((split, index) => JSON.stringify([index, split]))
-    const mapped = await task(runtime, 'map', tasks.reverse())
+    const tasks = splits.map((_, index) => `${index}`)
+    const mapped = await task(runtime, 'map', tasks.reverse(), splits)
     const sorted = mapped.sort((one, other) => (one.join('\0') < other.join('\0') ? -1 : 1))
 
     async function resultsOf(lines: string[][]) {
@@ -83,6 +99,24 @@ it(
     expect(counts.records).toBe(200)
     await expect(resultsOf(sorted.slice(1))).rejects.toThrow('incomplete')
     await expect(resultsOf(sorted.slice(0, -1))).rejects.toThrow('incomplete')
+  }),
+)
+
+it(
+  'SQL-6: an executor says that it lacks a file of the client, or has another',
+  withNode(async ({ node: { runtime } }) => {
+    await writeFile(runtime, '/copied', '["a","b"]')
+    const splits = computeSplits(
+      toStoredInput(jsonLines('/*')),
+      ['/local', '/copied'].map((path) => ({ path, sizeBytes: 9, revision: 'of the client' })),
+    )
+    const lines = await task(runtime, 'map', ['0', '1'], splits)
+    expect(lines.map(([, , json = '']) => JSON.parse(json).failure.message)).toEqual([
+      expect.stringMatching(
+        /^.local was found by the client, but the Spark executor .* does not have it/,
+      ),
+      expect.stringMatching(/^.copied has another size or modification time/),
+    ])
   }),
 )
 

@@ -7,12 +7,14 @@ import {
   type SparkServer,
   sparkServer,
 } from '../../../src/testing/engines/index.ts'
+import { artifactCases } from './artifact-cases.ts'
 import { clusterCases } from './cluster-cases.ts'
 import { connectionCases, token } from './connection-cases.ts'
 import { engineCases, range, rowsOf } from './engine-cases.ts'
 import { guideCases } from './guide.ts'
 import { duckdbInstance, install } from './install.mjs'
 import { mapReduceCases } from './map-reduce-cases.ts'
+import { parquetCases } from './parquet-cases.ts'
 
 register('./resolve-arrow.mjs', import.meta.url)
 beforeAll(install, 600_000)
@@ -26,6 +28,7 @@ describe('DuckDB', () => {
   afterAll(() => instance.closeSync())
   engineCases('duckdb', () => duckdb(instance))
   guideCases()
+  parquetCases(() => duckdb(instance))
 
   it('works with a locked configuration, if its time zone is the one that is asked for', async () => {
     const locked = await duckdbInstance()
@@ -79,3 +82,4 @@ engineSuiteWith(describe)('spark', 'Spark', () => {
 })
 
 engineSuiteWith(describe, { controlled: true })('spark', 'A cluster', clusterCases)
+engineSuiteWith(describe, { controlled: true })('spark', 'Executors with only Node', artifactCases)

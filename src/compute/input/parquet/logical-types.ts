@@ -9,12 +9,13 @@ import { createDecoder } from '../../../runtime/reading/encoding.ts'
 import { parseJson } from '../../../runtime/reading/json.ts'
 import type { ParquetOptions } from '../options.ts'
 import { intern } from '../row-builder.ts'
+import type { Converter } from './conversion.ts'
 
 /** What the relabelled values of a top-level column are: decimals of this scale, or intervals. */
 export type RawKind = number | 'interval' | undefined
 
 const utf8 = createDecoder('utf-8')
-/** The first strings of a row group are usually its dictionary, whose entries many rows share. */
+/** The first strings of a column are usually its dictionary, whose entries many rows share. */
 const dictionaryMax = 2_048
 
 /** Changes the metadata. @returns the top-level columns in their order. */
@@ -53,7 +54,10 @@ function kindOf({ converted_type, precision = 0, scale = 0, type }: SchemaElemen
   return converted_type === 'DECIMAL' && precision > 15 && type !== 'INT32' ? scale : undefined
 }
 
-export function createParsers(kind: RawKind, { bigIntegers = 'bigint' }: ParquetOptions): object {
+export function createParsers(
+  kind: RawKind,
+  { bigIntegers = 'bigint' }: ParquetOptions,
+): Converter['parsers'] {
   const unit = 10n ** BigInt(typeof kind === 'number' ? kind : 0)
   const divisor = 10 ** (typeof kind === 'number' ? kind : 0)
 
@@ -67,7 +71,7 @@ export function createParsers(kind: RawKind, { bigIntegers = 'bigint' }: Parquet
     return bigIntegers === 'string' ? `${whole}` : whole
   }
 
-  return {
+  const parsers = {
     stringFromBytes(bytes?: Uint8Array) {
       const text = bytes && utf8(bytes)
       if (text === undefined) return bytes?.slice()
@@ -81,6 +85,7 @@ export function createParsers(kind: RawKind, { bigIntegers = 'bigint' }: Parquet
       return kind === 'interval' ? decodeInterval(raw) : decodeDecimal(decodeSigned(raw))
     },
   }
+  return parsers
 }
 
 function decodeSigned(bytes: Uint8Array): bigint {

@@ -1,22 +1,46 @@
 /**
- * The Parquet reader: gives the rows of the row groups that begin in a split, decoded by the user's hyparquet. The columns of
- * one row group are in memory at a time, so the writer of the file decides how much that is. Rows are made batch by batch.
+ * The Parquet reader: gives the rows of the row groups that begin in a split. It decodes the selected columns by ranges of rows,
+ * so the size of a row group does not decide how much of the heap it takes.
  */
-import type { AsyncBuffer, Compressors, FileMetaData, ParquetReadOptions } from 'hyparquet'
+import type {
+  AsyncBuffer,
+  ColumnMetaData,
+  Compressors,
+  FileMetaData,
+  RowGroup,
+  SchemaTree,
+} from 'hyparquet'
 import { ConfigurationError, CorruptDataError, SchemaMismatchError } from '../../../errors.ts'
 import { detectContainer } from '../../../runtime/reading/compression.ts'
 import { latin1 } from '../../../runtime/reading/encoding.ts'
 import { type Batch, damagedFileError } from '../bad-record.ts'
 import { missingColumnError } from '../column-names.ts'
-import { createRowBuilder } from '../row-builder.ts'
+import { buildRows, intern } from '../row-builder.ts'
 import type { ReadAt, Split } from '../splits.ts'
+import { type ChunkPages, openChunks } from './chunk-pages.ts'
+import { createColumnReader } from './column-reader.ts'
+import { type Leaf, type Library, leavesOf, type Values } from './conversion.ts'
 import { createParsers, type RawKind, relabel } from './logical-types.ts'
 
-type Library = typeof import('hyparquet')
-/** The values of a column in a row group, in pages. */
-type Pages = ArrayLike<unknown>[]
+interface Column {
+  readonly tree: SchemaTree
+  readonly leaves: readonly Leaf[]
+  readonly kind: RawKind
+}
+
+interface OpenFile {
+  readonly library: Library
+  readonly read: ReadAt
+  readonly columns: readonly Column[]
+  readonly compressors: Compressors
+  readonly split: Split
+}
 
 const batchRows = 512
+const rangeRowsMax = 8_192
+/** About how much of the heap the values of a range take. */
+const rangeBytes = 2 ** 23
+const valueBytes = 32
 
 /** The import is inside `try`, so that bundlers treat the package as optional. */
 async function loadHyparquet(): Promise<Library> {
@@ -27,7 +51,11 @@ async function loadHyparquet(): Promise<Library> {
   }
 }
 
-async function loadCompressors(path: string, codecs: ReadonlySet<string>): Promise<Compressors> {
+async function loadCompressors(
+  library: Library,
+  path: string,
+  codecs: ReadonlySet<string>,
+): Promise<Compressors> {
   if (codecs.has('LZO'))
     throw new SchemaMismatchError(`${path} is compressed with LZO; write it with zstd or Snappy`)
   try {
@@ -39,7 +67,14 @@ async function loadCompressors(path: string, codecs: ReadonlySet<string>): Promi
       throw new ConfigurationError(message, { cause })
     }
     const { decompress } = await import('fzstd')
-    return { ZSTD: (bytes) => decompress(bytes) }
+    return {
+      ZSTD: (bytes) => decompress(bytes),
+      SNAPPY(bytes, length) {
+        const page = new Uint8Array(length)
+        library.snappyUncompress(bytes, page)
+        return page
+      },
+    }
   }
 }
 
@@ -52,25 +87,21 @@ export async function* readParquet(read: ReadAt, split: Split): AsyncGenerator<B
   }
   try {
     const metadata = await readMetadata(library, file, split)
-    const columns = selectColumns(relabel(metadata), split)
-    const build = createRowBuilder([...columns.keys()])
-    const chunks = metadata.row_groups.flatMap((group) => group.columns)
-    const codecs = chunks.flatMap(({ meta_data: chunk }) =>
-      chunk && columns.has(`${chunk.path_in_schema[0]}`) ? chunk.codec : [],
-    )
-    const compressors = await loadCompressors(path, new Set(codecs))
-    let rowEnd = 0
-    for (const group of metadata.row_groups) {
-      const rowStart = rowEnd
-      rowEnd += Number(group.num_rows)
-      const position = Math.min(
-        Number(group.columns[0]?.meta_data?.data_page_offset ?? 0),
-        sizeBytes - 1,
-      )
-      if (position < split.start || position >= split.end || rowEnd === rowStart) continue
-      const range = { file, metadata, compressors, rowStart, rowEnd }
-      const pages = await readPages(library, range, columns, split)
-      yield* toBatches(pages, rowEnd - rowStart, build)
+    const kinds = selectColumns(relabel(metadata), split)
+    const columns = library
+      .parquetSchema(metadata)
+      .children.filter(({ element }) => kinds.has(element.name))
+      .map((tree) => ({ tree, leaves: leavesOf(tree), kind: kinds.get(tree.element.name) }))
+    const names = columns.map(({ tree }) => intern(tree.element.name))
+    const groups = metadata.row_groups.filter((group) => beginsIn(group, split))
+    const codecs = groups.flatMap((group) => chunksOf(group, columns).map(({ codec }) => codec))
+    const compressors = await loadCompressors(library, path, new Set(codecs))
+    const opened = { library, read, columns, compressors, split }
+    for (const group of groups) {
+      for await (const { values, rows } of readRanges(opened, group)) {
+        for (let first = 0; first < rows; first += batchRows)
+          yield buildRows(names, values, first, Math.min(batchRows, rows - first))
+      }
     }
   } catch (cause) {
     throw damagedFileError(path, cause)
@@ -114,63 +145,46 @@ function selectColumns(all: Map<string, RawKind>, { input, file, partition = {} 
   return new Map([...all].filter(([name]) => input.columns?.includes(name) ?? true))
 }
 
-async function readPages(
-  library: Library,
-  range: Pick<ParquetReadOptions, 'file' | 'metadata' | 'compressors' | 'rowStart' | 'rowEnd'>,
-  columns: ReadonlyMap<string, RawKind>,
-  { input }: Split,
-): Promise<Pages[]> {
-  const pages = new Map([...columns.keys()].map((name): [string, Pages] => [name, []]))
-  for (const kind of new Set(columns.values())) {
-    await library.parquetRead({
-      ...range,
-      columns: [...columns.keys()].filter((name) => columns.get(name) === kind),
-      parsers: createParsers(kind, input),
-      onChunk: ({ columnName, columnData }) => pages.get(columnName)?.push(columnData),
+function beginsIn({ columns, num_rows }: RowGroup, { file, start, end }: Split): boolean {
+  const position = Math.min(
+    Number(columns[0]?.meta_data?.data_page_offset ?? 0),
+    file.sizeBytes - 1,
+  )
+  return position >= start && position < end && Number(num_rows) > 0
+}
+
+/** In the order of the leaves. */
+function chunksOf(group: RowGroup, columns: readonly Column[]): ColumnMetaData[] {
+  const own = group.columns.filter((chunk) => !chunk.file_path).map((chunk) => chunk.meta_data)
+  const byPath = new Map(own.map((chunk) => [chunk?.path_in_schema.join('\0'), chunk]))
+  return columns
+    .flatMap(({ leaves }) => leaves)
+    .map(({ path }) => {
+      const chunk = byPath.get(path.join('\0'))
+      if (chunk === undefined) throw new Error(`a row group lacks the column ${path.join('.')}`)
+      return chunk
     })
-  }
-  return [...pages.values()]
 }
 
-function* toBatches(
-  columns: readonly Pages[],
-  rows: number,
-  build: (values: readonly unknown[]) => unknown,
-): Generator<Batch> {
-  for (const pages of columns) {
-    const valueCount = pages.reduce((sum, page) => sum + page.length, 0)
-    if (valueCount !== rows)
-      throw new Error(`a column has ${valueCount} values in a group of ${rows} rows`)
+async function* readRanges(
+  { library, read, columns, compressors, split }: OpenFile,
+  group: RowGroup,
+): AsyncGenerator<{ values: Values[]; rows: number }> {
+  const chunks = chunksOf(group, columns)
+  const pages: ChunkPages[] = await openChunks(read, chunks, compressors)
+  const readers = columns.map(({ tree, leaves, kind }) => {
+    const converter = { library, parsers: createParsers(kind, split.input) }
+    return createColumnReader(converter, tree, leaves, pages.splice(0, leaves.length))
+  })
+  const groupRows = Number(group.num_rows)
+  const groupBytes = chunks.reduce(
+    (sum, chunk) =>
+      sum + Number(chunk.total_uncompressed_size) + valueBytes * Number(chunk.num_values),
+    0,
+  )
+  const rangeRows = Math.min(rangeRowsMax, Math.ceil((groupRows * rangeBytes) / groupBytes))
+  for (let first = 0; first < groupRows; first += rangeRows) {
+    const rows = Math.min(rangeRows, groupRows - first)
+    yield { values: await Promise.all(readers.map((take) => take(rows))), rows }
   }
-  const pages: Pages = columns.map(() => [])
-  const offsets = columns.map(() => 0)
-  for (let left = rows; left > 0; ) {
-    let count = Math.min(left, batchRows)
-    for (const [index, rest] of columns.entries()) {
-      while (offsets[index] === pages[index]?.length) {
-        pages[index] = rest.shift() as Pages[number]
-        offsets[index] = 0
-      }
-      count = Math.min(count, (pages[index] as Pages[number]).length - (offsets[index] as number))
-    }
-    yield buildRows(pages, offsets, count, build)
-    for (const index of offsets.keys()) offsets[index] = (offsets[index] as number) + count
-    left -= count
-  }
-}
-
-function buildRows(
-  pages: Pages,
-  offsets: readonly number[],
-  count: number,
-  build: (values: readonly unknown[]) => unknown,
-): Batch {
-  const values: unknown[] = pages.map(() => null)
-  const batch: Batch = new Array(count)
-  for (let row = 0; row < count; row++) {
-    for (let index = 0; index < pages.length; index++)
-      values[index] = (pages[index] as Pages[number])[(offsets[index] as number) + row]
-    batch[row] = build(values)
-  }
-  return batch
 }

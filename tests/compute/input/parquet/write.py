@@ -33,3 +33,31 @@ duckdb.sql("""copy (select map {date '2026-03-01': 1} as days, map {{'a': 1}: 1,
 parts = pa.table({"city": ["New York", None], "year": [2026, 2025], "quantity": pa.array([1, 2], pa.int32())})
 ds.write_dataset(parts, "pyarrow-parts", format="parquet", partitioning=["year", "city"], partitioning_flavor="hive")
 duckdb.sql("copy parts to 'duckdb-parts' (format parquet, partition_by (year, city))")
+
+# One row group of several ranges, in every encoding, with pages that end elsewhere than the ranges do.
+rows = range(17_000)
+def gaps(values):
+    return [None if row % 7 == 3 or 9_000 < row < 11_000 else value for row, value in enumerate(values)]
+numbers, texts = gaps([row % 50 for row in rows]), gaps([f"茶{row % 30}" for row in rows])
+encoded = {
+    "plain": (pa.array(numbers, pa.int32()), "PLAIN"),
+    "delta": (pa.array(numbers, pa.timestamp("ms")), "DELTA_BINARY_PACKED"),
+    "split": (pa.array(numbers, pa.float64()), "BYTE_STREAM_SPLIT"),
+    "fixed": (pa.array(numbers, pa.decimal128(20, 0)), "DELTA_BYTE_ARRAY"),
+    "text": (texts, "PLAIN"),
+    "lengths": (texts, "DELTA_LENGTH_BYTE_ARRAY"),
+    "prefixes": (texts, "DELTA_BYTE_ARRAY"),
+    "bits": (gaps([row % 3 == 0 for row in rows]), "PLAIN"),
+    "runs": (gaps([row % 40 < 25 for row in rows]), "RLE"),
+}
+table = pa.table({
+    **{name: values for name, (values, _) in encoded.items()},
+    "dictionary": texts,
+    "nothing": pa.array([None for _ in rows], pa.string()),
+    "lists": gaps([[[row % 5, None], []][:row % 3] if row != 8_191 else [[1] * 20_000] for row in rows]),
+    "struct": gaps([{"id": row % 9, "tags": ["a", "b"][:row % 3]} for row in rows]),
+})
+for version in ["1.0", "2.0"]:
+    pq.write_table(table, f"pyarrow-encodings-{version}.parquet", compression="zstd", store_schema=False, data_page_version=version,
+                   use_dictionary=["dictionary", "nothing", "struct.id"], write_statistics=False, max_rows_per_page=5_000,
+                   column_encoding={name: encoding for name, (_, encoding) in encoded.items()})
