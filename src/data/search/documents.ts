@@ -5,7 +5,7 @@ import { requireText } from '../../ports/arguments.ts'
 import type { FieldValue, IndexedDocument } from '../../ports/search/search-store.ts'
 import type { VersionedValues } from '../../ports/versioned.ts'
 import { type Fields, requireStorable, textsOf, valuesOf } from './fields.ts'
-import type { TextAnalysis, WeightedText } from './text/analysis.ts'
+import type { TextAnalysis, WeightedText } from './text/types.ts'
 
 export type Content = Pick<IndexedDocument, 'words' | 'breaks' | 'variants' | 'values'>
 

@@ -4,9 +4,9 @@
  */
 import { allOf, anyOf } from '../../../ports/search/text-conditions.ts'
 import { eachWord, tokenize } from '../analyzer.ts'
-import type { IndexedWords, ParsedText, Span, TextAnalysis } from './analysis.ts'
 import { distinct, joinPassages, phrasesOf, type Spellings } from './passages.ts'
 import { cached, isAscii, type Speller } from './speller.ts'
+import type { IndexedWords, ParsedText, Span, TextAnalysis } from './types.ts'
 
 /** Soft hyphens, joiners and direction marks do not end a word. The zero-width space does. */
 const runs = /[\p{L}\p{N}](?:[\p{L}\p{N}\p{M}]|(?!\u200b)\p{Cf}){0,999}/gu

@@ -3,9 +3,9 @@
  */
 import type { TextCondition } from '../../../ports/search/search-store.ts'
 import { allOf, anyOf, termsOf } from '../../../ports/search/text-conditions.ts'
-import type { ParsedText, ParseOptions } from './analysis.ts'
 import { distinct } from './passages.ts'
 import type { Speller } from './speller.ts'
+import type { ParsedText, ParseOptions } from './types.ts'
 import {
   charactersOf,
   dictionaryWords,

@@ -7,10 +7,11 @@
  *   绿茶叶        绿 茶 叶       绿茶, 茶叶
  *   running      run           runningʼ, so that the prefix `runni` finds it
  */
-import type { IndexedWords, Span, TextAnalysis, WeightedText } from './analysis.ts'
+
 import { parseQuery } from './format-2-query.ts'
 import { distinct, joinPassages, phrasesOf, type Spellings } from './passages.ts'
 import { cached, type Speller } from './speller.ts'
+import type { IndexedWords, Span, TextAnalysis, WeightedText } from './types.ts'
 import { charactersOf, eachUnit, joinAtoms, joinedForms, splitCompound } from './units.ts'
 
 /** Ends an unstemmed word. Folding removes this letter, so no stem has it. */

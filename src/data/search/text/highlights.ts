@@ -2,7 +2,7 @@
  * Marks the words of a search in the text of a hit.
  */
 import { isPrefix } from '../../../ports/search/text-conditions.ts'
-import type { TextAnalysis } from './analysis.ts'
+import type { TextAnalysis } from './types.ts'
 
 /** A piece of a field. The pieces in their order are the whole field; none is escaped for HTML. */
 export interface HighlightPart {

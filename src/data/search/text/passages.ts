@@ -1,7 +1,7 @@
 /**
  * What the formats of analysis share: passages in a document, and phrases in a query.
  */
-import type { IndexedWords } from './analysis.ts'
+import type { IndexedWords } from './types.ts'
 
 /** Phones type curly quotes. After a digit a quote means inches, and inside a Hebrew word it marks an acronym. */
 const quoted = /(?<![\p{N}\p{sc=Hebrew}])["“”„＂]([^"“”„＂]*)["“”＂]/gu
