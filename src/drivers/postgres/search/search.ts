@@ -34,7 +34,8 @@ const DEFINE_SHARD = `
   on conflict (name, shard, copy) do update set name = $2 returning id`
 
 // Expressions that give JSON. `$1` is the shard.
-const APPLY = 'holdfast_search_apply($1, $2::text::json, $3::bigint)'
+const APPLY = `
+  select holdfast_search_apply($1, $2::text::json, $3::bigint) from set_config('gin_pending_list_limit', '64', true)`
 const WRITE = 'holdfast_search_write($1, $2::text::json, $3::bigint)'
 const STATISTICS = `
   json_build_object('documents', documents, 'length', length, 'frequencies', array(

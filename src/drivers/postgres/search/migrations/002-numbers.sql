@@ -6,8 +6,6 @@ create table if not exists holdfast_search_number (
 ;
 -- | Every query reads the whole pending list of the GIN index, but flushing a short one makes an import slow. So the writer
 -- | chooses its length, which the index's own setting would override.
-alter function holdfast_search_apply(text, json, bigint) set gin_pending_list_limit = 64
-;
 alter index holdfast_search_terms reset (gin_pending_list_limit)
 ;
 -- | As `holdfast_search_apply`, with one statement for all documents of a batch. Their ids are distinct.
