@@ -78,11 +78,15 @@ export {
 } from './event-sourcing/aggregate.ts'
 export type { CommandOptions } from './event-sourcing/commands.ts'
 export type { AggregateEvent } from './event-sourcing/history.ts'
-export {
-  type Projection,
-  type ProjectionOptions,
-  projection,
-} from './event-sourcing/projection/projection.ts'
+export { projection } from './event-sourcing/projection/projection.ts'
+export type {
+  CombinedProjectionOptions,
+  ParkedKey,
+  ParkOptions,
+  Projection,
+  ProjectionContext,
+  ProjectionOptions,
+} from './event-sourcing/projection/types.ts'
 export type { PublishEventsOptions, PublishedEvent } from './event-sourcing/publisher.ts'
 export type { Crdt, LwwMap, OrSet, PnCounter } from './gossip/crdts.ts'
 export { lwwMap, orSet, pnCounter } from './gossip/crdts.ts'

@@ -43,6 +43,7 @@ const callbackEvents: Readonly<Record<string, string>> = {
   scheduledRunFailed: 'name',
   leaderFailed: 'name',
   projectionBlocked: 'projection',
+  projectionKeyParked: 'projection',
   listenerFailed: 'event',
 }
 

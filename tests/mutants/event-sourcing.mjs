@@ -23,16 +23,16 @@ export const eventSourcing = [
   ],
   [
     'swap-while-behind',
-    'projection/read-model.ts',
-    'live.position > (swapUpTo ?? 0)',
+    'projection/tables/copies.ts',
+    '!isSame(now.live, live)',
     'false',
     'a rebuild takes away what a reader has seen',
   ],
   [
     'wait-one-short',
     'projection/position-waits.ts',
-    '(await polling) >= position',
-    '(await polling) >= position - 1',
+    '?.position ?? 0) >= position',
+    '?.position ?? 0) >= position - 1',
     'wait returns before the read model has the command',
   ],
 ].map(([id, file, from, to, breaks]) => ({

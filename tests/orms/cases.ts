@@ -363,7 +363,7 @@ function databaseCases(given): void {
     expect(await given.units('early', 'late')).toEqual([0, undefined])
   })
 
-  test.runIf(given.dialect !== 'mysql')('a projection writes with the ORM', async () => {
+  test('a projection writes with the ORM', async () => {
     const { orm, node } = given
     const from = aggregate(node, 'counter', { initial: 0, apply: (sum, event) => sum + event })
     const into = ormDatabase(orm.root, { schema: node.databaseSchema })

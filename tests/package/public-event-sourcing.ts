@@ -48,6 +48,9 @@ export function ofEventSourcing(node: HoldfastNode, db: object): Pick<Made, 'cal
       options({ timeoutMs: number, signal }),
     ]),
     'projection().rebuild': row(balances.rebuild, () => [waiting]),
+    'projection().park': row(balances.park, () => [text(), options({ signal })]),
+    'projection().resume': row(balances.resume, () => [text(), options({ signal })]),
+    'projection().parked': row(balances.parked, () => [waiting]),
   }
   return { calls, objects: { 'aggregate()': from, 'projection()': balances } }
 }

@@ -93,7 +93,8 @@ export const metricSections = {
     aggregateCommands: 'Commands of an aggregate, by their result.',
     aggregateConflicts: 'Attempts of a command that met a concurrent change.',
     projectionCommands: 'Commands whose events a projection applied.',
-    projectionLagMs: 'The age of the first event in each batch of a projection.',
+    projectionLagMs:
+      'The age of the oldest waiting event, at each batch and every ten seconds of a stall.',
     backupLagMs:
       'How far the archived log is behind the present. It is measured every `logEveryMs`, also while uploads fail.',
     backupDrillMs: 'The duration of a test restore.',

@@ -8,6 +8,7 @@ import { requireNode, requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import type { Joined, PartTables, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
+import { requireNoReplay } from '../../runtime/lifecycle/calls/replay.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline-gapless-sequence.mysql.sql'
@@ -69,6 +70,7 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
         next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint> {
           requireOpen()
           node.nameClaims?.assert('gapless-sequence', name)
+          requireNoReplay(tx, `next() of the gapless sequence "${name}"`)
           return join(
             tx,
             function* (dialect): TransactionPart<bigint> {

@@ -27,6 +27,7 @@ import type { Joined, Transaction, TransactionPart } from '../../ports/transacti
 import { loadStoredId, type StoredId } from '../../primitives/database-identity/stored-id.ts'
 import { join } from '../../primitives/join/join.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { isReplay } from '../../runtime/lifecycle/calls/replay.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import {
   auditLogSchema,
@@ -134,10 +135,12 @@ function createAuditLog(
       requireOpen()
       node.nameClaims?.assert('audit-log', name)
       const text = encodeEntry(entry)
+      const isRepeated = isReplay(tx)
       const write = () =>
         join(
           tx,
           function* (dialect): TransactionPart<void> {
+            if (isRepeated) return
             const head = yield* lockHead(dialect, path)
             const { row, link } = chain.extend(head, Math.round(node.runtime.clock.wallMs()), text)
             const identity = getIdentity()

@@ -21,6 +21,7 @@ import type {
 import { loadStoredId, type StoredId } from '../../primitives/database-identity/stored-id.ts'
 import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
+import { isReplay } from '../../runtime/lifecycle/calls/replay.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { notifier } from '../../runtime/notifier.ts'
@@ -141,6 +142,7 @@ export function createInvalidations(
       join(
         tx,
         function* (dialect): TransactionPart<void> {
+          if (isReplay(tx)) return
           if (!opened) {
             throw (
               startError ??

@@ -4,7 +4,6 @@
 
 import { errorText } from '../../errors/describe-error.ts'
 import {
-  CapabilityMissingError,
   CorruptDataError,
   InvalidArgumentError,
   OutcomeUnknownError,
@@ -14,7 +13,7 @@ import {
 import { requireLength } from '../../ports/arguments.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
-import type { PartAnswer, PartValue, SqlDialect } from '../../ports/transaction.ts'
+import type { PartAnswer, PartValue } from '../../ports/transaction.ts'
 import {
   type StoredValue,
   type VersionedOptions,
@@ -111,14 +110,6 @@ export interface EventStore<Event> {
 const eventsLengthMax = 262_144
 /** Appends within this time share one notification of other processes. */
 const notifyEveryMs = 5
-
-export function supportedDialect(
-  subject: string,
-  dialect: SqlDialect,
-): Exclude<SqlDialect, 'mysql'> {
-  if (dialect !== 'mysql') return dialect
-  throw new CapabilityMissingError(`${subject} is MariaDB; expected Postgres or SQLite`)
-}
 
 export function createEventStore<Event>(
   node: HoldfastNode,

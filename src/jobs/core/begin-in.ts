@@ -11,6 +11,7 @@ import { commitWakes } from '../../primitives/join/commit-wakes.ts'
 import { join } from '../../primitives/join/join.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
+import { isReplay } from '../../runtime/lifecycle/calls/replay.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import type { JobClient } from './internal-types.ts'
 import { requireOptionSupport } from './options.ts'
@@ -147,6 +148,10 @@ export function createTransactionalProducer(client: JobClient): TransactionalPro
       relayLeftovers(node, store, database, async () => (await openSender(database)).startRelay())
     },
     beginIn(tx, job, hasCustomId) {
+      if (isReplay(tx)) {
+        const skip = ({ id }: NewJob): BegunInTransaction => ({ id, isNew: false })
+        return (job instanceof Promise ? job.then(skip) : skip(job)) as never
+      }
       const openRoute = route.current
       // Write synchronously if possible, so that the insert precedes a commit that did not await it.
       if (openRoute !== undefined && !(job instanceof Promise))

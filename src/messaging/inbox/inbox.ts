@@ -21,6 +21,7 @@ import { deleteExpired } from '../../primitives/join/delete-expired.ts'
 import { join } from '../../primitives/join/join.ts'
 import { reportLongWait } from '../../primitives/leased-row/row-wait.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
+import { requireNoReplay } from '../../runtime/lifecycle/calls/replay.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../runtime/lifecycle/retry-loop.ts'
@@ -124,6 +125,7 @@ function createInbox(node: HoldfastNode, name: string, retainMs: number): Inbox 
     first<Tx extends Transaction>(tx: Tx, id: string): Joined<Tx, boolean> {
       requireText(`id for the inbox "${name}"`, id, 200)
       node.nameClaims?.assert('inbox', name)
+      requireNoReplay(tx, `first() of the inbox "${name}"`)
       const values = [path, id, Math.round(clock.wallMs())]
       function* insertId(dialect: SqlDialect): TransactionPart<boolean> {
         const insert = 'INTO holdfast_inbox (inbox, id, at) VALUES (?, ?, ?)'

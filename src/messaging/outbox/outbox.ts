@@ -35,6 +35,7 @@ import type { StoredId } from '../../primitives/database-identity/stored-id.ts'
 import { statementRunner } from '../../primitives/join/statement-runner.ts'
 import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
+import { isReplay } from '../../runtime/lifecycle/calls/replay.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
@@ -291,6 +292,7 @@ export function createOutbox(
       payload: unknown,
       options: SentLater = {},
     ): Joined<Tx, void> {
+      if (isReplay(tx)) return (isAsync(tx) ? Promise.resolve() : undefined) as Joined<Tx, void>
       let row: ReturnType<typeof buildRow>
       try {
         row = buildRow(to, payload, options)

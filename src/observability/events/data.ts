@@ -15,8 +15,22 @@ export const eventSourcing: Section = {
     '{task}: {crashes} processes crashed at the same position[, in {suspect}]; nothing is skipped, and the next attempt is in {pauseMs}',
   ),
   projectionVersionDiffered: warn(
-    '{projection}: the read model has version {stored}, so this process of version {version} applies no events; call rebuild() in a process of the version that you want',
+    '{projection}: the read model has version {stored}, so this process of version {version} applies no events; it rebuilds the read model once no process of a higher version runs',
   ),
+  projectionStalled: warn(
+    '{projection}: the read model has not moved for {stalledMs}; command {id} of {key} has waited for {lagMs}',
+  ),
+  projectionKeyParked: error(
+    '{projection}: command {id} of {key} failed[: {error}]; that key is parked, and the others continue',
+  ),
+  projectionKeyResumed: info('{projection}: the parked key {key} has caught up'),
+  projectionErasureIgnored: warn(
+    '{projection}: {key} of {aggregate} was erased, but the projection has no erase option; its rows remain until a rebuild',
+  ),
+  projectionRebuildProgressed: info(
+    '{projection}: the rebuild in version {version} is at {percent} %',
+  ),
+  projectionRebuildDelayed: warn('{projection}: the rebuild is delayed[: {error}][; {next}]'),
   projectionObjectsDropped: warn(
     '{projection}: the rebuild dropped {objects}; add them to tables if they are still needed',
   ),

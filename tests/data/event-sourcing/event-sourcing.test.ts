@@ -196,11 +196,12 @@ test('CQ-3: a new version resumes its rebuild beside the old one, which then sto
   }).balances
   const deposit = async () => balances.wait(positionOf(await accounts.run('ann', book(1))))
   await node.start()
-  await newer.start()
   ask(golden(260))
+  await balances.wait('260')
   expect(await code(doubled.rebuild({ signal: interrupted.signal }))).toBe('cancelled')
   await deposit()
   expect(cents()).toBe(261)
+  await newer.start()
   await doubled.rebuild()
   await deposit()
   expect([cents(), calls]).toEqual([524, 262])
@@ -236,7 +237,7 @@ test('CQ-3: a rebuild that writes the live table changes nothing', async ({
     apply: (tx, booking, key) => addToBalance(tx, booking, key, { balance: 'balance' }),
   })
   await node.start()
-  await accounts.run('ann', book(1))
+  await balances.wait(positionOf(await accounts.run('ann', book(1))))
   await expect(balances.rebuild()).rejects.toThrow('wrote a live table')
   await balances.wait(positionOf(await accounts.run('ann', book(1))))
   expect(cents()).toBe(2)

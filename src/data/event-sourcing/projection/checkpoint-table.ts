@@ -1,14 +1,14 @@
 /**
- * The checkpoints of projections, which are stored in the database of the read model, and the statements that create and swap
- * its tables.
+ * The checkpoints of projections, which are stored in the database of the read model.
  *
  * A projection has a `live` copy of its tables, and a `next` copy during a rebuild. Each copy has its own checkpoint and
  * generation. A checkpoint advances by compare-and-set on generation and position, which fences stale processes. Transactions
  * that need both rows lock `live` first.
+ *
+ * `holdfast_projection_source` names the aggregates of a copy. The cursor of a single aggregate is in the checkpoint's own
+ * row, where 0.5 reads and moves it. With several, that row has the sum of their positions.
  */
 
-import { errorText } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError } from '../../../errors.ts'
 import type {
   PartAnswer,
   PartStatement,
@@ -17,11 +17,16 @@ import type {
   SqlDialect,
   TransactionPart,
 } from '../../../ports/transaction.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
 import type { Cursor } from '../event-store.ts'
 import type { CrashMark } from './crash-guard.ts'
+import { statements as mysqlBaseline } from './migrations/001-baseline-projection.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline-projection.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline-projection.sqlite.sql'
+import { statements as mysqlSources } from './migrations/002-sources-and-parking.mysql.sql'
+import { statements as postgresSources } from './migrations/002-sources-and-parking.postgres.sql'
+import { statements as sqliteSources } from './migrations/002-sources-and-parking.sqlite.sql'
 
 /** For each table, the statements that create it under the name given. */
 export type ReadModelTables<Name extends string = string> = Readonly<
@@ -34,39 +39,110 @@ export interface ModelDefinition {
   readonly version: number
   readonly dialect: SqlDialect
   readonly tables: ReadModelTables
+  readonly aggregates: readonly string[]
 }
+
+/**
+ * The values of the column `paused`. A rebuild that has nearly caught up pauses the live copy. The last two phases exist
+ * only on MySQL, where DDL is not part of a transaction.
+ */
+const phases = ['active', 'paused', 'creating', 'swapping'] as const
+export type Phase = (typeof phases)[number]
+
+export type Cursors = ReadonlyMap<string, Cursor>
+export type Rows = PartAnswer['rows']
 
 export interface Checkpoint extends Cursor {
   readonly role: 'live' | 'next'
   readonly generation: number
-  /** Set on the live copy when a rebuild has nearly caught up and needs it to pause. */
-  readonly isPaused: boolean
   readonly version: number
+  readonly phase: Phase
+  /** It lacks commands of a parked key. The version is then stored as a negative number, which makes 0.5 leave it alone. */
+  readonly hasGaps: boolean
+  readonly tables: readonly string[]
+  /** By aggregate. Empty as read from a copy that 0.5 has created. */
+  readonly cursors: Cursors
 }
+
+export interface Checkpoints {
+  readonly live: Checkpoint
+  readonly next: Checkpoint | undefined
+}
+
 export const projectionTables: PartTables = {
-  postgres: postgresBaseline,
-  sqlite: sqliteBaseline,
-  mysql: [],
+  postgres: [...postgresBaseline, ...postgresSources],
+  sqlite: [...sqliteBaseline, ...sqliteSources],
+  mysql: [...mysqlBaseline, ...mysqlSources],
 }
 
 export const projectionSchema: SqlSchema = {
   name: 'projection',
-  baseline: projectionTables,
-  migrations: [],
+  baseline: { postgres: postgresBaseline, sqlite: sqliteBaseline, mysql: mysqlBaseline },
+  migrations: [
+    {
+      name: 'sources-and-parking',
+      postgres: postgresSources,
+      sqlite: sqliteSources,
+      mysql: mysqlSources,
+    },
+  ],
 }
-export const selectCheckpoints = 'SELECT * FROM holdfast_projection WHERE projection = ?'
+
+export const selectCheckpoints = `SELECT p.*, s.aggregate, s.position AS reached, s.id AS command
+  FROM holdfast_projection p LEFT JOIN holdfast_projection_source s
+    ON s.projection = p.projection AND s.generation = p.generation WHERE p.projection = ?`
+
+export const origin: Cursor = { position: 0, id: '' }
 
 export const sql = (text: string, ...values: PartValue[]): PartStatement => ({ text, values })
 
-export function findCheckpoint(
-  rows: PartAnswer['rows'],
-  role: Checkpoint['role'],
-): Checkpoint | undefined {
-  const row = rows.find((candidate) => candidate.role === role)
+/** @param rest what follows `INSERT INTO`. */
+export const insertIfAbsent = (dialect: SqlDialect, rest: string): string =>
+  dialect === 'mysql' ? `INSERT IGNORE INTO ${rest}` : `INSERT INTO ${rest} ON CONFLICT DO NOTHING`
+
+export const tablesOf = (row: Rows[number] | undefined): readonly string[] =>
+  textOf(row?.tables ?? '')
+    .split(',')
+    .filter((name) => name !== '')
+
+const toCursor = (position: unknown, id: unknown): Cursor => ({
+  position: Number(position),
+  id: textOf(id),
+})
+
+export function findCheckpoint(rows: Rows, role: Checkpoint['role']): Checkpoint | undefined {
+  const found = rows.filter((row) => row.role === role)
+  const [row] = found
   if (row === undefined) return undefined
-  const [generation, version] = [Number(row.generation), Number(row.version)]
-  const isPaused = Number(row.paused) === 1
-  return { role, generation, version, isPaused, position: Number(row.position), id: String(row.id) }
+  const own = toCursor(row.position, row.id)
+  const cursors = found
+    .filter(({ aggregate }) => aggregate !== null)
+    .map(({ aggregate, reached, command }): [string, Cursor] => [
+      textOf(aggregate),
+      found.length === 1 ? own : toCursor(reached, command),
+    ])
+  return {
+    ...own,
+    role,
+    generation: Number(row.generation),
+    version: Math.abs(Number(row.version)),
+    phase: phases[Number(row.paused)] ?? 'active',
+    hasGaps: Number(row.version) < 0,
+    tables: tablesOf(row),
+    cursors: new Map(cursors),
+  }
+}
+
+/** Whether the copy has this version and reads these aggregates. */
+export const isOwn = (model: ModelDefinition, { version, cursors }: Checkpoint): boolean =>
+  version === model.version &&
+  (cursors.size || 1) === model.aggregates.length &&
+  [...cursors.keys()].every((name) => model.aggregates.includes(name))
+
+export function withCursors(checkpoint: Checkpoint, cursors: Cursors): Checkpoint {
+  const all = [...cursors.values()]
+  const position = all.reduce((sum, cursor) => sum + cursor.position, 0)
+  return { ...checkpoint, cursors, position, id: all.length === 1 ? (all[0]?.id ?? '') : '' }
 }
 
 export function tableNames(
@@ -77,73 +153,42 @@ export function tableNames(
   return Object.fromEntries(Object.keys(tables).map((name) => [name, name + suffix]))
 }
 
-/** Truncates the name to fit the 63 characters that Postgres allows. */
+/** Truncates the name to fit the 63 bytes that Postgres allows. */
 export function withRebuildSuffix(name: string, generation: number): string {
   const suffix = `_rebuild${generation}`
-  return name.slice(0, 63 - suffix.length) + suffix
+  const letters = [...name]
+  while (new TextEncoder().encode(letters.join('')).length > 63 - suffix.length) letters.pop()
+  return letters.join('') + suffix
 }
 
-const indexCreation =
-  /\b(CREATE\s+(?:UNIQUE\s+)?INDEX\s+(?:IF\s+NOT\s+EXISTS\s+)?["`]?)((?<=["`])[^"`]+|[\w$]+)(?=["`]?\s+ON\b)/gi
+export const withoutRebuildSuffix = (name: unknown): string =>
+  textOf(name).replace(/_rebuild\d+/g, '')
 
-/** An index with a fixed name exists already, on the live table. */
-function renameIndexes(text: string, generation: number): string {
-  return text.replace(indexCreation, (whole, start: string, name: string) =>
-    name.includes(`_rebuild${generation}`) ? whole : start + withRebuildSuffix(name, generation),
+/** A row that is not a checkpoint. Under a name of its own, no statement about the copies touches it. */
+export interface Note {
+  readonly name: string
+  readonly role: string
+  readonly generation?: number
+  readonly tables?: readonly string[]
+  readonly id?: string
+}
+
+export const insertNote = (dialect: SqlDialect, note: Note): PartStatement =>
+  sql(
+    insertIfAbsent(
+      dialect,
+      'holdfast_projection (projection, role, generation, version, tables, id) VALUES (?, ?, ?, 0, ?, ?)',
+    ),
+    note.name,
+    note.role,
+    note.generation ?? 0,
+    note.tables?.join() ?? '',
+    note.id ?? '',
   )
-}
 
-/** Does nothing if the copy exists. */
-function* create(
-  model: ModelDefinition,
-  role: Checkpoint['role'],
-  generation: number,
-): TransactionPart<void> {
-  const names = tableNames(model, { role, generation })
-  const { changed } = yield sql(
-    `INSERT INTO holdfast_projection (projection, role, generation, version, tables)
-      VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
-    model.path,
-    role,
-    generation,
-    model.version,
-    Object.values(names).join(),
-  )
-  if (changed === 0) return
-  for (const [name, statements] of Object.entries(model.tables)) {
-    let texts: readonly string[]
-    try {
-      texts = [statements(names[name] ?? name, names)].flat()
-    } catch (cause) {
-      throw new InvalidArgumentError(
-        `tables.${name} of the projection "${model.path}" threw: ${errorText(cause)}`,
-        { cause },
-      )
-    }
-    for (const text of texts) yield sql(role === 'live' ? text : renameIndexes(text, generation))
-  }
-}
+export const deleteRow = (name: string, role: string): PartStatement =>
+  sql('DELETE FROM holdfast_projection WHERE projection = ? AND role = ?', name, role)
 
-/** Later tables may refer to earlier ones, so they go first. */
-function* drop(
-  model: ModelDefinition,
-  role: Checkpoint['role'],
-  names: string[],
-): TransactionPart<void> {
-  for (const name of names.toReversed()) yield sql(`DROP TABLE IF EXISTS "${name}"`)
-  yield sql('DELETE FROM holdfast_projection WHERE projection = ? AND role = ?', model.path, role)
-}
-
-export function* createLive(model: ModelDefinition): TransactionPart<void> {
-  const { rows } = yield sql(selectCheckpoints, model.path)
-  if (findCheckpoint(rows, 'live') !== undefined) return
-  // Of two concurrent CREATE TABLE IF NOT EXISTS for one table, Postgres fails the second.
-  if (model.dialect === 'postgres')
-    yield sql(`SELECT 1 FROM pg_advisory_xact_lock(hashtext('projections'))`)
-  yield* create(model, 'live', 1)
-}
-
-/** A crash mark is a row under a name of its own, so that no statement about the copies touches it. */
 export const crashMarkName = ({ path, version }: ModelDefinition): string =>
   `crashes of version ${version} of ${path}`
 
@@ -151,80 +196,111 @@ export function* writeCrashMark(
   model: ModelDefinition,
   mark: CrashMark | undefined,
 ): TransactionPart<void> {
-  yield sql('DELETE FROM holdfast_projection WHERE projection = ?', crashMarkName(model))
+  const [name, role] = [crashMarkName(model), 'crashes']
+  yield deleteRow(name, role)
   if (mark === undefined) return
-  yield sql(
-    `INSERT INTO holdfast_projection (projection, role, generation, version, tables, id)
-      VALUES (?, 'crashes', ?, 0, '', ?) ON CONFLICT DO NOTHING`,
-    crashMarkName(model),
-    mark.crashes,
-    mark.suspect,
-  )
+  yield insertNote(model.dialect, { name, role, generation: mark.crashes, id: mark.suspect })
 }
 
-/** Stops the live copy until this transaction ends. @returns both rows. */
-export function* lockLive({ path }: ModelDefinition): TransactionPart<PartAnswer['rows']> {
-  yield sql(`UPDATE holdfast_projection SET id = id WHERE projection = ? AND role = 'live'`, path)
+/** Stops a copy until this transaction ends. @returns the rows of both. */
+export function* lockCopy(
+  { path }: ModelDefinition,
+  role: Checkpoint['role'],
+): TransactionPart<Rows> {
+  yield sql('UPDATE holdfast_projection SET id = id WHERE projection = ? AND role = ?', path, role)
   return (yield sql(selectCheckpoints, path)).rows
 }
 
-/** Begins a rebuild, or joins one of the same version. @returns its generation. */
-export function* createNext(model: ModelDefinition, discarded?: number): TransactionPart<number> {
-  const rows = yield* lockLive(model)
-  const next = findCheckpoint(rows, 'next')
-  if (next?.version === model.version && next.generation !== discarded) return next.generation
-  const leftover = rows.find(({ role }) => role === 'next')
-  if (leftover !== undefined) yield* drop(model, 'next', String(leftover.tables).split(','))
-  const generation = Math.max(...rows.map((row) => Number(row.generation))) + 1
-  yield* create(model, 'next', generation)
-  return generation
+/** Keeps the cursors that exist. */
+export function* insertCursors(
+  { path, dialect }: ModelDefinition,
+  generation: number,
+  cursors: Cursors,
+): TransactionPart<void> {
+  const text = insertIfAbsent(
+    dialect,
+    'holdfast_projection_source (projection, generation, aggregate, position, id) VALUES (?, ?, ?, ?, ?)',
+  )
+  for (const [aggregate, { position, id }] of cursors)
+    yield sql(text, path, generation, aggregate, position, id)
 }
 
-/** @returns `false` if the checkpoint has changed since the caller read it. */
+/** Under this generation are the aggregates that the live copy does not read, each with the end of what counts as history. */
+export const dormant = 0
+
+export function* readDormantCursors({ path }: ModelDefinition): TransactionPart<Cursors> {
+  const text = 'SELECT * FROM holdfast_projection_source WHERE projection = ? AND generation = ?'
+  const { rows } = yield sql(text, path, dormant)
+  return new Map(rows.map((row) => [textOf(row.aggregate), toCursor(row.position, row.id)]))
+}
+
+/** @returns `undefined` if the checkpoint has changed since the caller read it. */
 export function* advance(
   { path }: ModelDefinition,
   checkpoint: Checkpoint,
-  to: Cursor,
-): TransactionPart<boolean> {
+  aggregate: string,
+  { position, id }: Cursor,
+): TransactionPart<Checkpoint | undefined> {
+  const { generation, cursors } = checkpoint
+  const moved = withCursors(checkpoint, new Map(cursors).set(aggregate, { position, id }))
   const { changed } = yield sql(
     `UPDATE holdfast_projection SET position = ?, id = ?, paused = 0
       WHERE projection = ? AND role = ? AND generation = ? AND paused = ? AND position = ?`,
-    to.position,
-    to.id,
+    moved.position,
+    moved.id,
     path,
     checkpoint.role,
-    checkpoint.generation,
-    Number(checkpoint.isPaused),
+    generation,
+    Number(checkpoint.phase === 'paused'),
     checkpoint.position,
   )
-  return changed === 1
-}
-
-/** Under steady load the live copy would be one batch ahead at every attempt to swap. */
-export function* pauseLive({ path }: ModelDefinition): TransactionPart<void> {
-  yield sql(
-    `UPDATE holdfast_projection SET paused = 1 WHERE projection = ? AND role = 'live'`,
-    path,
-  )
-}
-
-/** The live row is changed in place: others may be waiting for its lock. */
-export function* swap(model: ModelDefinition, next: Checkpoint): TransactionPart<void> {
-  // New readers queue behind a DROP that waits for an old one, so it must not wait long.
-  if (model.dialect === 'postgres') yield sql(`SET LOCAL lock_timeout = '500ms'`)
-  const names = Object.keys(model.tables)
-  yield* drop(model, 'next', names)
-  for (const [name, built] of Object.entries(tableNames(model, next))) {
-    yield sql(`ALTER TABLE "${built}" RENAME TO "${name}"`)
+  if (changed !== 1) return undefined
+  if (cursors.size > 1) {
+    const text = `UPDATE holdfast_projection_source SET position = ?, id = ?
+      WHERE projection = ? AND generation = ? AND aggregate = ?`
+    yield sql(text, position, id, path, generation, aggregate)
   }
-  yield sql(
-    `UPDATE holdfast_projection SET generation = ?, version = ?, tables = ?, position = ?, id = ?,
-      paused = 0 WHERE projection = ?`,
-    next.generation,
-    next.version,
-    names.join(),
-    next.position,
-    next.id,
+  return { ...moved, phase: 'active' }
+}
+
+/** @returns `false` if the copy was not in the phase `from`. */
+export function* changePhase(
+  { path }: ModelDefinition,
+  { role, generation }: Pick<Checkpoint, 'role' | 'generation'>,
+  from: Phase,
+  to: Phase,
+): TransactionPart<boolean> {
+  const text = `UPDATE holdfast_projection SET paused = ?
+    WHERE projection = ? AND role = ? AND generation = ? AND paused = ?`
+  const values = [phases.indexOf(to), path, role, generation, phases.indexOf(from)]
+  return (yield sql(text, ...values)).changed === 1
+}
+
+/** @returns `false` if there is such a copy already. */
+export function* insertCheckpoint(
+  model: ModelDefinition,
+  copy: Pick<Checkpoint, 'role' | 'generation'>,
+  phase: Phase,
+): TransactionPart<boolean> {
+  const { changed } = yield sql(
+    insertIfAbsent(
+      model.dialect,
+      'holdfast_projection (projection, role, generation, version, tables, paused) VALUES (?, ?, ?, ?, ?, ?)',
+    ),
     model.path,
+    copy.role,
+    copy.generation,
+    model.version,
+    Object.values(tableNames(model, copy)).join(),
+    phases.indexOf(phase),
   )
+  if (changed === 0) return false
+  // Rows remain if 0.5 has discarded a copy, or an operator has deleted a checkpoint.
+  for (const table of ['source', 'parked']) {
+    const text = `DELETE FROM holdfast_projection_${table} WHERE projection = ? AND generation >= ?`
+    yield sql(text, model.path, copy.generation)
+  }
+  const cursors = new Map(model.aggregates.map((name) => [name, origin]))
+  yield* insertCursors(model, copy.generation, cursors)
+  return true
 }

@@ -5,29 +5,85 @@
 import {
   CancelledError,
   DeadlineExceededError,
+  InvalidArgumentError,
+  isHoldfastError,
   LimitExceededError,
   outcomeOf,
 } from '../../../errors.ts'
+import { textOf } from '../../../primitives/join/runner.ts'
 import { exponentialMs } from '../../../runtime/backoff.ts'
-import { notifier, type Subscribers, subscribers } from '../../../runtime/notifier.ts'
-import type { Projector } from './projector.ts'
+import { notifier, subscribers } from '../../../runtime/notifier.ts'
+import type { Projector } from './applier.ts'
+import type { Source } from './batches.ts'
+import type { Checkpoint } from './checkpoint-table.ts'
+import type { ParkedRow } from './parked-keys.ts'
 
 const waitersMax = 10_000
 const pollBackoff = { baseMs: 5, capMs: 500 }
 
-export function createPositionWaiter(
-  { node, name, store, model, stopped }: Projector,
-  progress: Subscribers<number>,
-): (seq: string, timeoutMs: number, signal: AbortSignal | undefined) => Promise<void> {
+interface Target {
+  readonly source: Source
+  readonly position: number
+}
+
+interface Reached {
+  readonly live: Checkpoint
+  readonly parked: readonly ParkedRow[]
+}
+
+const hasPassed = ({ cursors }: Checkpoint, { source, position }: Target): boolean =>
+  (cursors.get(source.name)?.position ?? 0) >= position
+
+/** Aggregates in different databases can have the same `seq`, and then all count. @returns `undefined` while it is pending. */
+async function locate(sources: readonly Source[], seq: string): Promise<Target[] | undefined> {
+  const targets: Target[] = []
+  for (const source of sources) {
+    try {
+      const position = await source.positionOf(seq)
+      if (position === undefined) return undefined
+      targets.push({ source, position })
+    } catch (error) {
+      const isForeign = isHoldfastError(error) && error.code === 'invalid-argument'
+      if (!isForeign || sources.length === 1) throw error
+    }
+  }
+  if (targets.length > 0) return targets
+  const names = sources.map(({ name }) => `"${name}"`).join(' or ')
+  throw new InvalidArgumentError(`position is "${seq}"; expected one that ${names} returned`)
+}
+
+async function includes({ live, parked }: Reached, target: Target, seq: string): Promise<boolean> {
+  const { source } = target
+  if (!hasPassed(live, target)) return false
+  const gaps = parked.filter(
+    ({ role, aggregate, oldest }) => role === 'live' && aggregate === source.name && oldest > 0,
+  )
+  if (gaps.length === 0) return true
+  const text = 'SELECT e.key, e.revision FROM holdfast_event e WHERE e.seq = ?'
+  const [row] = await source.query(text, BigInt(seq))
+  return !gaps.some(
+    ({ key, oldest }) => key === textOf(row?.key) && oldest <= Number(row?.revision),
+  )
+}
+
+export function createPositionWaiter({
+  node,
+  name,
+  sources,
+  model,
+  stopped,
+  progress,
+}: Projector): (seq: string, timeoutMs: number, signal: AbortSignal | undefined) => Promise<void> {
   const { timers } = node.runtime
   const subject = `the projection "${name}"`
   const stops = subscribers<unknown>()
   stopped.addEventListener('abort', () => stops.notify(stopped.reason))
-  let polling: Promise<number> | undefined
+  let polling: Promise<Reached> | undefined
 
-  async function poll(): Promise<number> {
+  async function poll(): Promise<Reached> {
     try {
-      return (await model.checkpoints()).live.position
+      const { live } = await model.checkpoints()
+      return { live, parked: live.hasGaps ? await model.parked() : [] }
     } finally {
       polling = undefined
     }
@@ -35,20 +91,23 @@ export function createPositionWaiter(
 
   async function waitFor(seq: string, ended: AbortSignal): Promise<void> {
     const wakes = notifier(timers)
-    let position: number | undefined
-    let reached = 0
-    const unlisten = progress.add((checkpoint) => {
-      reached = checkpoint
-      if (reached >= (position ?? 0)) wakes.notify()
+    let targets: readonly Target[] | undefined
+    let notified: Checkpoint | undefined
+    const isPassed = (live: Checkpoint) => (targets ?? []).every((at) => hasPassed(live, at))
+    const unlisten = progress.add((live) => {
+      notified = live
+      if (isPassed(live)) wakes.notify()
     })
     ended.addEventListener('abort', unlisten)
     for (let round = 1; !ended.aborted; round += 1) {
       try {
-        position ??= await store.positionOf(seq)
-        if (position !== undefined) {
-          if (reached >= position) return
+        targets ??= await locate(sources, seq)
+        if (targets !== undefined) {
+          if (notified && !notified.hasGaps && isPassed(notified)) return
           polling ??= poll()
-          if ((await polling) >= position) return
+          const reached = await polling
+          const answers = await Promise.all(targets.map((at) => includes(reached, at, seq)))
+          if (!answers.includes(false)) return
         }
       } catch (error) {
         // Any other failure ends in the caller's timeout, and the projector reports the outage.

@@ -1,208 +1,171 @@
 /**
- * The projector: follows the events into the live copy of a read model, or rebuilds another copy from the first event.
+ * The projector: the work of the process that holds the lease of its version. It follows the events into the live copy if that
+ * has its version. Otherwise it rebuilds, unless a higher version is still running: the highest running version wins.
  */
 
-import { errorFields } from '../../../errors/describe-error.ts'
-import { CancelledError, isHoldfastError, OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
+import { ConfigurationError } from '../../../errors.ts'
+import type { LeaseStore } from '../../../ports/lease-store.ts'
 import { exponentialMs } from '../../../runtime/backoff.ts'
-import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
-import type { RunningCalls } from '../../../runtime/lifecycle/calls/running-calls.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { EventStore, PositionedCommand } from '../event-store.ts'
-import type { Checkpoint } from './checkpoint-table.ts'
+import { applyPage, catchUpKey, type Projector, readSettled, streamId } from './applier.ts'
+import { type Checkpoint, type Checkpoints, origin } from './checkpoint-table.ts'
 import type { GuardedWork } from './crash-guard.ts'
-import type { ReadModel } from './read-model.ts'
-
-export interface Projector {
-  readonly node: HoldfastNode
-  readonly name: string
-  readonly version: number
-  readonly ttlMs: number
-  readonly store: Pick<EventStore<unknown>, 'read' | 'listen' | 'positionOf'>
-  readonly model: ReadModel
-  readonly stopped: AbortSignal
-  readonly health: Outage
-  /** Called when the live copy has reached this position. */
-  onAdvanced(position: number): void
-}
+import { createRebuild, type Rebuild } from './rebuild.ts'
+import { isBusy } from './transactions.ts'
 
 /** Change notifications can be lost, and some databases have none. */
 const pollBackoff = { baseMs: 50, capMs: 1_000 }
-const retries = { baseMs: 100, capMs: 5_000 }
-/** A rebuild gives up after this many consecutive failures. */
-const failuresMax = 8
+/** An idle projector must notice a swap, too. */
+const refreshEveryMs = 5_000
+/** Bridges the handover of a lease between two processes of a higher version. */
+const absenceMinMs = 2_000
+const parkedBackoff = { baseMs: 1_000, capMs: 300_000 }
 
-export async function runProjector(
-  projector: Projector,
-  isHeld: () => boolean,
-  onProgress: () => void,
-  guarded: GuardedWork,
-): Promise<void> {
-  const { node, name, version, store, stopped, health } = projector
-  const { timers } = node.runtime
+export const workLease = (name: string, version: number): string => `projection/${name}/${version}`
+
+/** One process of each running version holds it. Unlike the lease for the work, it is not released after a failure. */
+export const presenceLease = ({ model }: Projector, version: number): string =>
+  `projection-version/${model.storedName()}/${version}`
+
+export interface Tenure {
+  readonly leases: Pick<LeaseStore, 'read'>
+  readonly guarded: GuardedWork
+  isHeld(): boolean
+  onProgress(): void
+}
+
+export async function runProjector(projector: Projector, tenure: Tenure): Promise<void> {
+  const { node, sources, model, ttlMs, stopped, health } = projector
+  const { timers, clock } = node.runtime
+  const { guarded } = tenure
   const wakes = notifier(timers)
-  const unlisten = await store.listen(wakes.notify)
+  const takeOver = createTakeover(projector, tenure)
+  const retryParked = createParkedRetries(projector)
+  const unlistens: (() => void)[] = []
   let live: Checkpoint | undefined
-  let hasWarned = false
+  let refreshedMs = 0
   try {
-    for (let emptyPolls = 0; isHeld(); ) {
+    for (const source of sources) unlistens.push(await source.listen(wakes.notify))
+    for (let emptyPolls = 0; tenure.isHeld(); ) {
       wakes.clear()
-      live ??= await waitWhilePaused(projector)
-      if (live.version !== version) {
-        await guarded.survived()
-        health.recovered()
-        const fields = { projection: name, version, stored: live.version }
-        if (!hasWarned) node.observer.event('projectionVersionDiffered', fields)
-        hasWarned = true
-        live = undefined
-        await sleep(timers, pollBackoff.capMs, { signal: stopped, background: true })
-        continue
+      if (live === undefined || clock.monotonicMs() - refreshedMs >= refreshEveryMs) {
+        const found = await readSettled(projector, ttlMs)
+        refreshedMs = clock.monotonicMs()
+        live = model.isOwn(found.live) ? found.live : undefined
+        if (live === undefined) {
+          const pauseMs = await takeOver(found)
+          await guarded.survived()
+          health.recovered()
+          tenure.onProgress()
+          await sleep(timers, pauseMs, { signal: stopped, background: pauseMs > 0 })
+          continue
+        }
       }
-      const { commands, isLast } = await health.watch(store.read(live))
-      if (guarded.isCareful) live = await applyOneByOne(projector, live, commands, guarded)
-      else if (commands.length > 0) live = await applyUpToFailure(projector, live, commands)
+      let isIdle = true
+      emptyPolls += 1
+      for (const source of sources) {
+        const page = await health.watch(source.read(live.cursors.get(source.name) ?? origin))
+        live = await applyPage(projector, live, source, page.commands, guarded)
+        if (page.commands.length > 0) emptyPolls = 1
+        isIdle &&= page.isLast && live !== undefined
+        if (live === undefined) break
+      }
+      if (live?.hasGaps) await retryParked(live)
       await guarded.survived()
       health.recovered()
-      onProgress()
-      emptyPolls = commands.length > 0 ? 1 : emptyPolls + 1
-      if (isLast && live !== undefined) {
-        await wakes.wait({
-          timeoutMs: exponentialMs(pollBackoff, emptyPolls),
-          signal: stopped,
-          background: true,
-        })
+      tenure.onProgress()
+      if (isIdle) {
+        const timeoutMs = exponentialMs(pollBackoff, emptyPolls)
+        await wakes.wait({ timeoutMs, signal: stopped, background: true })
       } else await sleep(timers, 0) // SQLite answers at once, and would hold up the event loop
     }
   } finally {
-    unlisten()
+    for (const unlisten of unlistens) unlisten()
   }
 }
 
-/** Waits for the swap that a rebuild has announced, but no longer than `ttlMs`: its process may have died. */
-async function waitWhilePaused({
-  node,
-  model,
-  ttlMs,
-  stopped,
-  health,
-}: Projector): Promise<Checkpoint> {
-  const { clock, timers } = node.runtime
-  const endMs = clock.monotonicMs() + ttlMs
-  for (;;) {
-    const { live } = await health.watch(model.checkpoints())
-    if (!live.isPaused || clock.monotonicMs() >= endMs) return live
-    await sleep(timers, pollBackoff.baseMs, { signal: stopped, background: true })
-  }
-}
-
-/** Used after crashes, so that all commands before the one that kills the process are applied, and that one is identified. */
-async function applyOneByOne(
+/** Returns a function that takes one step towards a live copy of this version, and returns the pause before the next. */
+function createTakeover(
   projector: Projector,
-  from: Checkpoint,
-  commands: readonly PositionedCommand[],
-  guarded: GuardedWork,
-): Promise<Checkpoint | undefined> {
-  let live: Checkpoint | undefined = from
-  for (const command of commands) {
-    await guarded.name(`command ${command.id} of ${command.key}`)
-    live = await applyUpToFailure(projector, live, [command])
-    if (live === undefined) break
-  }
-  return live
-}
+  { leases, guarded }: Tenure,
+): (found: Checkpoints) => Promise<number> {
+  const { node, name, version, model, health } = projector
+  const { clock } = node.runtime
+  let rebuild: Rebuild | undefined
+  let absentSinceMs: number | undefined
+  let hasWarned = false
 
-/** Halves a batch that fails, so that all commands before a poison event are applied and the event is named. */
-async function applyUpToFailure(
-  projector: Projector,
-  live: Checkpoint,
-  commands: readonly PositionedCommand[],
-): Promise<Checkpoint | undefined> {
-  const { observer, runtime } = projector.node
-  const labels = { projection: projector.name }
-  const [first] = commands as readonly [PositionedCommand]
-  observer.measure('projectionLagMs', Math.max(0, runtime.clock.wallMs() - first.atMs), labels)
-  try {
-    const moved = await projector.model.apply(live, commands)
-    if (moved === undefined) return undefined
-    observer.count('projectionCommands', labels, commands.length)
-    projector.onAdvanced(moved.position)
-    return moved
-  } catch (error) {
-    const isBusy = isHoldfastError(error) && error.code === 'busy'
-    if (isBusy || projector.stopped.aborted || outcomeOf(error) === 'unknown') throw error
-    if (commands.length === 1) {
-      const { key, id } = first
-      observer.event('projectionBlocked', { ...labels, key, id, ...errorFields(error) })
-      throw error
+  async function isRunning(other: number): Promise<boolean> {
+    // A process of 0.5 holds only the second.
+    const names = [presenceLease(projector, other), workLease(name, other)]
+    const holders = await health.watch(Promise.all(names.map((lease) => leases.read(lease))))
+    return holders.flat().length > 0
+  }
+
+  async function mustYield({ live, next }: Checkpoints): Promise<boolean> {
+    const higher = [live.version, next?.version ?? 0].filter((other) => other > version)
+    if (higher.length > 0 && !hasWarned) {
+      const fields = { projection: name, version, stored: live.version }
+      node.observer.event('projectionVersionDiffered', fields)
+      hasWarned = true
     }
-    const half = commands.length >> 1
-    const moved = await applyUpToFailure(projector, live, commands.slice(0, half))
-    return moved && applyUpToFailure(projector, moved, commands.slice(half))
-  }
-}
-
-export async function rebuild(
-  projector: Projector,
-  calls: RunningCalls,
-  caller: AbortSignal | undefined,
-): Promise<void> {
-  const { node, name, model, stopped } = projector
-  const signal = caller ? anySignal([stopped, caller]) : stopped
-  const limit = {
-    subject: `rebuild() of "${name}"`,
-    signal: caller,
-    outcome: 'not-applied',
-  } as const
-  let maySwap = false
-  let generation: number | undefined
-  let unknownOutcome: unknown
-
-  async function step(): Promise<'swapped' | 'replaced' | 'behind'> {
-    maySwap = false
-    generation ??= await model.beginRebuild()
-    const { live, next } = await model.checkpoints()
-    unknownOutcome = undefined
-    if (live.generation >= generation && live.version === projector.version) return 'swapped'
-    if (next?.generation !== generation) return 'replaced'
-    const page = await projector.store.read(next).catch((error: unknown) => {
-      if (!isHoldfastError(error) || error.code !== 'corrupt-data') throw error
-    })
-    if (page === undefined) {
-      // The events were restored since this copy was begun.
-      generation = await model.beginRebuild(generation)
-      return 'behind'
-    }
-    // The last page covers everything that the live copy had before the read, except what a restore has removed.
-    const covered = Math.max(live.position, (page.commands.at(-1) ?? next).position)
-    caller?.throwIfAborted()
-    maySwap = page.isLast
-    const moved = await model.apply(next, page.commands, page.isLast ? covered : undefined)
-    return moved?.role === 'live' ? 'swapped' : 'behind'
+    if (higher.length === 0) return false
+    const isPresent = (await Promise.all(higher.map(isRunning))).includes(true)
+    absentSinceMs = isPresent ? undefined : (absentSinceMs ?? clock.monotonicMs())
+    return absentSinceMs === undefined || clock.monotonicMs() - absentSinceMs < absenceMinMs
   }
 
-  try {
-    for (let failures = 0; ; ) {
-      await sleep(node.runtime.timers, failures && exponentialMs(retries, failures), { signal })
-      const result = await limitCall(node.runtime, limit, () => calls.run(step)).catch(
-        (error: unknown) => {
-          if (outcomeOf(error) === 'unknown' || (maySwap && caller?.aborted)) unknownOutcome = error
-          failures += 1
-          if (outcomeOf(error) === 'invalid' || failures === failuresMax) throw error
-        },
+  return async (found) => {
+    if (found.live.version === version) {
+      throw new ConfigurationError(
+        `the read model of the projection "${name}" follows ${[...found.live.cursors.keys()].join(', ') || 'another aggregate'}; expected a higher version after a change of from, or a call of rebuild()`,
       )
-      if (result === 'swapped') break
-      if (result === 'replaced') throw new CancelledError(`another rebuild of "${name}" took over`)
-      if (result === 'behind') failures = 0
     }
-  } catch (error) {
-    if (unknownOutcome === undefined) throw error
-    throw new OutcomeUnknownError(`the tables of "${name}" may have been swapped`, {
-      cause: unknownOutcome,
-    })
+    if (await mustYield(found)) return pollBackoff.capMs
+    let result: string | undefined
+    if (projector.hasTables) {
+      rebuild ??= createRebuild(projector)
+      try {
+        result = await rebuild.step(guarded)
+      } catch (error) {
+        if (isBusy(error)) return rebuild.delayMs(error)
+        throw error
+      }
+    } else await model.adopt(found.live)
+    if (result === 'behind') return 0
+    rebuild = undefined
+    absentSinceMs = undefined
+    hasWarned = false
+    return result === 'replaced' ? pollBackoff.capMs : 0
   }
-  node.observer.event('projectionRebuilt', { projection: name, version: projector.version })
+}
+
+/** Returns a function that retries the automatically parked keys whose backoff is over. */
+function createParkedRetries(projector: Projector): (live: Checkpoint) => Promise<void> {
+  const { clock } = projector.node.runtime
+  let backoffs = new Map<string, { readonly attempts: number; readonly dueMs: number }>()
+  let checkedMs = Number.NEGATIVE_INFINITY
+  const after = (attempts: number) => ({
+    attempts,
+    dueMs: clock.monotonicMs() + exponentialMs(parkedBackoff, attempts),
+  })
+  return async ({ generation }) => {
+    if (clock.monotonicMs() - checkedMs < parkedBackoff.baseMs) return
+    const startMs = clock.monotonicMs()
+    const earlier = backoffs
+    backoffs = new Map()
+    for (const row of await projector.model.parked()) {
+      if (row.generation !== generation || !row.isAutomatic) continue
+      const backoff = earlier.get(streamId(row)) ?? after(1)
+      backoffs.set(streamId(row), backoff)
+      // Many failing keys must leave time for the others.
+      const hasTime = clock.monotonicMs() - startMs < parkedBackoff.baseMs
+      if (backoff.dueMs > startMs || !hasTime) continue
+      // A failure of an event has been reported, and the projector meets any other itself.
+      await catchUpKey(projector, row).catch(() => {})
+      backoffs.set(streamId(row), after(backoff.attempts + 1))
+    }
+    checkedMs = clock.monotonicMs()
+  }
 }

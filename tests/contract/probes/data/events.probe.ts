@@ -63,7 +63,7 @@ export const probes = [
     name: 'event sourcing',
     variant: 'projection',
     covers: ['projection'],
-    engines: ['postgres'],
+    engines: ['postgres', 'mysql'],
     callback: 'worker',
     callers: 8,
     hasBackgroundWork: true,
@@ -75,15 +75,17 @@ export const probes = [
         scene: { namespace: table },
       } = setup
       const accounts = aggregate(node, 'account', counting)
+      const placeholder = setup.scene.engine === 'postgres' ? '$1' : '?'
       const lines = projection(node, 'lines', {
         from: accounts,
         into: databaseOf(setup),
         version,
         ttlMs: 60_000,
-        tables: { [table]: (name) => `CREATE TABLE ${name} (id text)` },
+        onFailure: 'park',
+        tables: { [table]: (name) => `CREATE TABLE ${name} (id varchar(200) PRIMARY KEY)` },
         async apply(tx, id, _, tables) {
           await callback(id)
-          await tx.query(`INSERT INTO ${tables[table]} VALUES ($1)`, [id])
+          await tx.query(`INSERT INTO ${tables[table]} VALUES (${placeholder})`, [id])
         },
       })
       return { accounts, lines, position: '1' }
@@ -95,7 +97,10 @@ export const probes = [
       'wait: signal': ({ lines, position }, _, limit) => lines.wait(position, limit),
       'wait: timeoutMs': ({ lines, position }, _, limit) => lines.wait(position, limit),
       'rebuild: signal': ({ lines }, _, limit) => lines.rebuild(limit),
+      'park: signal': ({ lines }, key, limit) => lines.park(key, limit),
+      'resume: signal': ({ lines }, key, limit) => lines.resume(key, limit),
     },
+    reads: { parked: ({ lines }) => lines.parked() },
     cases: {
       async 'shutdown/rebuild'(scene) {
         const own = await scene.warm()
@@ -109,10 +114,6 @@ export const probes = [
         proceed()
         await succeeds(rebuild, 'the last page of a rebuild')
       },
-    },
-    failing: {
-      'isolation/failing key': 'One failing event stops a projection for all keys.',
-      'deploys/rolling': 'A new version freezes the read model until someone calls `rebuild()`.',
     },
     exempt: {
       'isolation/hanging key':

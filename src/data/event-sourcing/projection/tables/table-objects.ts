@@ -1,5 +1,5 @@
 /**
- * Copies indexes and grants from the live tables to the rebuilt ones, and reports what cannot be kept.
+ * Copies indexes and grants from the live tables to the rebuilt ones, and reports what cannot be kept. For Postgres and SQLite.
  */
 import { ConfigurationError } from '../../../../errors.ts'
 import type { SqlDialect, TransactionPart } from '../../../../ports/transaction.ts'
@@ -8,8 +8,10 @@ import {
   type ModelDefinition,
   sql,
   tableNames,
+  withoutRebuildSuffix,
   withRebuildSuffix,
 } from '../checkpoint-table.ts'
+import { quoteName } from './unique-names.ts'
 
 interface Index {
   readonly name: string
@@ -18,10 +20,7 @@ interface Index {
   readonly definition: string
 }
 
-const quoteName = (name: unknown): string => `"${String(name).replaceAll('"', '""')}"`
 const afterTable = /^.*?\sON\s+(?:ONLY\s+)?(?:"(?:[^"]|"")*"|[^\s("])+\s*/is
-const rebuildSuffix = /_rebuild\d+/g
-const stripSuffix = (name: unknown): string => String(name).replace(rebuildSuffix, '')
 
 function* listIndexes(dialect: SqlDialect, table: string): TransactionPart<readonly Index[]> {
   const { rows } = yield sql(
@@ -72,9 +71,9 @@ export function* inheritObjects(
     const removed = (yield* queryNames(columns, table)).filter((name) => !kept.includes(name))
     const present = yield* listIndexes(model.dialect, built)
     for (const index of yield* listIndexes(model.dialect, table)) {
-      const name = index.name.replace(rebuildSuffix, '')
+      const name = withoutRebuildSuffix(index.name)
       const isPresent = (other: Index): boolean =>
-        other.name.replace(rebuildSuffix, '') === name ||
+        withoutRebuildSuffix(other.name) === name ||
         (other.definition === index.definition && (other.isUnique || !index.isUnique))
       if (present.some(isPresent)) continue
       const words: readonly string[] = index.definition.toLowerCase().match(/[\p{L}\d_]+/gu) ?? []
@@ -86,8 +85,8 @@ export function* inheritObjects(
       const create = `CREATE ${index.isUnique ? 'UNIQUE ' : ''}INDEX ${quoteName(withRebuildSuffix(name, generation))}`
       yield sql(`${create} ON "${built}" ${index.definition}`)
     }
-    const keptTriggers = (yield* queryNames(triggers, built)).map(stripSuffix)
-    for (const name of (yield* queryNames(triggers, table)).map(stripSuffix)) {
+    const keptTriggers = (yield* queryNames(triggers, built)).map(withoutRebuildSuffix)
+    for (const name of (yield* queryNames(triggers, table)).map(withoutRebuildSuffix)) {
       if (!keptTriggers.includes(name)) dropped.push(`trigger ${name}`)
     }
     if (model.dialect !== 'postgres') continue
@@ -142,22 +141,13 @@ const constraintsAndPublications = `SELECT 'constraint ' || conname::text AS nam
 function* findLostObjects(table: string, built: string): TransactionPart<readonly string[]> {
   const live = (yield sql(constraintsAndPublications, table, table)).rows
   const next = (yield sql(constraintsAndPublications, built, built)).rows
-  const kept = new Set(next.flatMap(({ name, definition }) => [name, definition].map(stripSuffix)))
+  const kept = new Set(
+    next.flatMap(({ name, definition }) => [name, definition].map(withoutRebuildSuffix)),
+  )
   return live
     .filter(
-      ({ name, definition }) => !kept.has(stripSuffix(name)) && !kept.has(stripSuffix(definition)),
+      ({ name, definition }) =>
+        !kept.has(withoutRebuildSuffix(name)) && !kept.has(withoutRebuildSuffix(definition)),
     )
-    .map(({ name }) => stripSuffix(name))
-}
-
-/** After the swap. SQLite cannot rename an index, so there the suffix stays. */
-export function* restoreIndexNames(model: ModelDefinition): TransactionPart<void> {
-  if (model.dialect !== 'postgres') return
-  for (const table of Object.keys(model.tables)) {
-    for (const { name } of yield* listIndexes(model.dialect, table)) {
-      const plain = quoteName(name.replace(rebuildSuffix, ''))
-      const { rows } = yield sql('SELECT 1 WHERE to_regclass(?) IS NULL', plain)
-      if (rows.length > 0) yield sql(`ALTER INDEX ${quoteName(name)} RENAME TO ${plain}`)
-    }
-  }
+    .map(({ name }) => withoutRebuildSuffix(name))
 }

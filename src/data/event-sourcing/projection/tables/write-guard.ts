@@ -1,11 +1,17 @@
 /**
  * During a rebuild, `apply` may write only the new tables. Any other table would get every event a second time.
+ *
+ * Jobs and messages do not get this far, unless they join through an object that is not known to be the replayed transaction.
  */
 import { InvalidArgumentError } from '../../../../errors.ts'
 import type { TransactionPart } from '../../../../ports/transaction.ts'
+import { sqlCode } from '../../../../runtime/text/sql-lexer.ts'
+import { statementChecks } from '../../../../runtime/text/statement-checks.ts'
 import { type ModelDefinition, sql } from '../checkpoint-table.ts'
 
 function violationMessage({ tables }: ModelDefinition, table: string): string {
+  if (table.startsWith('holdfast_'))
+    return `apply wrote ${table} during a rebuild, which would repeat its effect; expected tx itself as the transaction, or no call if isRebuild is true`
   return Object.hasOwn(tables, table)
     ? 'apply wrote a live table during a rebuild; expected the names of its fourth argument'
     : `apply wrote ${table} during a rebuild, which would apply every event to it twice; expected that table in tables`
@@ -23,9 +29,12 @@ const writtenOnPostgres = `SELECT root.relname::text AS name, c.oid::text AS id,
  */
 export function* guardOtherTables(
   model: ModelDefinition,
+  tx: object,
   built: readonly string[],
 ): TransactionPart<TransactionPart<void>> {
-  const isOther = (name: string): boolean => !built.includes(name) && !name.startsWith('holdfast_')
+  const isOther = (name: string): boolean =>
+    !built.includes(name) && !/^holdfast_(projection|fence)/.test(name)
+  if (model.dialect === 'mysql') return guardStatements(model, tx, built, isOther)
   if (model.dialect === 'postgres') {
     // The counts can include earlier transactions of the connection.
     const written = sql(`SELECT * FROM (${writtenOnPostgres}) AS tables WHERE writes <> '0'`)
@@ -50,5 +59,30 @@ export function* guardOtherTables(
   }
   return (function* (): TransactionPart<void> {
     for (const index of guards.keys()) yield sql(`DROP TRIGGER holdfast_guard${index}`)
+  })()
+}
+
+const mysqlWrite =
+  /^\s*(insert|replace|update|delete|call(?=\s+holdfast_))\s+(?:(?:low_priority|high_priority|delayed|quick|ignore|into|from)\s+)*(?:[^\s.(]+\.)?`?([^\s`(,]+)/i
+
+/** MySQL does not tell which tables a transaction has written, so this reads the statements that pass the driver. */
+function guardStatements(
+  model: ModelDefinition,
+  tx: object,
+  built: readonly string[],
+  isOther: (name: string) => boolean,
+): TransactionPart<void> {
+  statementChecks.set(tx, (text) => {
+    const code = sqlCode(text, 'mysql', 'name').replace(/^\s*SET STATEMENT .*? FOR /, '')
+    const [, verb = '', table] = mysqlWrite.exec(code) ?? []
+    if (table === undefined || !isOther(table)) return
+    // In a join, the first name need not be the table that changes.
+    const isJoin = /^(update|delete)$/i.test(verb) && built.some((name) => code.includes(name))
+    if (isJoin && !Object.hasOwn(model.tables, table)) return
+    throw new InvalidArgumentError(violationMessage(model, table))
+  })
+  // biome-ignore lint/correctness/useYield: it needs no statement
+  return (function* (): TransactionPart<void> {
+    statementChecks.delete(tx)
   })()
 }

@@ -1,0 +1,13 @@
+
+CREATE TABLE IF NOT EXISTS holdfast_projection (
+  projection VARBINARY(1000) NOT NULL,
+  role VARCHAR(32) NOT NULL,
+  generation INTEGER NOT NULL,
+  version INTEGER NOT NULL,
+  tables TEXT NOT NULL,
+  position BIGINT NOT NULL DEFAULT 0,
+  id VARCHAR(1000) NOT NULL DEFAULT '',
+  paused SMALLINT NOT NULL DEFAULT 0,
+  PRIMARY KEY (projection, role)
+) ENGINE=InnoDB CHARACTER SET utf8mb4
+;

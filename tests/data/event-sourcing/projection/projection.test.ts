@@ -1,0 +1,179 @@
+import { expect, it } from 'vitest'
+import { gaplessSequence } from '../../../../src/coordination/index.ts'
+import { aggregate, projection } from '../../../../src/data/index.ts'
+import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
+import { job } from '../../../../src/jobs/index.ts'
+import { outbox, queue } from '../../../../src/messaging/index.ts'
+import { sleep } from '../../../../src/runtime/sleep.ts'
+import { withNode } from '../../../../src/testing/with-node.ts'
+import { userDatabase } from '../../../scenarios/user-database.sim.ts'
+import { cases } from './cases.ts'
+import { failsOn, shop } from './shop.ts'
+
+function test(name, body) {
+  const run = withNode(async ({ node, another }) => {
+    const connection = userDatabase()
+    const database = sqlite(connection)
+    const nodes = []
+    const sections = new Map()
+    function newNode({ observe = [] } = {}) {
+      const snapshot = (section, read) => {
+        sections.set(section, read)
+        return () => {}
+      }
+      nodes.push(another({ database, observe: [...observe, { snapshot }] }))
+      return nodes.at(-1)
+    }
+    const ask = async (text) => connection.prepare(text).all()
+    const pause = (ms) => sleep(node.runtime.timers, ms)
+    const status = () => sections.get('projections/lines')()
+    await body(shop({ database, connection, ask, pause, line: 'line', newNode, status }))
+    await Promise.all(nodes.map((own) => own.stop()))
+  })
+  it(name, run)
+}
+
+for (const [name, body] of Object.entries(cases)) test(name, body)
+
+test('CQ-3: a rebuild begins no job and sends no message, through tx or the connection', async (shop) => {
+  const node = shop.newNode()
+  const from = aggregate(node, 'order', { initial: 0, apply: (count) => count + 1 })
+  const [receipts, mails, box] = [job(node, 'receipt'), queue(node, 'mail'), outbox(node, 'box')]
+  const numbers = gaplessSequence(node, 'invoice')
+  const seen = []
+  for (const to of [receipts, mails]) to.consume((value) => void seen.push(value))
+  const lines = projection(node, 'lines', {
+    from,
+    into: shop.database,
+    tables: { line: (name) => `CREATE TABLE ${name} (n INT)` },
+    apply(tx, event) {
+      receipts.beginIn(tx, `job ${event}`)
+      box.send(shop.connection, mails, `mail ${event}`)
+      if (event === 'numbered') numbers.next(tx)
+    },
+  })
+  await node.start()
+  await lines.wait((await from.run('ann', () => ['a'])).position)
+  await lines.rebuild()
+  await lines.wait((await from.run('ann', () => ['numbered'])).position)
+  await expect(lines.rebuild()).rejects.toThrow('next() of the gapless sequence')
+  await shop.pause(3_000)
+  expect(seen.sort()).toEqual(['job a', 'job numbered', 'mail a', 'mail numbered'])
+})
+
+test('CQ-3: an old process leaves a blocked new version alone, and the stall is reported', async (shop) => {
+  const old = await shop.start()
+  await old.show('ann')
+  const next = await shop.start({ version: 2, before: failsOn('ann 2') })
+  await shop.until(() => shop.hasVersion(2))
+  await next.place('ann', next.orders, { id: 'second' })
+  await shop.pause(45_000)
+  expect(shop.named('projectionRebuilt')).toMatchObject([{ version: 2 }])
+  expect(shop.named('projectionStalled')[0]).toMatchObject({ key: 'ann', id: 'second' })
+  const status = await shop.status()
+  expect(status).toMatchObject({
+    version: 2,
+    sources: [{ aggregate: 'order', position: 1, head: 2 }],
+    blocked: {
+      key: 'ann',
+      revision: 2,
+      error: expect.stringContaining('poison'),
+      isRebuild: false,
+    },
+  })
+  expect(status.lagMs).toBeGreaterThanOrEqual(45_000)
+})
+
+test('CQ-3: a rollback replaces a table that the new version has left behind', async (shop) => {
+  const create = (name) => `CREATE TABLE ${name} ${shop.columns}`
+  const old = await shop.start({ tables: { line: create, extra: create } })
+  await old.show('ann')
+  await shop.ask(`INSERT INTO extra (label) VALUES ('stale')`)
+  const next = await shop.start({ version: 2 })
+  await shop.until(() => shop.hasVersion(2))
+  await next.node.stop()
+  await shop.until(() => shop.hasVersion(1))
+  expect(await shop.ask('SELECT * FROM extra')).toEqual([])
+})
+
+test('CQ-3: without tables, a new version continues from the checkpoint', async (shop) => {
+  const seen = []
+  const options = { tables: {}, apply: (_tx, label) => void seen.push(label) }
+  const old = await shop.start(options)
+  await old.show('ann')
+  await old.lines.park('bob')
+  await old.place('bob')
+  await old.show('ann')
+  await old.node.stop()
+  const next = await shop.start({ ...options, version: 2, sources: ['order', 'payment'] })
+  await next.show('ann', next.payments)
+  await next.lines.resume('bob', { aggregate: 'order' })
+  expect(seen).toEqual(['ann 1', 'ann 2', 'paid ann 1', 'bob 1'])
+})
+
+test('CQ-3: a change of from needs a new version or a rebuild', async (shop) => {
+  const old = await shop.start()
+  await old.show('ann')
+  await old.node.stop()
+  const next = await shop.start({ sources: ['order', 'payment'] })
+  await shop.until(() => shop.named('projectionFailed').length > 0)
+  expect(shop.named('projectionFailed')[0].error).toContain('expected a higher version')
+  await next.lines.rebuild()
+  await next.show('ann', next.payments)
+  await shop.expectExact()
+})
+
+test('CQ-4: onFailure parks a key, and retries it until it succeeds', async (shop) => {
+  let before = failsOn('ann 1')
+  const own = await shop.start({ onFailure: 'park', before: (label) => before(label) })
+  await own.place('ann')
+  const last = await own.place('ann')
+  await own.show('bob')
+  await shop.pause(5_000)
+  expect((await shop.status()).parked).toMatchObject([
+    { key: 'ann', waiting: 2, isAutomatic: true, error: expect.stringContaining('poison') },
+  ])
+  const version = async () => (await shop.ask('SELECT version FROM holdfast_projection'))[0].version
+  expect(await version(), 'which makes 0.5 stand back').toBe(-1)
+  before = failsOn()
+  await own.lines.wait(last)
+  expect([await shop.sent(), await version()]).toEqual([['bob 1', 'ann 1', 'ann 2'], 1])
+})
+
+test('CQ-4: a key that is resumed during a rebuild is complete at the swap', async (shop) => {
+  const old = await shop.start()
+  await old.lines.park('ann')
+  await old.place('ann')
+  await old.show('bob')
+  let before = failsOn('bob 1')
+  const next = await shop.start({ version: 2, before: (label) => before(label) })
+  await shop.until(() => shop.named('projectionBlocked').length > 0)
+  expect((await shop.status()).rebuild).toEqual({ version: 2, done: 1, total: 2, percent: 50 })
+  await expect(next.lines.resume('ann')).rejects.toThrow('in a process of version 1')
+  await old.lines.resume('ann')
+  before = failsOn()
+  await shop.until(() => shop.hasVersion(2))
+  await shop.expectExact()
+})
+
+test('CQ-2: a projection without erase reports an erasure', async (shop) => {
+  const { orders, show } = await shop.start({ erase: undefined })
+  await show('ann')
+  await orders.erase('ann')
+  await show('bob')
+  expect(shop.named('projectionErasureIgnored')).toMatchObject([{ aggregate: 'order', key: 'ann' }])
+})
+
+test('CQ-3: a checkpoint of 0.5 is matched with its aggregate', async (shop) => {
+  const old = await shop.start()
+  await old.place('ann', old.payments)
+  await old.show('ann')
+  await old.node.stop()
+  await shop.ask('DELETE FROM holdfast_projection_source')
+  const next = shop.define({ version: 2, sources: ['payment', 'order'] })
+  const position = await next.place('ann')
+  await next.node.start()
+  await next.lines.wait(position)
+  expect(await shop.labels()).toEqual(shop.placed.toSorted())
+  expect(await shop.sent()).toEqual(['ann 1', 'ann 2'])
+})
