@@ -90,13 +90,14 @@ async function slidingDay() {
   const before = process.cpuUsage()
   await node.start()
   await untilResults(2 * keys)
-  const { user, system } = process.cpuUsage(before)
-  const {
-    counted,
-    rejected,
-    open: slices,
-  } = (await node.publications.read())['aggregations/totals']
+  let status
+  do {
+    await sleep(100)
+    status = (await node.publications.read())['aggregations/totals']
+  } while (status.counted + status.rejected < 3 * keys)
+  const { counted, rejected, open: slices } = status
   await node.stop()
+  const { user, system } = process.cpuUsage(before)
   const peakRssMb = Math.round(process.resourceUsage().maxRSS / 1_024)
   return { keys, counted, rejected, slices, cpuMs: Math.round((user + system) / 1_000), peakRssMb }
 }

@@ -1,7 +1,7 @@
 /**
  * The intake of an aggregation: reads a page of each partition, has its events counted, and moves the watermark.
  */
-import type { LogPage, LogStore, Position } from '../../ports/log-store.ts'
+import type { LogPage, LogStore, Position, StoredEntry } from '../../ports/log-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { countEntries } from './events.ts'
 import { firstCursor, openSourcePartition, type SourcePartition } from './source-partition.ts'
@@ -33,9 +33,25 @@ interface Partition extends SourcePartition {
   activeAtMs: number
   /** In a replay, a partition that is ahead waits for the others, or its windows would fill the memory. */
   waitsForMs: number
+  /** Its last page had entries, but no usable event time. */
+  isUntimed: boolean
 }
 
-const isAtEnd = (page: LogPage): boolean => page.entries.length === 0 && !page.isHeldBack
+interface Reading {
+  readonly page: LogPage
+  /** The page has all that was appended before the read began. */
+  readonly isAtEnd: boolean
+}
+
+/** A steady flow of entries without a time never gives an empty page, so the page is compared with the partition's end. */
+async function readPartition(logs: LogStore, log: string, partition: Partition): Promise<Reading> {
+  const end = partition.isUntimed
+    ? await logs.read(log, partition.number, 'newest', { limit: 1 })
+    : undefined
+  const page = await partition.read()
+  const hasReached = end !== undefined && !end.isHeldBack && page.next >= end.next
+  return { page, isAtEnd: page.entries.length === 0 ? !page.isHeldBack : hasReached }
+}
 
 /** Returns a function that reads one round and resolves with its entry count. After an error, the state must not be stored. */
 export async function createIntake(
@@ -55,7 +71,14 @@ export async function createIntake(
     time.progressMs[number] ??= beforeAllMs
     const reader = await openSourcePartition(logs, log, number, cursors[number])
     const { next: openedAt } = await logs.read(log, number, 'newest', { limit: 1 })
-    return { ...reader, number, openedAt, activeAtMs: clock.monotonicMs(), waitsForMs: beforeAllMs }
+    return {
+      ...reader,
+      number,
+      openedAt,
+      activeAtMs: clock.monotonicMs(),
+      waitsForMs: beforeAllMs,
+      isUntimed: false,
+    }
   }
 
   async function openNewPartitions(): Promise<void> {
@@ -71,26 +94,28 @@ export async function createIntake(
   let quiet = { sinceMs: clock.monotonicMs(), eventTimeMs: newestMs(time, lateMaxMs) }
   let behindMs = Math.min(...time.progressMs)
 
-  async function take(partition: Partition, page: LogPage): Promise<void> {
+  /** @returns whether the page had a usable event time. */
+  async function take(partition: Partition, { page, isAtEnd }: Reading): Promise<boolean> {
     const { number } = partition
     if (page.missed)
       node.observer.event('entriesMissed', { group: `${log}.${name}`, partition: number })
     let progressMs = time.progressMs[number] as number
     if (page.entries.length >= backlogMin) partition.waitsForMs = progressMs
-    let isActive = false
+    let last = undefined as StoredEntry | undefined
     await countEntries(definition, state, number, partition.take(page), (entry, event, atMs) => {
       const reachedMs = progressOf(atMs, entry.appendedAtMs)
       progressMs = Math.max(progressMs, reachedMs)
-      isActive ||= reachedMs > beforeAllMs && entry.position > partition.openedAt
+      if (reachedMs > beforeAllMs) last = entry
       follower.onEvent(event, atMs)
     })
     time.progressMs[number] = progressMs
-    if (isActive) partition.activeAtMs = clock.monotonicMs()
-    follower.onPage(number, page, isAtEnd(page))
-    const last = page.entries.at(-1)
-    if (last === undefined) return
+    follower.onPage(number, page, isAtEnd)
+    partition.isUntimed = last === undefined && page.entries.length > 0
+    if (last === undefined) return false
+    if (last.position > partition.openedAt) partition.activeAtMs = clock.monotonicMs()
     const storedAtMs = Math.max(last.appendedAtMs, time.lastEntry?.storedAtMs ?? 0)
     time.lastEntry = { storedAtMs, eventTimeMs: newestMs(time, lateMaxMs) }
+    return true
   }
 
   async function followClock(idleForMs: number): Promise<void> {
@@ -117,22 +142,24 @@ export async function createIntake(
     const nowMs = clock.monotonicMs()
     const holdMs = isFollowing || quietMs === Infinity ? 0 : quietMs
     const due = partitions.filter(({ waitsForMs }) => waitsForMs <= behindMs)
-    const pages = await Promise.all(due.map(({ read }) => read()))
+    const readings = await Promise.all(due.map((partition) => readPartition(logs, log, partition)))
     // After the reads, so that no watermark passes a partition that is older than the events that moved it.
     await openNewPartitions()
     const idle = new Set<number>()
     let count = 0
+    let isQuiet = due.length === partitions.length
     for (const [index, partition] of due.entries()) {
-      const page = pages[index] as LogPage
-      if (isAtEnd(page) && nowMs - partition.activeAtMs >= holdMs) idle.add(partition.number)
-      await take(partition, page)
-      count += page.entries.length
+      const reading = readings[index] as Reading
+      const hasEvents = await take(partition, reading)
+      if (hasEvents || reading.page.isHeldBack) isQuiet = false
+      else if (reading.isAtEnd && nowMs - partition.activeAtMs >= holdMs) idle.add(partition.number)
+      count += reading.page.entries.length
     }
     behindMs = slowestMs(time, idle, seenMs)
     advanceWatermark(time, isFollowing ? follower.reachedMs() : behindMs, lateMaxMs)
     const idleForMs = Math.floor(nowMs - quiet.sinceMs - quietMs)
-    if (due.length < partitions.length || !pages.every(isAtEnd))
-      quiet = { sinceMs: clock.monotonicMs(), eventTimeMs: newestMs(time, lateMaxMs) }
+    if (!isQuiet) quiet = { sinceMs: clock.monotonicMs(), eventTimeMs: newestMs(time, lateMaxMs) }
+    else if (idle.size < partitions.length) return count
     else if (isFollowing) await requestProgress()
     else if (idleForMs > 0) await followClock(idleForMs)
     return count

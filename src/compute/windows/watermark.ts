@@ -10,7 +10,7 @@ export interface EventTime {
   watermarkMs: number
   /** The progress of each partition. */
   readonly progressMs: number[]
-  /** When the last entry was stored, and the event time then. Idle time counts from there, also across a restart. */
+  /** When the last event was stored, and the event time then. Idle time counts from there, also across a restart. */
   lastEntry?: { readonly storedAtMs: number; readonly eventTimeMs: number }
 }
 

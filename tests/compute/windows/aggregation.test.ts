@@ -1,8 +1,10 @@
+import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
 import { aggregation, count, fold, sum, tumbling } from '../../../src/compute/index.ts'
 import { partitionOf } from '../../../src/drivers/shared/logs/log-arguments.ts'
 import { OutcomeUnknownError } from '../../../src/errors.ts'
 import { type Group, topic } from '../../../src/messaging/index.ts'
+import { metricsObserver } from '../../../src/observability/metrics/metrics-observer.ts'
 import type { LogStore } from '../../../src/ports/log-store.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
@@ -68,8 +70,6 @@ it(
       late: 1,
       results: 2,
     })
-    const { watermark, watermarkAgeMs } = (await node.publications.read())['aggregations/revenue']
-    expect(Date.parse(watermark) + watermarkAgeMs - node.runtime.clock.wallMs()).toBeCloseTo(0, -4)
   }),
 )
 
@@ -209,6 +209,34 @@ it(
     expect(rejected).toMatchObject([
       { id: 'a-2', reason: expect.stringContaining('add of the fold "whole" failed') },
     ])
+  }),
+)
+
+it(
+  'SW-1: a steady flow of excluded events without a time keeps no window open',
+  withNode(async ({ node }) => {
+    const { sell } = shop(node, { where: ({ cents }: Sale) => cents > 0, quietMs: 300 })
+    await sell(900, 2)
+    await node.start()
+    for (let index = 0; index < 100; index++) {
+      await sell(undefined, 0, 'a', `view-${index}`)
+      await passMs(node, 10)
+    }
+    expect(await logged(node)).toEqual(['a 0 1000 2'])
+  }),
+)
+
+it(
+  'the age of the watermark is a gauge',
+  withNode(async ({ node: { runtime }, another }) => {
+    const registry = new Registry()
+    const metrics = metricsObserver({ seriesMax: 100, registry, ...runtime })
+    await using node = another({ observe: [metrics] })
+    await shop(node).sell(node.runtime.clock.wallMs() - 60_000, 1)
+    await node.start()
+    await passMs(node)
+    const gauge = /holdfast_aggregation_watermark_age_seconds\{.*aggregation="revenue".*\} 62\./
+    expect(await registry.metrics()).toMatch(gauge)
   }),
 )
 

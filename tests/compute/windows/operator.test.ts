@@ -86,7 +86,7 @@ it('a fold refuses a state that JSON would change, and several summaries are che
   const add = (state, value) => [...state, value]
   expect(() => fold({ ...list, add, empty: () => new Set() })).toThrow('state of the fold "list"')
   expect(() => fold({ ...list, add, empty: () => ({ low: Infinity }) })).toThrow('has Infinity')
-  expect(() => fold({ ...list, add, empty: () => [] }).summary([new Date()])).toThrow('plain')
+  expect(() => fold({ ...list, add, empty: () => [] }).summary([new Date(0)])).toThrow('plain')
   expect(() => fold({ ...list, add: () => {}, empty: () => [] }).summary([1])).toThrow('undefined')
   expect(() => getAccumulator('summary', { low: min })).toThrow('low in summary is')
   expect(getAccumulator('', { b: max(), a: min() }).name).toBe(
