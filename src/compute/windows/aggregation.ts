@@ -178,12 +178,6 @@ export function aggregation<Event, Value, Result>(
     'lateMaxMs',
   ])
   checkOptionNames(node, subject, options, aggregationNames)
-  reportDeferredOptions(
-    node,
-    options.window,
-    options.summary,
-    ...Object.values(options.summary ?? {}),
-  )
   const {
     where = () => true,
     at,
@@ -203,6 +197,7 @@ export function aggregation<Event, Value, Result>(
   for (const [option, callback] of Object.entries({ where, at, key, value }))
     requireSynchronous(`${option} of ${subject}`, callback)
   const accumulator = getAccumulator(`summary of ${subject}`, options.summary)
+  reportDeferredOptions(node, options.window, options.summary, ...Object.values(options.summary))
   const window = validateWindow(`window of ${subject}`, options.window)
   requireInteger(`lateMaxMs of ${subject}`, lateMaxMs, 0, durationMsMax)
   requireNumber(`quietMs of ${subject}`, quietMs, 0, Infinity)
