@@ -37,15 +37,13 @@ export async function expectJoinedAndSplitWords(node: HoldfastNode): Promise<voi
     'Men’s hats',
     'iPhone 15 Pro',
     '978-3-16-148410-0',
-    ...[
-      '龙井绿茶',
-      '上海特产',
-      '海上日出',
-      '女装连衣裙',
-      '小米14手机壳',
-      'ﾃﾞｼﾞﾀﾙカメラ',
-      '서울특별시',
-    ],
+    '龙井绿茶',
+    '上海特产',
+    '海上日出',
+    '女装连衣裙',
+    '小米14手机壳',
+    'ﾃﾞｼﾞﾀﾙカメラ',
+    '서울특별시',
   ])
   for (const [text, expected] of Object.entries({
     wifi: ['[Wi-Fi] router', '[wifi] plug'],
