@@ -91,7 +91,6 @@ const indexNames = optionNames<SearchIndexOptions<unknown>>(
  * A write that has returned is durable, and the next search sees it. Several shards rank as one index.
  *
  * @param name 1 to 60 characters.
- * @experimental
  * @example
  * const catalogue = searchIndex(node, 'products', { fields: { name: 'text', category: 'keyword' } })
  * await catalogue.set('soap-1', { name: 'Kelp soap', category: 'bath' })

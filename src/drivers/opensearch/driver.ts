@@ -12,7 +12,6 @@ import { type OpenClient, urlClient } from './url-client.ts'
  * Creates a driver for search indexes on OpenSearch, which manages shards and replicas itself.
  * @param server An `https://` or `http://` URL, which needs the package `@opensearch-project/opensearch`. Or your
  * client, which stays open when the node stops. Twice its `requestTimeout` is the deadline of a call.
- * @experimental
  * @example
  * const shop = holdfast({ namespace: 'shop', search: opensearch('https://localhost:9200'), otherwise: postgres(pool) })
  */

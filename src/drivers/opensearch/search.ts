@@ -74,7 +74,7 @@ async function countWords(
     body: {
       size: 0,
       track_total_hits: true,
-      aggs: { words: { filters: { filters: words.map(textClause) } } },
+      aggs: words.length > 0 ? { words: { filters: { filters: words.map(textClause) } } } : {},
     },
   })
   // A count of 0 would end the search before its query reports the missing shard.

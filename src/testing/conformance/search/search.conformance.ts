@@ -247,6 +247,7 @@ export const searchStoreCases: readonly ConformanceCase<SearchStore>[] = [
       const shard = await store.open(definition)
       await Promise.all(soaps.map((soap) => shard.apply({ ...soap, values: { price: [1] } })))
       checkEqual(await store.layoutOf?.(index), layout, 'the layout')
+      checkEqual((await shard.statistics?.([]))?.documents ?? 4, 4, 'the number of documents')
       const scanned = async (afterId: string | undefined) =>
         (await shard.scan?.(afterId, 3))?.map(({ id }) => id).join()
       checkEqual(await scanned(undefined), 'long,other,short', 'the first page')
