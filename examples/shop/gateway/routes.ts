@@ -12,6 +12,7 @@ import {
   waitMaxMs,
 } from '../shared/contracts.ts'
 import { bodyOf, HttpError, headerOf, type ShopApp, type ShopRequest, shopApp } from './http.ts'
+import { ProductQuery } from './product-search.ts'
 import type { ShopApi } from './shop-api.ts'
 
 export function routes(api: ShopApi, app: ShopApp = shopApp()): ShopApp {
@@ -53,7 +54,10 @@ export function routes(api: ShopApi, app: ShopApp = shopApp()): ShopApp {
     const refund = await api.refunds.decide({ refundId, ...decision })
     return c.json(found(`refund "${refundId}"`, refund), 202)
   })
-  app.get('/api/search', async (c) => c.json(await api.search(c.req.query())))
+  app.get('/api/search', async (c) => {
+    const { category, scent } = c.req.queries()
+    return c.json(await api.search(parse(ProductQuery, { ...c.req.query(), category, scent })))
+  })
   app.get('/api/invariants', async (c) => c.json(await api.invariants()))
   app.post('/api/admin/stock', async (c) => {
     return c.json(await api.restock(parse(StockRequest, await bodyOf(c)), keyOf(c)))

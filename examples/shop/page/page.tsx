@@ -7,6 +7,7 @@ import { Export, Refunds } from './office.tsx'
 import { Actions, Panel, Table } from './parts.tsx'
 import { Photos } from './photos.tsx'
 import { ask, audit, overview } from './requests.ts'
+import { Search } from './search.tsx'
 import { Checkout, crowdOrders, GiftCards, isCrowded, order, sentenceOf } from './storefront.tsx'
 
 function Supplier() {
@@ -121,6 +122,7 @@ render(
       <Photos />
       <Release />
       <Invariants />
+      <Search />
     </main>
   </>,
   document.body,

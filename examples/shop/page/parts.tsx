@@ -8,10 +8,11 @@ export function Panel(props: {
   readonly title: string
   /** The feature behind it, and the page of the console that shows it. */
   readonly by: readonly [feature: string, page: string]
+  readonly isWide?: boolean
   readonly children: ComponentChildren
 }) {
   return (
-    <section aria-label={props.title}>
+    <section aria-label={props.title} class={props.isWide ? 'wide' : ''}>
       <header>
         <h2>{props.title}</h2>
         <a href={`/#/${props.by[1]}`} target="console">

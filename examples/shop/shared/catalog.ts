@@ -26,6 +26,23 @@ export function descriptionOf(sku: string): { name: string; category: string } {
   return { name, category: index % 10 < 5 ? 'bath' : 'home' }
 }
 
+const chineseWords = new Map([
+  ...pairs(scents, '海藻 雪松 柠檬 玫瑰 薄荷 蜂蜜 松木 生姜 茉莉 杏仁'),
+  ...pairs(goods, '香皂 洗发水 身体乳 磨砂膏 精油 蜡烛 线香 香囊 护理蜡 喷雾'),
+  ...pairs(['bath', 'home'], '洗浴 家居'),
+])
+
+function pairs(english: readonly string[], chinese: string): [string | undefined, string][] {
+  return chinese.split(' ').map((word, index) => [english[index], word])
+}
+
+/** Translates the name of a product, a scent or a category. */
+export const inChinese = (name: string): string =>
+  name
+    .split(' ')
+    .map((word) => chineseWords.get(word) ?? word)
+    .join('')
+
 export interface Item {
   readonly sku: string
   readonly quantity: number

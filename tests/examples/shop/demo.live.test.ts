@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { keepPicture, openBrowser, openPage } from '../../console/browser.ts'
 import { type InstalledPackage, installedPackage } from '../../package/installed-package.ts'
 import { isAlive, type RunningShop, shops, until } from './running-shop.ts'
+import { searchProducts } from './search-steps.ts'
 
 const house = shops()
 const command = ['npx', '--no-install', 'holdfast', 'demo']
@@ -43,6 +44,7 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
     await press('Cause a stuck order')
     const [orderId] = /express-\w+/.exec(await page.getByText(/^Placed order/).textContent())
     await keepPicture(page, 'demo-shop')
+    await searchProducts(page)
     const queueLink = await page.getByRole('link', { name: 'its queue' }).getAttribute('href')
     expect(complaints).toEqual([])
 
@@ -51,6 +53,8 @@ it('takes orders by itself and traces them; both incidents are resolved in the c
     await page.goto(new URL(order, shop.url).href)
     await page.locator('[data-step="authorize"]').waitFor()
 
+    await page.goto(`${shop.url}#/read-models`)
+    await page.locator('[data-row="products"]').getByText('serving').waitFor()
     await page.goto(`${shop.url}#/settings`)
     await page.getByRole('link', { name: 'label-printer' }).waitFor()
     await page.goto(`${shop.url}#/traces`)

@@ -67,10 +67,9 @@ it('a cart loses no item, survives the login, and ends with a logout on another 
 describe('in good order', () => {
   it('products are found by their words', async () => {
     const { body } = await shop.get('/api/search?q=soap+KELP&category=bath')
-    expect(body).toMatchObject({
-      total: 1,
-      hits: [{ id: 'sku-001', document: { name: 'Kelp soap' } }],
-    })
+    expect(body.isRelaxed).toBe(true)
+    expect(body.hits[0]).toMatchObject({ id: 'sku-001', document: { name: 'Kelp soap' } })
+    await refused(shop.get('/api/search?q=soap&sort=nonsense'), 400)
     await refused(shop.get('/api/search?q=soap&after=nonsense'), 400)
   })
 
