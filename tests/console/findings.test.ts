@@ -8,6 +8,10 @@ import { selectCluster } from '../../src/console/page/locks/lock-list.ts'
 import { collectFindings } from '../../src/console/page/overview/findings.ts'
 import { matches } from '../../src/console/page/parts/rows.tsx'
 import { selectQueues } from '../../src/console/page/queues/queue-list.ts'
+import {
+  selectIndexes,
+  selectProjections,
+} from '../../src/console/page/read-models/read-model-list.ts'
 import { selectServices } from '../../src/console/page/services/service-list.ts'
 import { selectTransactions } from '../../src/console/page/transactions/transaction-list.ts'
 import { trackActivity } from '../../src/console/publishing/activity.ts'
@@ -297,4 +301,55 @@ it('reports a failing cache server, and adds up a cache beside a process of 0.5'
     loadMeanMs: 15,
     lifetimeHitRatio: 0.5,
   })
+})
+
+const following = { version: 1, lagMs: 0, sources: [], parkedCount: 0, parked: [] }
+
+it('a projection is unknown if it cannot be read, its processes are silent, or they are of 0.5', () => {
+  const snapshots = {
+    'web-1': { 'projections/a': { error: 'no route' }, 'projections/b': { checkpoint: 7 } },
+    'web-2': { 'projections/a': following, 'projections/c': following },
+  }
+  const processes = [running('web-1'), running('web-2', { answeredAtMs: 0 })]
+  expect(selectProjections(view(snapshots, processes))).toMatchObject([
+    { name: 'a', state: 'unknown', unknownBecause: 'web-1 cannot read it: no route' },
+    { name: 'b', state: 'unknown', unknownBecause: 'Processes of 0.5 do not report the lag.' },
+    { name: 'c', state: 'unknown', unknownBecause: 'No process that defines it answers.' },
+  ])
+})
+
+it('reports the failures of a projection that only one of its processes knows', () => {
+  const key = { aggregate: 'order', key: '订单-7' }
+  const parked = (error?: string) => ({ ...following, parkedCount: 1, parked: [{ ...key, error }] })
+  const blocked = { ...key, revision: 3, error: 'no tax rate', isRebuild: false }
+  const now = view({
+    'web-1': { 'projections/a': { checkpoint: 7 }, 'projections/b': parked() },
+    'web-2': { 'projections/a': following, 'projections/c': { ...following, lagMs: 61_000 } },
+    'web-3': { 'projections/a': { ...following, blocked }, 'projections/b': parked('too long') },
+  })
+  expect(collectFindings(now)).toMatchObject([
+    { title: 'The projection a is blocked', why: 'Revision 3 of order 订单-7 fails: no tax rate' },
+    { title: '1 parked key in the projection b' },
+    { title: 'The projection c is behind' },
+  ])
+  expect(selectProjections(now)[1]?.report?.part.parked).toEqual([{ ...key, error: 'too long' }])
+})
+
+it('during a deploy, an index has the fill of its newest generation and the worst lag', () => {
+  const source = { lagMs: 0, waitingChanges: 0, failedRows: 0 }
+  const next = { generation: 2, serving: 1, fill: { done: 5 }, source }
+  const deploy = (figures: object) =>
+    view({
+      'web-1': {
+        'searchIndexes/a': { generation: 1, serving: 1, source: { ...source, ...figures } },
+      },
+      'web-2': { 'searchIndexes/a': next },
+    })
+  expect(selectIndexes(deploy({ lagMs: 900 }))).toMatchObject([
+    { state: 'rebuilding', report: { part: { fill: { done: 5 }, source: { lagMs: 900 } } } },
+  ])
+  const titles = (figures: object) => collectFindings(deploy(figures)).map(({ title }) => title)
+  expect(titles({ lagMs: 900 })).toEqual([])
+  expect(titles({ lagMs: 61_000 })).toEqual(['The search index a is behind'])
+  expect(titles({ failedRows: 2 })).toEqual(['The search index a cannot load 2 rows'])
 })

@@ -28,7 +28,7 @@ export function descriptionOf(sku: string): { name: string; category: string } {
 
 const chineseWords = new Map([
   ...pairs(scents, '海藻 雪松 柠檬 玫瑰 薄荷 蜂蜜 松木 生姜 茉莉 杏仁'),
-  ...pairs(goods, '香皂 洗发水 身体乳 磨砂膏 精油 蜡烛 线香 香囊 护理蜡 喷雾'),
+  ...pairs(goods, '香皂 洗发水 身体乳 磨砂膏 精油 蜡烛 线香 香囊 光亮剂 喷雾'),
   ...pairs(['bath', 'home'], '洗浴 家居'),
 ])
 

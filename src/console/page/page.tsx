@@ -21,6 +21,8 @@ import { ProcessPage } from './processes/process.tsx'
 import { Processes } from './processes/processes.tsx'
 import { QueuePage } from './queues/queue.tsx'
 import { Queues } from './queues/queues.tsx'
+import { KeyHistory } from './read-models/key-history.tsx'
+import { ReadModels } from './read-models/read-models.tsx'
 import { Releases } from './releases/releases.tsx'
 import { Routes } from './routes/routes.tsx'
 import { Rules } from './rules/rules.tsx'
@@ -63,6 +65,7 @@ const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
   transactions: [Transactions, TransactionPage],
   locks: [Locks],
   caches: [Caches, CachePage],
+  'read-models': [ReadModels, KeyHistory],
   shards: [Shards],
   compute: [Compute],
   traces: [Traces, TracePage],

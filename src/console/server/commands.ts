@@ -15,7 +15,8 @@ import type { Session } from './view.ts'
 
 export type SendCommand = (instance: string, request: CommandRequest) => Promise<CommandResult>
 
-const readOnlyPattern = /\/(list|find|read|body|input|capabilities|state|status)$/
+const readOnlyPattern =
+  /\/(list|find|read|body|input|capabilities|state|status)$|^aggregates\/.+\/events$/
 
 /**
  * Logs an operator's commands unless they are read-only. Only the fields that identify the target are logged, because the rest

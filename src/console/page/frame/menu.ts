@@ -29,6 +29,7 @@ const usageRules: Readonly<Partial<Record<NavItem['page'], UsageRule>>> = {
   branches: { kinds: ['branch'] },
   locks: { published: ['locks', 'waiters', 'raft/'] },
   caches: { published: ['caches/'] },
+  'read-models': { published: ['searchIndexes/', 'projections/', 'aggregates/'] },
   services: {
     published: ['rpc', 'serving/', 'upstreams/', 'discovery/', 'policies/', 'limits/'],
   },

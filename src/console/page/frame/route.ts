@@ -27,6 +27,7 @@ export interface NavItem {
     | 'locks'
     | 'logs'
     | 'processes'
+    | 'read-models'
     | 'releases'
     | 'routes'
     | 'rules'
@@ -55,6 +56,7 @@ export const navItems: readonly (NavItem & { readonly page: IconName })[] = [
   { page: 'branches', name: 'Branches', key: 'v', stored: 'branch' },
   { page: 'locks', name: 'Locks and leaders', key: 'l' },
   { page: 'caches', name: 'Caches', key: 'k' },
+  { page: 'read-models', name: 'Read models', key: 'f' },
   { page: 'services', name: 'Services', key: 's' },
   { page: 'routes', name: 'Routes', key: 'e' },
   { page: 'rules', name: 'Rules', key: 'y', stored: 'rules' },

@@ -4,14 +4,16 @@
  */
 
 import type { WorkRef } from '../../work/types.ts'
+import { visibleText } from '../../work/visible-text.ts'
 import { isFailing, selectCaches } from '../caches/cache-list.ts'
 import { latestBySection, listReadErrors, readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { selectCluster } from '../locks/lock-list.ts'
-import { formatCount, formatDuration, pluralize, rateParts } from '../parts/quantity.tsx'
+import { formatCount, formatDuration, pluralize, rateParts, timeParts } from '../parts/quantity.tsx'
 import { byName } from '../parts/rows.tsx'
 import { busyPercent, type Process, selectProcesses } from '../processes/process-list.ts'
 import { selectGroups, selectQueues } from '../queues/queue-list.ts'
+import { selectIndexes, selectProjections } from '../read-models/read-model-list.ts'
 import { selectGuards } from '../services/guard-list.ts'
 import { describeProblem, isUnhealthy, selectServices, titleOf } from '../services/service-list.ts'
 import {
@@ -53,6 +55,8 @@ export function collectFindings(view: ConsoleView): readonly Finding[] {
     ...checkTransactions(view),
     ...checkQueues(view),
     ...checkGroups(view),
+    ...checkProjections(view),
+    ...checkIndexes(view),
   ]
   return [
     ...findings.filter(({ tone }) => tone === 'bad'),
@@ -310,5 +314,45 @@ function checkQueues(view: ConsoleView): readonly Finding[] {
       })
     }
     return findings
+  })
+}
+
+const lagFinding = (subject: string, lagMs: number): Finding => ({
+  tone: 'warn',
+  hurt: [timeParts(lagMs).join(' '), 'lag'],
+  title: `${subject} is behind`,
+  why: `The oldest change that it lacks is ${formatDuration(lagMs)} old.`,
+  at: ['read-models'],
+})
+
+function checkProjections(view: ConsoleView): readonly Finding[] {
+  return selectProjections(view).flatMap(({ name, state, report }): Finding[] => {
+    const { lagMs = 0, parkedCount = 0, blocked } = report?.part ?? {}
+    if (state === 'behind') return [lagFinding(`The projection ${name}`, lagMs)]
+    if (state === 'blocked' && blocked) {
+      const { isRebuild, revision, aggregate, key, error } = blocked
+      const title = `The ${isRebuild ? 'rebuild of the ' : ''}projection ${name} is blocked`
+      const why = `Revision ${revision} of ${aggregate} ${visibleText(key)} fails: ${error}`
+      return [{ tone: 'bad', hurt: ['1', 'blocked'], title, why, at: ['read-models'] }]
+    }
+    if (state !== 'keys parked') return []
+    const title = `${pluralize(parkedCount, 'parked key')} in the projection ${name}`
+    const why = 'The read model lacks the later events of a parked key. Other keys go on.'
+    return [
+      { tone: 'warn', hurt: [formatCount(parkedCount), 'parked'], title, why, at: ['read-models'] },
+    ]
+  })
+}
+
+function checkIndexes(view: ConsoleView): readonly Finding[] {
+  return selectIndexes(view).flatMap(({ name, state, report }): Finding[] => {
+    const { lagMs = 0, failedRows = 0 } = report?.part.source ?? {}
+    if (state === 'behind') return [lagFinding(`The search index ${name}`, lagMs)]
+    if (state !== 'rows failed') return []
+    const title = `The search index ${name} cannot load ${pluralize(failedRows, 'row')}`
+    const why = 'The documents may be outdated until a retry succeeds.'
+    return [
+      { tone: 'warn', hurt: [formatCount(failedRows), 'failed'], title, why, at: ['read-models'] },
+    ]
   })
 }

@@ -18,6 +18,7 @@ const paths = {
   logs: 'M3.5 2h9v12h-9zM6 5.5h4M6 8h4M6 10.5h2',
   shards: 'M2.5 2.5h4v4h-4zM9.5 2.5h4v4h-4zM2.5 9.5h4v4h-4zM9.5 9.5h4v4h-4z',
   caches: 'M9 1.5L3.5 9h4L7 14.5 12.5 7h-4z',
+  'read-models': 'M2 3h12v10H2zM2 6.5h12M6 6.5V13',
   compute: 'M12.5 5V3h-9L8 8l-4.5 5h9v-2',
   queues: 'M2 4h12M2 8h12M2 12h7',
   transactions: 'M3 5h10l-2.5-2.5M13 11H3l2.5 2.5',

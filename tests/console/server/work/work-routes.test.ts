@@ -105,7 +105,12 @@ it('reads through a process that lends its store, and never sends an action twic
 
 test('logs the commands that change a process, with their user and outcome', async ({ node }) => {
   const operator = client(node, { access: 'act', user: 'ops' })
-  for (const name of ['traces/list', 'consumers/pause', 'leases/evict']) {
+  for (const name of [
+    'traces/list',
+    'aggregates/order/events',
+    'consumers/pause',
+    'leases/evict',
+  ]) {
     const input = { name: 'orders', value: 'hunter2' }
     await operator('ask', '', JSON.stringify({ instance: 'web-1', name, input }))
   }
