@@ -320,6 +320,8 @@ export function publicApi(node: HoldfastNode, db: object): Made {
       'isHoldfastError',
       'isRefusal',
       'quiesce',
+      'windDown',
+      'backupEngine',
       'closePoolsAtStop',
       'outcomeOf',
       'NodeRefusedError',

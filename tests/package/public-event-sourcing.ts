@@ -3,6 +3,7 @@
  */
 import { aggregate, projection } from '../../src/data/index.ts'
 import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { topic } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import { any, only, optional, options, signal, text, waiting } from './places.ts'
@@ -28,6 +29,13 @@ export function ofEventSourcing(node: HoldfastNode, db: object): Pick<Made, 'cal
       options({ id: optional(text()), signal }),
     ]),
     'aggregate().get': row(from.get, () => [text()]),
+    'aggregate().read': row(from.read, () => [text(), waiting]),
+    'aggregate().events': row(from.events, () => [text(), options({ after: number, signal })]),
+    'aggregate().erase': row(from.erase, () => [text('erased'), waiting]),
+    'aggregate().publish': row(
+      (...values: Parameters<typeof from.publish>) => from.publish(...values).stop(),
+      () => [only(topic(node, 'accounts')), options({ map: optional(only(() => 1)) })],
+    ),
     projection: row(
       (...values: Parameters<typeof projection>) => projection(...values).stop(),
       () => [
