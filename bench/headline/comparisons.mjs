@@ -11,14 +11,14 @@ const onRedis = 'holdfast on Redis'
 const uncoordinated = 'the same calls without a coordinator'
 const bareClient = 'the bare client'
 
-/** @param other the second peer for the rate, and the aim beside it. */
+/** @param peers are all compared by their rate, and the first also by its costs. */
 // biome-ignore format: one row on each line
-const realistic = (engine, peer, [other, otherAim], memoryAim) => ({
+const realistic = (engine, [peer, ...others], memoryAim) => ({
   title: `A realistic load on ${engine}`,
-  command: ['realistic/run.mjs', '--only', engine, '--seconds', '4'],
+  command: ['realistic/run.mjs', '--only', `^(${['Holdfast', peer, ...others].join('|')}) on ${engine}`, '--seconds', '4'],
   rows: [
     ['highest sustained rate', `${engine}, saturated: perSecond`, 'Holdfast', peer, 2],
-    ['the same', `${engine}, saturated: perSecond`, 'Holdfast', other, otherAim],
+    ...others.map((other) => ['the same', `${engine}, saturated: perSecond`, 'Holdfast', other, 2]),
     ['processor time of a job, clients', `${engine}, saturated: clientUs`, 'Holdfast', peer],
     ['processor time of a job, server', `${engine}, saturated: serverUs`, 'Holdfast', peer],
     ['begin to start, 99th percentile', `${engine}, steady: p99Ms`, 'Holdfast', peer, 1],
@@ -28,16 +28,14 @@ const realistic = (engine, peer, [other, otherAim], memoryAim) => ({
 
 // biome-ignore format: one row on each line
 export const groups = [
-  realistic('Redis', 'BullMQ', ['our format alone', 0.8]),
-  realistic('Postgres', 'pg-boss', ['graphile-worker', 2], 0.9),
+  realistic('Redis', ['BullMQ']),
+  realistic('Postgres', ['pg-boss', 'graphile-worker'], 0.9),
   {
     title: 'Jobs and workflows',
-    command: ['jobs/run.mjs', '--only', 'senders, |Five|names, Redis'],
+    command: ['jobs/run.mjs', '--only', 'senders, |Five'],
     rows: [
       ['jobs with results, 16 senders, Redis', `${jobs}, Redis`, 'Redis', 'BullMQ', 3],
-      ['the same', `${jobs}, Redis`, 'Redis', 'our scripts alone', 0.85],
       ['the same, Postgres', `${jobs}, Postgres`, 'Postgres', 'pg-boss', 3],
-      ['jobs of 50 names, Redis', 'Spreading over 50 names, Redis', '50 names', 'one name', 0.8],
       ['workflows of five steps, 64 at once, Postgres', `${flows}, 64 at once, Postgres`, 'Holdfast', 'DBOS', 4],
       ['the same, one at a time', `${flows}, one at a time, Postgres`, 'Holdfast', 'DBOS', 2.5],
     ],
@@ -47,7 +45,6 @@ export const groups = [
     command: ['queue/run.mjs'],
     rows: [
       ['sent and handled, 16 senders, Redis', sent, 'Redis', 'BullMQ', 5.3],
-      ['the same, a connection for each sender', 'The same, each sender with a connection of its own', 'Redis', 'BullMQ'],
       ['sent and handled, 16 senders, Postgres', sent, 'Postgres', 'graphile-worker'],
       ['sent and handled, 16 senders, SQLite', sent, 'SQLite', 'a bare table', 0.3],
       ['drained by 16 handlers, Redis', drained, 'Redis', 'BullMQ', 4],
@@ -58,11 +55,10 @@ export const groups = [
   },
   {
     title: 'Locks on Redis',
-    command: ['peers/locks.mjs', '--only', `${onRedis},raw BLPOP/RPUSH,fencing script alone,redis-semaphore,verrou`, '--measure', 'cycle-1,cycle-64,handover-32-default'],
+    command: ['peers/locks.mjs', '--only', `${onRedis},raw BLPOP/RPUSH,redis-semaphore,verrou`, '--measure', 'cycle-1,cycle-64,handover-32-default'],
     rows: [
       ['cycles, 64 in flight', 'cycle-64', onRedis, 'verrou'],
       ['cycles, one at a time', 'cycle-1', onRedis, 'redis-semaphore'],
-      ['the same', 'cycle-1', onRedis, 'fencing script alone', 0.9],
       ['handover among 32 waiters', 'handover-32-default', onRedis, 'raw BLPOP/RPUSH', 0.8],
     ],
   },

@@ -1,17 +1,26 @@
 /**
- * `npm run bench [-- --only REGEXP]`: runs the headline comparisons, one script at a time. A whole run on a quiet machine
- * writes the table and the chart of docs/benchmarks.md. `--only` selects groups by their title, and only prints.
+ * `npm run bench [-- --runs 3 --only REGEXP --resume]`: runs the headline comparisons, one script at a time, and gives the median
+ * and the range of the runs. Three whole runs on a quiet machine write the table and the chart of docs/benchmarks.md.
+ * `--only` selects groups by their title, and only prints. `--resume` keeps the results of the last invocation, and adds the rest.
  */
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { chart } from './chart.mjs'
 import { groups } from './comparisons.mjs'
+import { summarize, tableOf } from './table.mjs'
 
-const { only } = parseArgs({ options: { only: { type: 'string' } } }).values
+const runsMin = 3
+const { only, runs, resume } = parseArgs({
+  options: {
+    only: { type: 'string' },
+    runs: { type: 'string', default: String(runsMin) },
+    resume: { type: 'boolean' },
+  },
+}).values
 const inRoot = (path) => join(import.meta.dirname, '../..', path)
 const peers = inRoot('bench/peers')
 const shownPeers = [
@@ -71,15 +80,9 @@ function measure(node, { title, command: [script, ...args], rows }) {
     if (found?.value > 0) return found
     throw new Error(`bench/${script} gave no figure for "${contestant}" in "${metric}"`)
   }
-  return rows.map(([label, metric, ours, peer, aim]) => {
+  return rows.map(([, metric, ours, peer]) => {
     const [own, other] = [figureOf(metric, ours), figureOf(metric, peer)]
-    const isCost = ['µs', 'ms', 's', 'MB'].includes(own.unit)
-    const ratio = isCost ? other.value / own.value : own.value / other.value
-    const shown = ({ value }) =>
-      isCost
-        ? `${Number(value.toPrecision(3))} ${own.unit}`
-        : `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })}/s`
-    return { label, peer, aim, ratio, ours: shown(own), theirs: shown(other) }
+    return { ours: own.value, theirs: other.value, unit: own.unit }
   })
 }
 
@@ -94,29 +97,14 @@ function readTicks() {
 function measureOnQuietHost(node, group) {
   for (let attempt = 1; ; attempt += 1) {
     const before = readTicks()
-    const rows = measure(node, group)
+    const figures = measure(node, group)
     const after = readTicks()
     const steal = (after.stolen - before.stolen) / (after.total - before.total)
-    if (steal <= stealMax) return rows
+    if (steal <= stealMax) return figures
     const message = `The host withheld ${Math.round(steal * 100)} % of the processor time`
     if (attempt === attemptsMax) throw new Error(message)
-    console.error(`${tableOf([{ title: group.title, rows }])}\n${message}; repeating the group.`)
+    console.error(`${message}; repeating the group.`)
   }
-}
-
-function tableOf(measured) {
-  const lines = measured.flatMap(({ title, rows }) => [
-    `| **${title}** | | | | | |`,
-    ...rows.map(({ label, ours, peer, theirs, ratio, aim }) => {
-      const shown = ratio < (aim ?? 1) ? `**${ratio.toFixed(2)}**` : ratio.toFixed(2)
-      return `| ${label} | ${ours} | ${peer} | ${theirs} | ${shown} | ${aim ? Number(aim.toFixed(2)) : ''} |`
-    }),
-  ])
-  return [
-    '| workload | Holdfast | peer | its figure | ratio | aim |',
-    '| --- | --: | --- | --: | --: | --: |',
-    ...lines,
-  ].join('\n')
 }
 
 function writePage(text) {
@@ -133,30 +121,44 @@ function writePage(text) {
 run(process.execPath, ['scripts/build/build.mjs', '--if-stale', '--complete'])
 const versions = installPeers()
 const node = nodeOfPeers()
-const measured = []
-const failed = []
-for (const group of groups.filter(({ title }) => new RegExp(only ?? '', 'i').test(title))) {
-  try {
-    measured.push({ title: group.title, rows: measureOnQuietHost(node, group) })
-    console.error(tableOf(measured.slice(-1)))
-  } catch (error) {
-    console.error(error)
-    failed.push(group.title)
+const selected = groups.filter(({ title }) => new RegExp(only ?? '', 'i').test(title))
+const resultsFile = inRoot('out/bench.json')
+/** For each title of a group, the figures of each run. */
+const results = resume ? JSON.parse(readFileSync(resultsFile, 'utf8')) : {}
+const failed = new Set()
+mkdirSync(inRoot('out'), { recursive: true })
+// A group's runs are minutes apart, so that a slow spell of the machine does not affect them all.
+for (let count = 1; count <= Number(runs); count += 1) {
+  for (const group of selected) {
+    const earlier = results[group.title] ?? []
+    if (earlier.length >= count) continue
+    try {
+      results[group.title] = [...earlier, measureOnQuietHost(node, group)]
+      writeFileSync(resultsFile, JSON.stringify(results))
+      console.error(tableOf([summarize(group, results[group.title])]))
+    } catch (error) {
+      console.error(error)
+      failed.add(group.title)
+    }
   }
 }
+const measured = selected
+  .filter(({ title }) => title in results)
+  .map((group) => summarize(group, results[group.title]))
+const isWhole = only === undefined && Number(runs) >= runsMin
 const nodeVersion = String(run(node, ['--version'], { stdio: 'pipe' }))
   .trim()
   .slice(1)
-const caption = `Node ${nodeVersion}, ${await serverVersions()}, ${availableParallelism()} cores, load ${load.toFixed(1)} before the run`
+const caption = `Medians of ${runs} runs. Node ${nodeVersion}, ${await serverVersions()}, ${availableParallelism()} cores, load ${load.toFixed(1)} before the run`
 const text = `${tableOf(measured)}\n\n${caption}. Peers: ${versions}.`
 console.log(`\n${text}`)
-if (failed.length > 0) {
-  console.error(`These groups failed: ${failed.join(', ')}.`)
+if (failed.size > 0) {
+  console.error(`These groups failed: ${[...failed].join(', ')}. Add --resume to complete them.`)
   process.exitCode = 1
-} else if (only === undefined && load > loadMax) {
+} else if (isWhole && load > loadMax) {
   console.error(`The page was not written: the load was above ${loadMax} before the run.`)
   process.exitCode = 1
-} else if (only === undefined) {
+} else if (isWhole) {
   writePage(text)
   writeFileSync(inRoot('docs/images/benchmarks.svg'), chart(measured, caption))
 }
