@@ -1,6 +1,6 @@
 /**
  * The rules of the runs that release 0.5 or an earlier one began, and of their forks. They guess from the source text of functions
- * and from the size of numbers. Nothing else may use them.
+ * and from the size of numbers. They decide nothing for any other run.
  */
 import type {
   CallbackKind,

@@ -6,6 +6,8 @@
  * which runs no step and writes nothing, tries the message first. The wait is lost if all that happens is that the loser gets a value.
  * The same goes for a wait behind a `then` callback.
  */
+import { rulesUntil05 } from '../../../compat/workflows/rules-until-0.5.ts'
+import { reportMisuse } from '../../../ports/options/misuse.ts'
 import { type ReplayedRun, startReplay } from '../definition.ts'
 import type { Call } from '../replay/call.ts'
 import type { EndedEntry, SignalEntry } from '../replay/entries.ts'
@@ -20,6 +22,21 @@ interface Verdict {
   readonly turn: number
   /** The loser to which the message would go. */
   readonly wrapper: Tracked | undefined
+}
+
+/** Whether release 0.5 would have run a callback of this promise. It guesses from source text, so it may only cause a warning. */
+const hasFormerListener = (promise: Tracked | undefined): boolean =>
+  (promise?.derived ?? []).some(
+    (one) =>
+      (typeof one.handler === 'function' &&
+        rulesUntil05.classifyCallback(one.handler) === 'changes') ||
+      hasFormerListener(one),
+  )
+
+function reportSkippedCallback({ node: { observer }, about }: ReplayedRun): void {
+  const message = 'a callback of a wait that has lost a race returns a value'
+  const event = 'workflowCallbackSkipped'
+  reportMisuse({ observer }, { event, key: about.workflow, message, fields: about })
 }
 
 export class LostWaits {
@@ -101,5 +118,7 @@ export class LostWaits {
     if (wrapper === undefined && subscribers.possibleWrappers(call).length === 0)
       this.#lateProbes += 1
     this.#verdicts.set(call, { turn: matcher.turn, wrapper })
+    if (wrapper !== undefined && hasFormerListener(subscribers.promiseOf(call)))
+      reportSkippedCallback(this.#run)
   }
 }

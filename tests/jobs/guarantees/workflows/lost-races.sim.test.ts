@@ -211,3 +211,24 @@ test('a wait that is raced again does not queue behind a backlog', async (fixtur
   for (const name of 'aaab') await runs.signal('r', name, name)
   expect((await runs.wait('r')).result).toBe(1)
 })
+
+for (const [name, callback, count] of [
+  ['seems to set a flag', (state) => () => (state.isDone = true), 1],
+  ['converts the payload', () => (one) => one.trim(), 0],
+  [
+    'sets a flag and returns nothing',
+    (state) => () => void Object.assign(state, { isDone: true }),
+    0,
+  ],
+]) {
+  test(`a lost callback that ${name} causes ${count} warnings`, async (fixture) => {
+    const runs = await begun(fixture, async (flow) => {
+      await Promise.race([wait(flow).then(callback({})), flow.sleep('idle', 200)])
+      await flow.sleep('busy', 3_000)
+    })
+    await fixture.pass(500)
+    await runs.signal('r', 'a', 'x')
+    expect((await runs.wait('r')).status).toBe('completed')
+    expect(fixture.events('workflowCallbackSkipped')).toHaveLength(count)
+  })
+}
