@@ -30,6 +30,10 @@ export async function expectReadmeExamples(app: Project) {
     await query(postgres.url, `create database ${name}`)
     await query(urlOf(name), 'create table orders (user_id int)')
   }
+  await query(
+    urlOf('a'),
+    `create table products (sku text primary key, cents int); insert into products values ('soap', 450)`,
+  )
   const requests = []
   const services = createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url, 'http://service')

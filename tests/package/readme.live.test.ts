@@ -12,17 +12,17 @@ engineSuiteWith(describe)('postgres', "the README's examples", () => {
   })
 })
 
-it('the Chinese README has the same transaction and the same shards', () => {
+it('the Chinese README has the same examples after the first', () => {
   const [english, chinese] = ['README.md', 'README.zh-CN.md'].map((page) =>
     programsOf(page)
       .slice(1)
       .map(({ code }) => code),
   )
-  expect(english).toHaveLength(2)
+  expect(english).toHaveLength(3)
   expect(chinese).toEqual(english)
 })
 
 it('the examples of both READMEs compile as strict TypeScript', { timeout: 300_000 }, () => {
   const programs = ['README.md', 'README.zh-CN.md'].flatMap(programsOf).map(({ code }) => code)
-  expect(compile(programs)).toEqual(Array(6).fill(''))
+  expect(compile(programs)).toEqual(Array(8).fill(''))
 })
