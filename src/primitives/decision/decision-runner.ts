@@ -7,6 +7,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, ClosedError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
+import { heldLocks } from '../../runtime/lifecycle/continuation.ts'
 import { createDeadlines, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -181,7 +182,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       heartbeats.recovered()
       inFlight.set(key, { lane, ownership })
       timeouts.add(ownership)
-      void runHandler(entry, lane, ownership, expected === 'absent')
+      void heldLocks.leave(() => runHandler(entry, lane, ownership, expected === 'absent'))
       return true
     } catch (error) {
       entry.busy[lane] -= 1

@@ -23,3 +23,11 @@ export function captureContinuation(): Continuation {
 export function withoutContext<Result>({ runIsolated }: Timers, work: () => Result): Result {
   return runIsolated === undefined ? work() : runIsolated(work)
 }
+
+export interface HeldLocks {
+  /** Starts work that keeps its caller's context, but may run later or elsewhere, and so must not enter that caller's locks. */
+  leave<Result>(work: () => Result): Result
+}
+
+/** Reentrant locks replace `leave`. This module cannot have their async context, because it also runs in browsers. */
+export const heldLocks: HeldLocks = { leave: (work) => work() }

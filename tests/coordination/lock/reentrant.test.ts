@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { lock, readWriteLock, semaphore } from '../../../src/coordination/index.ts'
+import { cache } from '../../../src/data/index.ts'
 import { job } from '../../../src/jobs/index.ts'
 import { sleep } from '../../../src/runtime/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
+import { saga, tcc } from '../../../src/transactions/index.ts'
 import { recordedEvents } from '../../scenarios/recorded-events.sim.ts'
 
 const reentrant = { reentrant: true }
@@ -146,6 +148,57 @@ describe('a nested call', () => {
         await pass(node, 3_000)
       })
       expect(seen).toEqual(['busy'])
+    }),
+  )
+
+  it(
+    'does not include the steps of a saga or TCC, whether they start at once or wait for a slot',
+    withNode(async ({ node }) => {
+      const orders = lock(node, 'order', reentrant)
+      const seen = []
+      async function enter(key) {
+        seen.push(await orders.run(key, done, { waitMs: 0 }).catch(codeOf))
+        await pass(node, 100)
+      }
+      const kinds = [
+        saga(node, 'saga', { concurrency: 1 }).step('enter', { run: enter }),
+        tcc(node, 'tcc', { concurrency: 1 }).step('enter', {
+          try: enter,
+          confirm: done,
+          cancel: done,
+        }),
+      ]
+      await node.start()
+      for (const kind of kinds)
+        await Promise.all(['a', 'b'].map((key) => orders.run(key, () => kind.run(key))))
+      expect(seen).toEqual(Array(4).fill('busy'))
+    }),
+  )
+
+  it(
+    'includes the load of a cache that it awaits, but neither a refresh nor a delayed save',
+    withNode(async ({ node }) => {
+      const orders = lock(node, 'order', reentrant)
+      const seen = []
+      const enter = (name) => async () =>
+        seen.push(`${name} ${await orders.run('a', done, { waitMs: 0 }).catch(codeOf)}`)
+      const views = cache(node, 'views', {
+        freshMs: 1_000,
+        staleMs: 60_000,
+        load: enter('load'),
+        save: enter('save'),
+        saveEveryMs: 100,
+      })
+      await node.start()
+      await orders.run('a', async () => {
+        await views.get('k')
+        await pass(node, 2_000)
+        await views.get('k')
+        await pass(node, 500)
+        await views.set('other', 1)
+        await pass(node, 2_000)
+      })
+      expect(seen).toEqual(['load done', 'load busy', 'save busy'])
     }),
   )
 })

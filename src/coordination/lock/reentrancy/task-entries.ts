@@ -4,6 +4,7 @@
 
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { asyncContext } from '../../../runtime/lifecycle/async-context.ts'
+import { heldLocks } from '../../../runtime/lifecycle/continuation.ts'
 import type { Entry } from './entry.ts'
 
 export interface Frame {
@@ -19,6 +20,9 @@ let running = 0
 
 const openFrames = (): Frame[] => context.getStore()?.filter(({ entry }) => entry.isOpen) ?? []
 
+const leaveFrames = <Result>(work: () => Result): Result =>
+  context.getStore() === undefined ? work() : context.run([], work, [])
+
 /** @returns the outermost first. */
 export const currentFrames = (node: HoldfastNode): Frame[] =>
   openFrames().filter((frame) => frame.node === node)
@@ -28,6 +32,7 @@ export async function runInFrames<Result>(
   work: () => Result | Promise<Result>,
 ): Promise<Result> {
   const frames = [...openFrames(), ...added]
+  heldLocks.leave = leaveFrames
   running += 1
   try {
     // A lazy thenable, such as a query builder, starts when it is awaited. That must also happen inside.

@@ -3,6 +3,7 @@
  * a lease or a time limit, so a backlog neither blocks other processes nor times out.
  */
 import { errorFields } from '../../../errors/describe-error.ts'
+import { heldLocks } from '../../../runtime/lifecycle/continuation.ts'
 import type { CacheContext } from '../context.ts'
 import { selectVersion } from '../entries/versions.ts'
 import { refreshSlotsOf } from '../load-slots.ts'
@@ -75,8 +76,8 @@ export function createRefresh<Value>(
     refreshing.add(key)
     // The shared tier reports its own failures, and the next reader tries again.
     const end = () => refreshing.delete(key)
-    flights
-      .join(key, (flight) => reloadInTurn(request, flight), undefined)
+    heldLocks
+      .leave(() => flights.join(key, (flight) => reloadInTurn(request, flight), undefined))
       .then((hasLoaded) => (hasLoaded ? undefined : pause(refusedPauseMs)))
       .then(end, end)
   }
