@@ -2,7 +2,7 @@
  * The ids that a group has handled lately in one partition, so that a message sent twice is handled once. The log itself
  * is the memory: a new owner reads back what lies before its first entry.
  *
- * A repeat is a message that was stored within ten minutes of the first with its id. Both times are the log's, so neither
+ * A repeat is a message that was stored within ten minutes of the first with its id and key. Both times are the log's, so neither
  * the volume nor the time of reading changes the result.
  */
 import type { LogStore, StoredEntry } from '../../ports/log-store.ts'
@@ -30,6 +30,9 @@ export interface ReadBackOptions {
 const windowMs = 600_000
 const pageMax = 500
 
+/** Without the key, the result would depend on which keys share a partition. */
+const identityOf = ({ id, key = '' }: StoredEntry): string => `${id.length} ${id}${key}`
+
 export async function loadHandledIds(
   store: LogStore,
   { log, partition, first, windows, signal }: ReadBackOptions,
@@ -41,7 +44,8 @@ export async function loadHandledIds(
     signal.throwIfAborted()
     const { entries, next } = await store.read(log, partition, after, { limit: pageMax })
     const before = entries.filter(({ position }) => position < first.position)
-    for (const { id, appendedAtMs } of before) {
+    for (const entry of before) {
+      const [id, { appendedAtMs }] = [identityOf(entry), entry]
       if (times.get(id, appendedAtMs) === undefined) times.set(id, appendedAtMs)
       if (windows === 1) unsureUntilMs = Math.max(unsureUntilMs, appendedAtMs)
     }
@@ -49,10 +53,10 @@ export async function loadHandledIds(
     after = next
   }
   return {
-    isRepeat({ id, appendedAtMs }) {
-      const firstMs = times.get(id, appendedAtMs)
+    isRepeat(entry) {
+      const firstMs = times.get(identityOf(entry), entry.appendedAtMs)
       return firstMs !== undefined && (firstMs > unsureUntilMs || 'unsure')
     },
-    add: ({ id, appendedAtMs }) => times.set(id, appendedAtMs),
+    add: (entry) => times.set(identityOf(entry), entry.appendedAtMs),
   }
 }

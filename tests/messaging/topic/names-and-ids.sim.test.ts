@@ -35,6 +35,24 @@ describe('ids of a topic', () => {
       expect(got).toEqual([0, 12, 23])
     }),
   )
+
+  it(
+    'two keys of one partition can have the same id, also across a takeover',
+    withNode(async ({ node, another }) => {
+      const got = []
+      for (const keys of ['aab', 'bac']) {
+        for (const key of keys) await topic(node, 'sales', one).send(key, { key, id: '1' })
+        const own = another()
+        topic(own, 'sales', one)
+          .group('books')
+          .consume((key) => void got.push(key), alone)
+        await own.start()
+        await sleep(node.runtime.timers, 1_000)
+        await own.stop()
+      }
+      expect(got).toEqual(['a', 'b', 'c'])
+    }),
+  )
 })
 
 describe('names with separators', () => {
