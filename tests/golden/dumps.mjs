@@ -78,7 +78,7 @@ const engines = {
   postgres: {
     async dump(store) {
       const args = ['--inserts', '--no-owner', '--no-privileges', store.address.url]
-      const sql = execFileSync('pg_dump', args, { encoding: 'utf8' }).replace(
+      const sql = execFileSync('pg_dump', args, { encoding: 'utf8', maxBuffer: 2 ** 30 }).replace(
         /^\\.*restrict .*$/gm,
         '',
       )
@@ -116,7 +116,7 @@ const engines = {
       return statements
     },
     async load(store, statements, ageMs) {
-      await runSql(store, statements.join(';\n'))
+      await runSql(store, ['SET foreign_key_checks = 0', ...statements].join(';\n'))
       await runSql(store, `UPDATE holdfast_record SET expires = expires + ${ageMs} * 1000`)
       if (hasCache(statements.join()))
         await runSql(

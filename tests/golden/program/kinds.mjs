@@ -18,6 +18,16 @@ const modules = {
     '0.5/shard-kinds.mjs',
     '0.5/file-kinds.mjs',
   ],
+  0.6: [
+    '0.6/coordination-kinds.mjs',
+    '0.6/workflow-kinds.mjs',
+    '0.6/transaction-kinds.mjs',
+    '0.6/event-kinds.mjs',
+    '0.6/table-change-kinds.mjs',
+    '0.6/search-kinds.mjs',
+    '0.6/compute-kinds.mjs',
+    '0.6/shard-kinds.mjs',
+  ],
 }
 
 /** @returns whether `release` is `first` or a later one. Without a release it is today's build. */

@@ -55,11 +55,19 @@ const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not
       !not?.includes(engine) &&
       (only?.includes(name) ?? true),
 )
-const rank = ([, kind]) => (kind.isReadFirst ? -1 : Number(kind.isWrittenLast ?? false))
+// Some kinds leave a transaction open, which holds back the topics of Postgres. A writer that consumes one goes before them.
+const isFirst = (kind) => kind.isReadFirst || (mode === 'write' && kind.isWrittenFirst)
+const rank = ([, kind]) => (isFirst(kind) ? -1 : Number(kind.isWrittenLast ?? false))
 kinds.sort((a, b) => rank(a) - rank(b))
 const defined = []
-for (const [name, kind] of kinds) defined.push([name, await kind.define(context, written?.[name])])
-await Promise.all(nodes.map((one) => one.start()))
+const groups = [nodes.splice(0)]
+for (const [name, kind] of kinds) {
+  defined.push([name, await kind.define(context, written?.[name])])
+  groups.push(nodes.splice(0))
+}
+// A writer's nodes run migrations. All at once, they would wait too long for the connections of their one pool.
+for (const group of mode === 'write' ? groups : [groups.flat()])
+  await Promise.all(group.map((one) => one.start()))
 
 const results = {}
 for (const [name, kind] of defined) {

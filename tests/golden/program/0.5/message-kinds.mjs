@@ -72,8 +72,10 @@ export const kinds = {
         async write() {
           await due.send('old', { id: 'a', delayMs: 86_400_000 })
           await due.cancel('a')
-          // Its work never ends.
-          await new Promise((began) => moved.send({ text }, () => new Promise(began), { id: 'a' }))
+          // Its work never ends. Since 0.6, the stop makes the call fail.
+          await new Promise((began) =>
+            moved.send({ text }, () => new Promise(began), { id: 'a' }).catch(() => {}),
+          )
           await node.stop({ drainMs: 0 })
         },
         read: () => new Promise((resolve) => due.consume(resolve, { concurrency: 1 })),
