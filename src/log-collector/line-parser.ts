@@ -2,6 +2,7 @@
  * Log line parser: finds time, level, message and trace id in JSON lines and in plain text, also inside the envelope of a
  * container runtime.
  */
+import { parseExactJson } from '../runtime/text/exact-json.ts'
 import { jsonFields, unwrapLine } from './formats/envelopes.ts'
 import { type LogLevel, levelOfField, levelOfText } from './formats/levels.ts'
 import { isTimeInMessage, type LocalTime, timeOfField, timeOfText } from './formats/times.ts'
@@ -85,7 +86,7 @@ const prefixOf = (text: string): string =>
 /** @returns `undefined` if the program did not write JSON. */
 export function fieldsOf(raw: string): Readonly<Record<string, unknown>> | undefined {
   const { text } = unwrapLine(raw)
-  return jsonFields(text.slice(prefixOf(text).length))
+  return jsonFields(text.slice(prefixOf(text).length), parseExactJson)
 }
 
 export function parseLine(raw: string, local?: LocalTime): ParsedLine {

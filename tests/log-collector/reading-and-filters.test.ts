@@ -110,6 +110,17 @@ it(
 )
 
 it(
+  'compares a 64-bit number with all its digits',
+  withNode(async (fixture) => {
+    const { app, write } = collecting(fixture)
+    await write(['89', '90'].map((end) => `{"id":12345678901234567${end},"msg":"${end}"}`))
+    await app.flush()
+    expect(await textsOf(app.find('', { where: { id: '1234567890123456789' } }))).toEqual(['89'])
+    expect(await app.count('', { where: { id: '1234567890123456800' } })).toBe(0)
+  }),
+)
+
+it(
   'reads each file by the options of its pattern',
   withNode(async (fixture) => {
     const source = { path: '/cart.log', service: 'shop "]],', encoding: 'GBK', rotated: '/old/*' }

@@ -101,7 +101,9 @@ function narrowText(bytes: Uint8Array): string {
 }
 
 const frame =
-  /^\s*(?:at \S|Caused by: |Suppressed: |\.\.\. \d+ (?:more|common)|---> |--- End of |Stack trace:|\[stacktrace\]|#\d+ [/{[]|["\]})]+[,;]? *$|During handling of the above|The above exception was)/
+  /^\s*(?:at \S|Caused by: |Suppressed: |\.\.\. \d+ (?:more|common)|---> |--- End of |Stack trace:|\[signal SIG|\[stacktrace\]|#\d+ [/{[]|["\]})]+[,;]? *$|During handling of the above|The above exception was)/
+/** pm2 can put the time before every line. */
+const timedFrame = /^\d{4}-\d\d-\d\d[T ][\d:.]{5,12}(?: ?(?:Z|[+-][\d:]{4,5}))?: {3,}at \S/
 const exception = /^[\w$.]*(?:Error|Exception|Throwable)\b/
 const indentOf = (text: string): number => text.search(/\S/)
 
@@ -112,7 +114,7 @@ function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine, rules: EntryR
   const indent = indentOf(text)
   if (indent < 0) return true
   if (rules.entryStart !== undefined) return text.search(rules.entryStart) < 0
-  if (frame.test(text)) {
+  if (frame.test(text) || timedFrame.test(text)) {
     if (text.startsWith('Caused by: ') && hasTime(head)) entry.trace = 'message'
     else if (entry.trace === 'message' && /^\s+(?:at |\.\.\. )/.test(text)) entry.trace = undefined
     entry.hasFrames = true

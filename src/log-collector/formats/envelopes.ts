@@ -16,9 +16,14 @@ export interface UnwrappedLine {
 
 const cri = /^(\d{4}-\d\d-\d\dT\S{9,30}) (stdout|stderr) ([FP])(?: |$)/
 
-export function jsonFields(text: string): Readonly<Record<string, unknown>> | undefined {
+type Fields = Readonly<Record<string, unknown>>
+
+export function jsonFields(
+  text: string,
+  parse: (text: string) => unknown = JSON.parse,
+): Fields | undefined {
   try {
-    return text.startsWith('{') ? JSON.parse(text) : undefined
+    return text.startsWith('{') ? (parse(text) as Fields) : undefined
   } catch {
     return undefined // it is text that starts with a brace
   }

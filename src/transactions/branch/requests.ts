@@ -8,6 +8,7 @@ import { requireObject, requireOneOf, shownValue } from '../../ports/arguments.t
 import { type MisuseContext, reportMisuse } from '../../ports/options/misuse.ts'
 import { branchOperations } from '../../primitives/remote-branch/require-remote.ts'
 import type { BranchProtocol, BranchResponse } from '../../primitives/remote-branch/types.ts'
+import { isUnsafeInteger, jsonTokens } from '../../runtime/text/exact-json.ts'
 import { problem, problemOf } from '../../services/http/problem.ts'
 import { type EndpointRequest, type EndpointResponse, notApplied } from '../remote/endpoint.ts'
 import {
@@ -16,8 +17,6 @@ import {
   type BranchCall,
   databaseHeader,
   idHeader,
-  isUnsafeInteger,
-  jsonTokens,
   parseHttpUrl,
   refusalHeader,
   stateHeader,

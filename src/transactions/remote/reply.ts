@@ -5,12 +5,12 @@ import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../..
 import type { BranchProgress, BranchResponse } from '../../primitives/remote-branch/types.ts'
 import { retryAfterMs } from '../../runtime/http/retry-after.ts'
 import type { HttpClientResponse } from '../../runtime/network.ts'
+import { jsonTokens } from '../../runtime/text/exact-json.ts'
 import {
   bodyBytesMax,
   databaseHeader,
   encodeParameter,
   fromBody,
-  jsonTokens,
   outcomeHeader,
   refusalHeader,
   stateHeader,

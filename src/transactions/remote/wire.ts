@@ -5,6 +5,7 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import type { BranchRequest } from '../../primitives/remote-branch/types.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
+import { parseExactJson } from '../../runtime/text/exact-json.ts'
 
 /** The input of an RPC procedure that serves a branch. */
 export type BranchCall<Input = unknown> = Omit<BranchRequest<Input>, 'signal'>
@@ -53,27 +54,8 @@ export function toBody(input: unknown): string {
   throw new InvalidArgumentError(`the input of a remote branch has more than ${bodyBytesMax} bytes`)
 }
 
-/** The strings and numbers of valid JSON. A property's name includes its colon. */
-const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"(?:\s*:)?|-?\d[\d.e+-]*/gi
-
-/** @param text valid JSON. */
-export const jsonTokens = (text: string): readonly string[] => text.match(tokenPattern) ?? []
-
-export const isUnsafeInteger = (token: string): boolean =>
-  /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token))
-
-/**
- * An integer beyond 2^53, such as a 64-bit id, becomes the string of its digits.
- * @param isFromJavaScript then one that a `number` reproduces was a `number`, and stays one.
- */
-export function fromBody(text: string, isFromJavaScript = false): unknown {
-  if (text === '') return undefined
-  const value: unknown = JSON.parse(text)
-  if (!/\d{16}/.test(text)) return value
-  const isKept = (token: string): boolean =>
-    !isUnsafeInteger(token) || (isFromJavaScript && String(Number(token)) === token)
-  return JSON.parse(text.replace(tokenPattern, (token) => (isKept(token) ? token : `"${token}"`)))
-}
+export const fromBody = (text: string, isFromJavaScript = false): unknown =>
+  text === '' ? undefined : parseExactJson(text, isFromJavaScript)
 
 /** Turns each `bigint`, as in the rows of Prisma, into the string of its digits. A value without one is returned as it is. */
 export function withoutBigInts(value: unknown): unknown {

@@ -82,6 +82,15 @@ const entries = {
   ],
   Node: ["Error: a\n    at pay (a.js:1:1) {\n  code: 'E'\n}", 'Error: b', 'TypeError: c'],
   Go: ['panic: no\n\ngoroutine 1 [running]:\nmain.main()\n\t/a.go:3 +0x1d', 'next'],
+  'Go after a signal': [
+    'panic: nil\n[signal SIGSEGV: segmentation violation]\n\ngoroutine 1 [running]:\nmain.f()\n\t/a.go:3',
+    'next',
+  ],
+  'pm2 with times': [
+    '2025-07-01T12:00:01: Error: a\n2025-07-01T12:00:01:     at pay (a.js:1:1)',
+    '2025-07-01 12:00 +08:00: Error: b\n2025-07-01 12:00 +08:00:     at pay (a.js:1:1)',
+    '2025-07-01T12:00:01: at last',
+  ],
   'aligned levels': [' INFO a', 'ERROR b', ' WARN c'],
   'indented lines': [' a', ' b'],
 }
