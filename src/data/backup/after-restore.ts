@@ -1,6 +1,6 @@
 /**
  * After any restore of a database, counters that do not follow a clock must be advanced past the values that the lost commits
- * used.
+ * used, and copies of its tables must forget those commits.
  */
 import { skipSequences } from '../../coordination/ids/sequence.ts'
 import { requireInteger, requireNode, requireOptions } from '../../ports/arguments.ts'
@@ -9,6 +9,7 @@ import type { Port, Stores } from '../../ports/driver.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { isMissingTable } from '../../primitives/join/join.ts'
+import { hasTable } from '../../runtime/migrations/sql-target.ts'
 
 export interface AfterRestoreOptions {
   /**
@@ -22,6 +23,7 @@ const names = optionNames<AfterRestoreOptions>({ skip: true })
 
 /**
  * Moves sequences, the positions of events, and the positions of topics on SQLite past those that a restore has lost.
+ * It also sends `reset` to the caches, search indexes and groups that follow a table of the node's `database`.
  *
  * Call it on a node with the application's engines, after the restore and before the application starts. It is safe to
  * repeat; sequences then jump again. Fencing tokens, record versions and snowflakes follow the clock and do not need it.
@@ -47,7 +49,16 @@ export async function afterRestore(
   ]
   if (records && skip > 0) await skipSequences(records, skip)
   await logs?.advancePositions?.()
-  if (database) await advanceEvents(database, Math.floor(node.runtime.clock.wallMs()) * 1_024)
+  if (database === undefined) return
+  await resetFollowers(database)
+  await advanceEvents(database, Math.floor(node.runtime.clock.wallMs()) * 1_024)
+}
+
+/** For all namespaces, because the whole database was restored. A change without keys is a reset. */
+async function resetFollowers(database: DatabaseStore): Promise<void> {
+  if (!(await hasTable(database, 'holdfast_change_feed'))) return
+  const text = 'INSERT INTO holdfast_change (feed) SELECT feed FROM holdfast_change_feed'
+  await database.run({ text, values: [] })
 }
 
 /** `floor` comes from the clock, so that a second restore of the same backup does not repeat positions either. */
