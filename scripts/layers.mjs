@@ -184,6 +184,7 @@ export const areas = {
     imports: [
       ...foundation,
       'primitives/join',
+      'drivers/shared/search/stored-indexes',
       'jobs/workflow/transactions/step-table',
       'coordination/ids/gapless-sequence',
       'messaging/inbox/inbox',

@@ -19,7 +19,7 @@ import {
 } from './store.ts'
 
 const shownMax = 10
-const formatList = (names: readonly string[]): string =>
+export const formatList = (names: readonly string[]): string =>
   names.slice(0, shownMax).join(', ') +
   (names.length > shownMax ? ` and ${names.length - shownMax} more` : '')
 

@@ -45,6 +45,7 @@ import { copyAdditions, copyAll } from './copy.ts'
 import { copyMarkers } from './markers.ts'
 import { type Plan, planMove } from './plan.ts'
 import { copyRates, hasOldRates, hasRates } from './rates.ts'
+import { listIndexes, readModelLeftovers, refillOldIndexes } from './read-models.ts'
 import {
   type Checkpoint,
   kindsOf,
@@ -81,6 +82,8 @@ export interface MoveReport {
   /** What the target had, and `replace` has deleted in this call. */
   readonly replaced: readonly string[]
   readonly leftovers: readonly Leftover[]
+  /** The search indexes that the target has. They lack what was written to another engine. */
+  readonly oldIndexes: readonly string[]
   /** The ports that only the source offers. */
   readonly missingPorts: readonly string[]
   /** Features whose records were moved, but which do not support the target's engine. */
@@ -159,12 +162,21 @@ async function moveBetween(
     ports,
     summaries,
     replaced,
-    leftovers: [...leftovers, ...(await foreignLeftovers(move))],
+    leftovers: [
+      ...leftovers,
+      ...(await readModelLeftovers(move)),
+      ...(await foreignLeftovers(move)),
+    ],
+    oldIndexes: summaries && revivesTarget(options) ? await listIndexes(target, namespace) : [],
     unsupported: await unsupportedFeatures(move),
     missingPorts: Object.keys(source.driver.offers).filter((port) => !Object.hasOwn(offers, port)),
     skewMs: await Promise.all([target.nowMs(), source.nowMs()]).then(([one, other]) => one - other),
   }
 }
+
+/** Whether the target's caches and search indexes may be from an earlier use, and have missed every change since. */
+const revivesTarget = ({ ports, replace = false }: MoveOptions): boolean =>
+  ports === undefined || replace
 
 const sameStoreError = (): Error =>
   new InvalidArgumentError('the source and the target are the same store; expected two')
@@ -364,8 +376,10 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     progress('copying rate limits')
     rates = await copyRates(move, checkpoint.mustClearRates ?? false, claim.confirm)
   }
-  // Entries from an earlier use of the target have missed every invalidation since.
-  if (options.ports === undefined || options.replace) await target.clearCache?.()
+  if (revivesTarget(options)) {
+    await target.clearCache?.()
+    await refillOldIndexes(move)
+  }
 
   const { summaries, difference } = await compareAll(move, createCounter('compared'))
   if (difference !== undefined) {

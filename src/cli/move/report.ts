@@ -25,7 +25,16 @@ function formatLeftover({ what, count, consequence }: Leftover): string {
 }
 
 export function formatReport(
-  { ports, summaries, replaced, leftovers, missingPorts, unsupported, skewMs }: MoveReport,
+  {
+    ports,
+    summaries,
+    replaced,
+    leftovers,
+    oldIndexes,
+    missingPorts,
+    unsupported,
+    skewMs,
+  }: MoveReport,
   context: {
     readonly namespace: string
     readonly from: string
@@ -49,6 +58,12 @@ export function formatReport(
   }
   if (replaced.length > 0) lines.push(`Deleted from the target first: ${replaced.join(', ')}.`)
   if (leftovers.length > 0) lines.push('Left in the source:', ...leftovers.map(formatLeftover))
+  if (oldIndexes.length > 0) {
+    lines.push(
+      `The target already has search indexes (${oldIndexes.join(', ')}), which are out of date unless it has stayed the engine of search. ` +
+        'One with `source` is filled again; if its table is in a third database, call reset() of its tableChanges. Drop any other, and write its documents again.',
+    )
+  }
   if (missingPorts.length > 0) {
     lines.push(
       `The target does not offer ${missingPorts.join(', ')}. If you use one of these ports, name another engine for it.`,

@@ -1,5 +1,5 @@
 /**
- * Counts the rows of a namespace that a move leaves in a SQL store: those of the ports `database`, `search`, `cache` and `rates`,
+ * Counts the rows of a namespace that a move leaves in a SQL store: those of the ports `database`, `cache` and `rates`,
  * and the history of jobs.
  */
 import {
@@ -16,6 +16,9 @@ import { prefixRange, type SqlStore } from './sql-store.ts'
 const keep = 'keep this store as the engine of the port `database`'
 const repeats = `they stop a repeated effect only while you ${keep}`
 const needed = `${keep}, or copy the table`
+/** Each kind of engine stores the positions of events differently. */
+const neededTogether = (prefix: string): string =>
+  `${keep}, or copy the tables holdfast_${prefix}* to an engine of the same kind`
 
 /** These rows commit with the user's own, so they belong where those are. Their names begin with the namespace and a slash. */
 const transactionalTables: readonly (readonly [
@@ -40,8 +43,9 @@ const transactionalTables: readonly (readonly [
   ['workflow_step', 'scope', stepRecordsLeftover, repeats],
   ['answer', 'id', markerLeftovers.answer, repeats],
   ['effects', 'scope', markerLeftovers.effects, repeats],
-  ['event', 'aggregate', 'commits of event stores', needed],
-  ['projection', 'projection', 'checkpoints of projections', needed],
+  ['event', 'aggregate', 'commits of event stores', neededTogether('event')],
+  ['event_publisher', 'aggregate', 'checkpoints of event publishers', neededTogether('event')],
+  ['projection', 'projection', 'checkpoints of projections', neededTogether('projection')],
   ['audit', 'name', 'audit log entries', needed],
   ['sequence', 'name', markerLeftovers.sequence, `they start at 1 again unless you ${keep}`],
 ]
@@ -71,10 +75,6 @@ export async function sqlLeftovers(store: SqlStore): Promise<readonly Leftover[]
   const exactRange = [namespace, `${namespace}\u0001`] as const
   await count('fence', 'space', exactRange, { what: 'fences', consequence: needed })
   await count('job_history', 'namespace', exactRange, historyLeftover)
-  await count('search_index', 'name', scope, {
-    what: 'search indexes',
-    consequence: 'index the documents again, or keep this store as the engine of the port `search`',
-  })
   await count('cache', 'space', scope, { what: 'cache entries' })
   if (dialect === 'sqlite') await count('rate', 'namespace', exactRange, ratesLeftover)
   else await count('rate', dialect === 'mysql' ? 'name' : 'key', scope, ratesLeftover)
