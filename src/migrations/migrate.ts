@@ -235,7 +235,10 @@ async function withStore<Result>(
 }
 
 /** A user's own SQLite database has only the tables that join transactions. */
-async function detectStoreSchemas({ dialect, run }: DatabaseStore): Promise<readonly SqlSchema[]> {
+export async function detectStoreSchemas({
+  dialect,
+  run,
+}: Pick<DatabaseStore, 'dialect' | 'run'>): Promise<readonly SqlSchema[]> {
   if (dialect === 'postgres') return storeSchemas.postgres
   const hasRows = async (text: string) => (await run({ text, values: [] })).rows.length > 0
   if (dialect === 'mysql') {

@@ -21,7 +21,7 @@ import { checkHeader } from '../../runtime/nodejs/sqlite/sqlite-open.ts'
 import { primaryCode } from '../../runtime/sqlite/sql-failure.ts'
 import { sqliteCodes } from '../../runtime/sqlite/sqlite.ts'
 import { type Finding, formatSize } from './finding.ts'
-import { checkFollowedInFile } from './followed-tables.ts'
+import { checkTablesInFile } from './tables.ts'
 import { readUserVersion } from './user-version.ts'
 
 export async function checkDatabases(
@@ -50,7 +50,7 @@ export async function checkFiles(
     findings.push(finding)
     if (finding.verdict !== 'bad' && isSafeToOpen(path, holders.has(path))) {
       // The other checks report a missing library, and a file that this user may not open.
-      findings.push(...(await checkFollowedInFile(path, holders.has(path)).catch(() => [])))
+      findings.push(...(await checkTablesInFile(path, holders.has(path)).catch(() => [])))
     }
   }
   return findings

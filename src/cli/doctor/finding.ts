@@ -1,6 +1,10 @@
 /**
  * The result of one check of `holdfast doctor`.
  */
+import type { DatabaseStore } from '../../ports/database-store.ts'
+
+export type CheckedDatabase = Pick<DatabaseStore, 'dialect' | 'schema' | 'run'>
+
 export interface Finding {
   /** `bad`: data would be lost, or cannot be kept at all. */
   readonly verdict: 'good' | 'doubtful' | 'bad'

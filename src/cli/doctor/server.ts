@@ -11,7 +11,7 @@ import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { schemeOf, serverDriver } from '../store/drivers.ts'
 import type { Finding } from './finding.ts'
-import { checkFollowedOnServer } from './followed-tables.ts'
+import { checkTablesOnServer } from './tables.ts'
 
 const timeoutMs = 60_000
 
@@ -49,7 +49,11 @@ export async function checkServer(
   const diagnosing = driver.examine(context).then(
     async (results) => {
       findings = results.map(toFinding)
-      findings.push(...(await checkFollowedOnServer(driver, context)))
+      const more = await checkTablesOnServer(driver, context)
+      // A driver knows only its own migrations.
+      const isOutdone = ({ verdict, subject }: Finding): boolean =>
+        verdict === 'good' && more.some((other) => other.subject === subject)
+      findings = [...findings.filter((finding) => !isOutdone(finding)), ...more]
     },
     (error: unknown) => {
       findings = [unreachable(redactPassword(errorMessage(error), url))]

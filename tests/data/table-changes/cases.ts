@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { checkFollowedInFile } from '../../../src/cli/doctor/followed-tables.ts'
 import { checkServer } from '../../../src/cli/doctor/server.ts'
+import { checkTablesInFile } from '../../../src/cli/doctor/tables.ts'
 import { searchIndex } from '../../../src/data/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { createTable, define, eventually, type Place, startPrices } from './fixture.ts'
@@ -133,7 +133,7 @@ export function commonCases(place: Place): void {
       (
         await (place.connect
           ? checkServer(place.engines.otherwise, 'shop')
-          : checkFollowedInFile(place.url))
+          : checkTablesInFile(place.url))
       ).find(({ found }) => found?.slice(1, -1) === table)
     expect(await find()).toBeUndefined()
     await node.stop()

@@ -1,0 +1,74 @@
+/**
+ * Opens a SQL database without changing it, and runs the checks of Holdfast's tables.
+ */
+import { accessSync, constants } from 'node:fs'
+import { errorMessage } from '../../errors/describe-error.ts'
+import type { ExamineContext } from '../../ports/data/server-findings.ts'
+import type { Driver } from '../../ports/driver.ts'
+import { ledger } from '../../runtime/migrations/sql-schema.ts'
+import { hasTable } from '../../runtime/migrations/sql-target.ts'
+import { nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { hasWalResetBug, loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { toSqliteValue } from '../../runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+import type { CheckedDatabase, Finding } from './finding.ts'
+import { checkFollowedTables } from './followed-tables.ts'
+import { checkMigrations } from './migrations.ts'
+import { checkSearchIndexes } from './search-indexes.ts'
+
+const checks = {
+  migrations: checkMigrations,
+  'table changes': checkFollowedTables,
+  'search indexes': checkSearchIndexes,
+}
+
+async function check(runtime: Runtime, database: CheckedDatabase): Promise<readonly Finding[]> {
+  // The other checks report a database that cannot be read at all.
+  if ((await hasTable(database, ledger).catch(() => undefined)) === undefined) return []
+  const findings: Finding[] = []
+  for (const [subject, checkOne] of Object.entries(checks)) {
+    try {
+      findings.push(...(await checkOne(database, runtime)))
+    } catch (error) {
+      const text = `${subject} could not be checked: ${errorMessage(error)}`
+      findings.push({ verdict: 'doubtful', subject, text })
+    }
+  }
+  return findings
+}
+
+export async function checkTablesOnServer(
+  driver: Driver<never>,
+  context: ExamineContext,
+): Promise<readonly Finding[]> {
+  if (!('database' in driver.offers)) return []
+  // Without ports, a driver creates nothing. `examine` reports what it refuses.
+  const stores = await (driver as Driver<'database'>)
+    .open({ ...context, ports: [] })
+    .catch(() => undefined)
+  return stores ? check(context.runtime, stores.database).finally(() => stores.close()) : []
+}
+
+export async function checkTablesInFile(
+  path: string,
+  isShared = false,
+): Promise<readonly Finding[]> {
+  if (isShared && hasWalResetBug(loadSqlite().version)) return []
+  // A read-only connection would leave a log behind that the file's owner cannot write.
+  accessSync(path, constants.W_OK)
+  const file = loadSqlite().open(path)
+  const runtime = nodeRuntime()
+  try {
+    return await check(runtime, {
+      dialect: 'sqlite',
+      run: async ({ text, values }) => ({
+        rows: file.prepare(numberPlaceholders(text, '?')).run(values.map(toSqliteValue)).rows,
+        changed: 0,
+      }),
+    })
+  } finally {
+    file.close()
+    await runtime.close()
+  }
+}

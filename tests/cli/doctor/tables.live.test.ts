@@ -1,0 +1,45 @@
+/** The checks of Holdfast's tables, on a SQLite file. Servers are in `tests/migrations/read-models.long.test.ts`. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { checkTablesInFile } from '../../../src/cli/doctor/tables.ts'
+import { searchIndex } from '../../../src/data/index.ts'
+import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { holdfast } from '../../../src/index.ts'
+import { migrate } from '../../../src/migrations/index.ts'
+
+async function checkAfter(work) {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-doctor-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'shop.db')
+  await migrate(sqlite(file), { tables: ['outbox', 'projection'] })
+  const node = holdfast({ namespace: 'shop', otherwise: sqlite(file), observe: [] })
+  await work(node).finally(() => node.stop())
+  return (await checkTablesInFile(file)).map(({ verdict, found }) => `${verdict} ${found}`)
+}
+
+it.each([
+  ['target-index', 'good pending: outbox/target-index (optional)'],
+  ['sources-and-parking', 'doubtful pending: projection/sources-and-parking'],
+])('lists the pending migration %s, and none of an unused feature', async (name, expected) => {
+  const findings = await checkAfter(async (node) => {
+    const text = 'DELETE FROM holdfast_migration WHERE name = ?'
+    await (await node.port('database')).run({ text, values: [name] })
+  })
+  expect(findings).toEqual([expected])
+})
+
+it('reports a search index of 0.5 only beside a newer generation', async () => {
+  const findings = await checkAfter(async (node) => {
+    const store = await node.port('search')
+    const layout = 'format 1; shards 1; copies 1; name: text'
+    for (const [index, generation] of Object.entries({ kept: 1, rebuilt: 2 })) {
+      await store.open({ index, layout, shards: 1, copies: 1, shard: 0, copy: 0 })
+      const defined = searchIndex(node, index, { generation, fields: { name: 'text' } })
+      await node.start()
+      await defined.ready()
+    }
+  })
+  expect(findings).toEqual(['doubtful shop/rebuilt'])
+})
