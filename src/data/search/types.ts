@@ -42,7 +42,8 @@ export interface SearchIndex<Document, Input = Document> {
   find(text: string, options?: FindOptions<Document> | FindOptions<Input>): Promise<Found<Document>>
   /**
    * Waits until this process searches the generation of its definition. With `source`, it also waits for a running fill, and for
-   * the changes that were committed before the call.
+   * the changes that were committed before the call. If only other processes have `source`, it waits until they have filled that
+   * generation or a higher one.
    */
   ready(options?: SearchReadyOptions): Promise<void>
   /** Reads the generations, the progress of a fill, and the lag behind the table. */

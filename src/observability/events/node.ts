@@ -134,6 +134,9 @@ export const node: Section = {
   searchGenerationKept: warn(
     '{index}: generation 1 is kept and written, because processes of 0.5 may use it; when none is left, drop that generation with drop()',
   ),
+  searchGenerationUnfollowed: warn(
+    '{index}: no process keeps generation {generation} in step with its table, so searches may be outdated',
+  ),
   searchDocumentIncomplete: warn(
     '{index}: the document {id} does not fit generation {generation}[: {error}]; it is found only by its other fields until you write it again',
   ),

@@ -7,6 +7,7 @@ import { createIndexShards, type IndexShards } from '../index-shards.ts'
 import { describeLayout } from '../layout.ts'
 import type { IndexContext } from './context.ts'
 import {
+  followedId,
   fromRecords,
   type Generation,
   isLive,
@@ -25,7 +26,11 @@ export interface View {
   readonly generations: readonly Generation[]
   /** Those that get writes. */
   readonly live: readonly Generation[]
-  /** That of this process's definition, if it is live. */
+  /** Whether the index follows a table, and this process has no `source`. It then neither builds nor keeps a generation. */
+  readonly isReader: boolean
+  /** The one that the processes with `source` search. */
+  readonly followed: Generation | undefined
+  /** That of this process's definition, if it is live and the process is no reader. */
   readonly own: Generation | undefined
   /** The one that this process searches. */
   readonly serving: Generation | undefined
@@ -143,10 +148,12 @@ async function readView(context: IndexContext, state: Registers, readAtMs: numbe
   if (!generations.some(({ number, phase }) => number === 1 || phase === 'ready'))
     generations.unshift(...(await findUnrecorded(context)))
   const live = generations.filter(isLive)
-  const own = live.find(({ number }) => number === context.generation)
+  const isReader = context.source === undefined && registers.has(followedId)
+  const followed = live.find(({ number }) => number === registers.get(followedId)?.value)
+  const own = isReader ? undefined : live.find(({ number }) => number === context.generation)
   const ready = live.filter(({ phase }) => phase === 'ready')
-  const serving = own?.phase === 'ready' ? own : (ready.at(-1) ?? live[0])
-  return { readAtMs, generations, live, own, serving, registers }
+  const serving = [own, followed, ready.at(-1)].find((one) => one?.phase === 'ready') ?? live[0]
+  return { readAtMs, generations, live, isReader, followed, own, serving, registers }
 }
 
 async function findUnrecorded({ store, name, layout }: IndexContext): Promise<Generation[]> {

@@ -4,7 +4,8 @@
  *   filling → ready → retired → dropped → filling again under another name, after a rollback
  *
  * Writes go to all that are filling or ready. A process searches the generation of its own definition once that is ready, and another
- * until then. An index that has only ever had generation 1 has no records, like those of releases up to 0.5.
+ * until then. A reader of an index that follows a table has none of its own.
+ * An index that has only ever had generation 1 has no records, like those of releases up to 0.5.
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import { describeLayout, type IndexLayout, parseLayout } from '../layout.ts'
@@ -26,6 +27,9 @@ export interface Generation {
 /** The registers that belong to a generation, besides its record. */
 export const registerKinds = ['used', 'fill', 'reset', 'failed', 'retried'] as const
 export type RegisterKind = (typeof registerKinds)[number]
+
+/** The register with the number of the generation that follows a table. */
+export const followedId = 'followed'
 
 const recordPrefix = 'generation/'
 

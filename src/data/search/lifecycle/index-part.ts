@@ -156,7 +156,7 @@ export function createIndexPart(
       }
       const view = await catalog.usable().catch(ignoreOutage)
       if (view === undefined) return
-      if (view.own === undefined) await catalog.announce(view).catch(ignoreOutage)
+      if (view.own === undefined && !view.isReader) await catalog.announce(view).catch(ignoreOutage)
       await Promise.all(
         catalog.shardsOf(view.serving).sets.map((set) => set.open().catch(ignoreOutage)),
       )

@@ -11,6 +11,7 @@ import { type Catalog, createCatalog, requireGenerations, type View } from './ca
 import { type DefinedIndex, type IndexContext, startLoop } from './context.ts'
 import { createCopyFill } from './copy-fill.ts'
 import { startFiller } from './filler.ts'
+import { trackFollowed } from './followed.ts'
 import { createRetirement } from './retirement.ts'
 import { readStatus } from './status.ts'
 import { createFollowers } from './table/followers.ts'
@@ -65,6 +66,8 @@ export async function openIndex(owner: IndexOwner, defined: DefinedIndex): Promi
   requireEngines(context.store, defined.name, defined.layout.copies)
   if (defined.generation > 1 || defined.source !== undefined) requireGenerations(context)
   const catalog = createCatalog(context)
+  const write = createWriter(context, catalog)
+  let hasWritten = false
 
   async function idle(): Promise<void> {
     while (tasks.size > 0) await Promise.all(tasks)
@@ -74,8 +77,11 @@ export async function openIndex(owner: IndexOwner, defined: DefinedIndex): Promi
     context,
     catalog,
     openedAtMs: node.runtime.clock.monotonicMs(),
-    write: createWriter(context, catalog),
-    run: () => startBackgroundWork(context, catalog),
+    write(given) {
+      hasWritten = true
+      return write(given)
+    },
+    run: () => startBackgroundWork(context, catalog, () => hasWritten),
     idle,
     close() {
       closed.abort(new ClosedError(`the search index "${defined.name}" was dropped`))
@@ -97,17 +103,24 @@ function startFill(context: IndexContext, catalog: Catalog): (view: View) => Pro
   return (view) => follow(view).then(wake)
 }
 
-function startBackgroundWork(context: IndexContext, catalog: Catalog): void {
+function startBackgroundWork(
+  context: IndexContext,
+  catalog: Catalog,
+  hasWritten: () => boolean,
+): void {
   const { node, name, stopping } = context
   if (stopping.aborted) return
   const fill = startFill(context, catalog)
   const retire = createRetirement(context, catalog)
+  const markFollowed = trackFollowed(context, catalog, hasWritten)
 
   async function tend(): Promise<number> {
     const { serving } = await catalog.read(pollMs.changing / 2)
     // Another process has dropped the index. Only a call creates it again, unless it follows a table.
     if (serving === undefined && context.source === undefined) return pollMs.changing
-    let view: View = await catalog.usable()
+    let view = await catalog.usable()
+    await markFollowed(view)
+    if (view.isReader) return view.live.length > 1 ? pollMs.changing : pollMs.steady
     if (view.own === undefined) {
       await catalog.announce(view)
       await catalog.read(0)

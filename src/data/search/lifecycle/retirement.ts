@@ -118,7 +118,9 @@ export async function dropGeneration(
       `generation ${number} is that of the search index "${name}" itself; expected another one, or drop() without options`,
     )
   }
-  const { generations, own } = await catalog.read(0)
+  const view = await catalog.read(0)
+  const { generations } = view
+  const own = view.isReader && view.serving?.number === context.generation ? view.serving : view.own
   const generation = generations.find((one) => one.number === number)
   if (generation === undefined || generation.phase === 'dropped') return
   if (own?.phase !== 'ready') {

@@ -41,12 +41,15 @@ async function awaitFields(
 ): Promise<Generation> {
   const { clock, timers } = context.node.runtime
   for (let isFresh = false; ; isFresh = true) {
-    const { serving } = await catalog.usable()
+    const { serving, isReader } = await catalog.usable()
     const missing = findMissingField(context, serving, options)
     if (missing === undefined) return serving
     if (isFresh && clock.monotonicMs() >= Math.min(deadlineMs, openedAtMs + smallRebuildMs)) {
+      const reason = isReader
+        ? `, because the processes with \`source\` serve generation ${serving.number}, which lacks it`
+        : ` until generation ${context.generation} has been filled; wait for ready()`
       throw new UnavailableError(
-        `the field "${missing}" of the search index "${context.name}" cannot be used until generation ${context.generation} has been filled; wait for ready()`,
+        `the field "${missing}" of the search index "${context.name}" cannot be used${reason}`,
       )
     }
     if (isFresh) await sleep(timers, pollMs, { signal: options.signal })

@@ -43,8 +43,12 @@ export interface SearchIndexStatus {
 
 const readyPollMs = { min: 20, max: 500 }
 
-const isComplete = ({ source }: IndexContext, view: View): boolean =>
-  view.own?.phase === 'ready' && (source === undefined || isFilled(view, view.own))
+function isComplete({ source, generation }: IndexContext, view: View): boolean {
+  const { own, serving, isReader } = view
+  if (isReader)
+    return serving?.phase === 'ready' && serving.number >= generation && isFilled(view, serving)
+  return own?.phase === 'ready' && (source === undefined || isFilled(view, own))
+}
 
 async function countDocuments(catalog: Catalog, generation: Generation): Promise<number> {
   const counts = await Promise.all(
@@ -64,8 +68,9 @@ export async function readStatus(
   const { own, serving } = view
 
   async function readFill(): Promise<NonNullable<SearchIndexStatus['fill']>> {
-    const progress = own && progressOf(view, own)
-    const done = own?.phase === 'ready' && progress?.step === 'done' ? 0 : (progress?.count ?? 0)
+    const filled = view.live.find(({ number }) => number === context.generation)
+    const progress = filled && progressOf(view, filled)
+    const done = filled?.phase === 'ready' && progress?.step === 'done' ? 0 : (progress?.count ?? 0)
     const estimatedTotal = await countDocuments(catalog, serving)
     return { done, ...(estimatedTotal > done && { estimatedTotal }) }
   }
@@ -83,7 +88,10 @@ export async function readStatus(
     generation: context.generation,
     serving: serving.number,
     generations: view.generations.flatMap((one) => {
-      const isKept = one !== own && one.phase === 'ready' && isSharedWithOldReleases(one)
+      const isKept =
+        one !== (view.isReader ? serving : own) &&
+        one.phase === 'ready' &&
+        isSharedWithOldReleases(one)
       return one.phase === 'dropped' ? [] : [{ generation: one.number, state: one.phase, isKept }]
     }),
     ...(!isComplete(context, view) && { fill: await readFill() }),
@@ -102,8 +110,8 @@ export async function waitUntilReady(
 
   async function isReady(): Promise<boolean> {
     const { own } = await catalog.usable()
-    if (own === undefined) return false
     if (source !== undefined) {
+      if (own === undefined) return false
       hasCaughtUp ??= await (await source.changes.reader()).mark(followerName(name, own))
       if (!(await hasCaughtUp())) return false
     }
