@@ -7,7 +7,7 @@ import { requireLength } from '../../ports/arguments.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import { backlogMin, createIntake, type IntakeStores } from './intake.ts'
+import { createIntake, type IntakeStores, type Round } from './intake.ts'
 import { findUnsent, readLogEnds, sendOutputs } from './outputs.ts'
 import { type Definition, requireSameDefinition, type State, translatePositions } from './state.ts'
 import { claimState } from './storage/segments.ts'
@@ -33,6 +33,7 @@ const publishEveryMs = 1_000
 const pauseFactor = 4
 /** This many pending outputs force a commit. */
 const outputsMax = 10_000
+const noRound: Round = { count: 0, hasMore: false, hasChanged: false }
 
 async function openStores({ node, source, logs }: Definition): Promise<IntakeStores> {
   const store = await source.log.open()
@@ -108,9 +109,9 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   for (let emptyRounds = 0; leader.isHeld(); ) {
     // A leap of the watermark is closed in steps, and no event is read until it has been.
     const isClosing = windows.time.closedMs < time.watermarkMs
-    const count = isClosing ? 0 : await leader.watch(readRound())
+    const { count, hasMore, hasChanged } = isClosing ? noRound : await leader.watch(readRound())
     closeWindows(definition, state)
-    isStale ||= count > 0 || committedMs !== openFromMs()
+    isStale ||= hasChanged || committedMs !== openFromMs()
     if (!isStale) await leader.onProgress()
     const waitedMs = clock.monotonicMs() - last.atMs - pauseFactor * last.tookMs
     const { length } = state.outputs
@@ -123,7 +124,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     await publish()
     emptyRounds = count > 0 ? 0 : emptyRounds + 1
     // Some stores answer at once, and would hold up the event loop.
-    if (count >= backlogMin || length >= outputsMax) await new Promise<void>(timers.defer)
+    if (hasMore || length >= outputsMax) await new Promise<void>(timers.defer)
     else
       await sleep(timers, exponentialMs(pollBackoff, emptyRounds + 1), {
         signal: leader.signal,

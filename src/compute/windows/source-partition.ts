@@ -2,7 +2,7 @@
  * The reader of one partition of an aggregation's source. It drops an entry whose id is among the last 10,000, as when an
  * outbox has sent it twice. A commit has no ids, only the position from which the next process reads them again.
  */
-import type { LogPage, LogStore, Position } from '../../ports/log-store.ts'
+import type { LogPage, LogStore, Position, StoredEntry } from '../../ports/log-store.ts'
 import { pageMax, readPagesAfter } from './outputs.ts'
 
 export interface Cursor {
@@ -13,9 +13,11 @@ export interface Cursor {
 }
 
 export interface SourcePartition {
+  /** Adds the next page to the buffer. */
   read(): Promise<LogPage>
-  /** Advances the cursor past the page, and returns its entries without duplicates. */
-  take(page: LogPage): LogPage['entries']
+  buffered(): number
+  /** Advances the cursor past this many entries of the buffer, and returns them without duplicates. */
+  take(count: number): StoredEntry[]
 }
 
 const generationSize = 10_000
@@ -47,10 +49,21 @@ export async function openSourcePartition(
   }
   if (cursor.after !== 'oldest') await reloadRecentIds()
 
+  const buffer: StoredEntry[] = []
+  let readAfter = cursor.after
+
   return {
-    read: () => store.read(log, partition, cursor.after, { limit: pageMax }),
-    take({ entries, next }) {
-      cursor.after = next
+    async read() {
+      const page = await store.read(log, partition, readAfter, { limit: pageMax })
+      buffer.push(...page.entries)
+      readAfter = page.next
+      if (buffer.length === 0) cursor.after = readAfter
+      return page
+    },
+    buffered: () => buffer.length,
+    take(count) {
+      const entries = buffer.splice(0, count)
+      cursor.after = buffer.length === 0 ? readAfter : (entries.at(-1) as StoredEntry).position
       return entries.filter(({ id, position }) => {
         const { size } = newer
         const isFirst = newer.add(id).size > size && !older.has(id)

@@ -46,6 +46,8 @@ export interface Head {
   /** The end positions of the logs of `outputs`, read before any of them was sent. */
   ends: readonly LogEnd[]
   offsets?: ResultOffsets
+  /** For how long processes have observed no event in each partition. Time in which none ran is not included. */
+  silentMs?: readonly number[]
 }
 
 export interface State extends Head {

@@ -5,7 +5,6 @@
  * An idle aggregation without open windows stops its watermark, so that a backlog still counts. A follower that needs it
  * to move on stores the watermark that it waits for.
  */
-import type { LogPage } from '../../ports/log-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { pageMax } from './outputs.ts'
 import type { Definition, ResultOffsets, State } from './state.ts'
@@ -25,7 +24,12 @@ export interface Follower {
   /** Call it before each round of reads. @returns whether an aggregation writes the source. */
   refresh(): Promise<boolean>
   onEvent(event: unknown, atMs: number): void
-  onPage(partition: number, page: LogPage, isAtEnd: boolean): void
+  /** Call it after `onEvent` for these entries. */
+  onEntries(partition: number, count: number): void
+  /** All that the partition had at the last `refresh` is counted. */
+  onEnd(partition: number): void
+  /** Every result of the partition that ends at or before this is counted. */
+  passedMs(partition: number): number
   /** No unread result has an earlier event time. */
   reachedMs(): number
   /** Asks the upstream to move on until `reachedMs` is this. */
@@ -87,6 +91,15 @@ export function createFollower(
     state.offsets ??
     (state.windows.size() > 0 ? { fromStartMs: 0, fromEndMs: -Infinity } : undefined)
 
+  function progressOf(partition: number): PartitionProgress {
+    partitions[partition] ??= {
+      watermarkMs: beforeAllMs,
+      startMs: beforeAllMs,
+      pending: { endMs: beforeAllMs, count: pageMax },
+    }
+    return partitions[partition]
+  }
+
   return {
     async refresh() {
       const record = await records.get(sentSpace, key)
@@ -106,31 +119,32 @@ export function createFollower(
         fromEndMs: Math.min(atMs - lastEndMs, state.offsets?.fromEndMs ?? 0),
       }
     },
-    onPage(partition, { entries }, isAtEnd) {
+    onEntries(partition, count) {
       const endMs = lastEndMs
       lastEndMs = beforeAllMs
       if (sent === undefined) return
-      const pending = { endMs: beforeAllMs, count: pageMax }
-      partitions[partition] ??= { watermarkMs: beforeAllMs, startMs: beforeAllMs, pending }
-      const progress = partitions[partition]
-      if (isAtEnd) {
-        progress.watermarkMs = Math.max(progress.watermarkMs, sent.watermarkMs)
-        progress.startMs = Math.max(progress.startMs, sent.startMs)
-      }
+      const progress = progressOf(partition)
       // In a replay, the results themselves show progress: they are sent in the order of their ends, a page at a time.
-      progress.pending.count += entries.length
+      progress.pending.count += count
       if (progress.pending.count < pageMax) return
       const passedMs = Math.min(progress.pending.endMs - 1, sent.watermarkMs)
       progress.watermarkMs = Math.max(progress.watermarkMs, passedMs)
       progress.pending = { endMs, count: 0 }
     },
+    onEnd(partition) {
+      if (sent === undefined) return
+      const progress = progressOf(partition)
+      progress.watermarkMs = Math.max(progress.watermarkMs, sent.watermarkMs)
+      progress.startMs = Math.max(progress.startMs, sent.startMs)
+    },
+    passedMs: (partition) => progressOf(partition).watermarkMs,
     reachedMs() {
       const offsets = knownOffsets()
       if (sent === undefined || offsets === undefined) return beforeAllMs
       const grid = gridOf(sent.window)
       const isSession = sent.window.window === 'session'
       const times = state.cursors.map((_, partition) => {
-        const { watermarkMs = beforeAllMs, startMs = beforeAllMs } = partitions[partition] ?? {}
+        const { watermarkMs, startMs } = progressOf(partition)
         const nextStartMs = firstStartMs(grid, watermarkMs)
         if (isByEnd(offsets)) return nextStartMs + grid.sizeMs + offsets.fromEndMs
         return (isSession ? startMs : nextStartMs) + offsets.fromStartMs

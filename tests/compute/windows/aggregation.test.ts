@@ -85,6 +85,108 @@ it(
   }),
 )
 
+it.each([
+  { quietMs: Infinity, keys: ['hot'] },
+  { quietMs: Infinity, keys: ['hot', ...'abcde'] },
+  { quietMs: 2_000, keys: ['hot', 'a'] },
+])('SW-6: a replay of $keys needs no more open windows than a live run', ({ quietMs, keys }) =>
+  withNode(async ({ node }) => {
+    const { sell } = shop(node, { quietMs, windowsMax: 2 * keys.length + 3 })
+    const expected: string[] = []
+    for (let atMs = 0; atMs < 30_000; atMs += 1_000) {
+      for (const key of keys) {
+        const length = key === 'hot' ? 40 : 1
+        await Promise.all(Array.from({ length }, (_, index) => sell(atMs + index, 1, key)))
+        expected.push(`${key} ${atMs} ${atMs + 1_000} ${length}`)
+      }
+    }
+    if (quietMs === Infinity) await sell(1e7, 0, 'hot')
+    await node.start()
+    await passMs(node, 8_000)
+    expect(await entriesOf(await node.port('logs'), 'revenue.rejected')).toHaveLength(0)
+    expect(await logged(node)).toEqual(expected.sort())
+  })(),
+)
+
+it(
+  'SW-6: events that a live run has no room for are rejected, and the rest goes on',
+  withNode(async ({ node }) => {
+    const { revenue, sell } = shop(node, { quietMs: 2_000, windowsMax: 4 })
+    const rejected = received(revenue.rejected)
+    for (const [index, key] of [...'abcdefg'].entries()) await sell(index, 1, key)
+    await node.start()
+    await passMs(node, 20_000)
+    expect([(await logged(node)).length, rejected.length]).toEqual([4, 3])
+  }),
+)
+
+it.each([
+  { traffic: 'one partition is busy', isBusy: true },
+  { traffic: 'all are silent', isBusy: false },
+])(
+  'SW-1: observed silence adds up over restarts if $traffic, and downtime does not',
+  ({ isBusy }) =>
+    withNode(async ({ node, another }) => {
+      const sales = topic<Sale>(node, 'sales', { partitions: 3 })
+      const counts: number[] = []
+      for (let run = 0; run < 4; run++) {
+        const worker = another()
+        shop(worker, { quietMs: 12_000 })
+        if (isBusy || run === 0)
+          await sales.send({ id: '', key: 'a', at: run * 2_000, cents: 1 }, { key: 'a' })
+        await worker.start()
+        await passMs(node, 5_000)
+        await worker.stop()
+        counts.push((await logged(node)).length)
+        await passMs(node, 60_000)
+      }
+      expect(counts.slice(0, 2)).toEqual([0, 0])
+      expect(counts[3]).toBe(isBusy ? 3 : 1)
+    })(),
+)
+
+it(
+  'SW-1: observed silence adds up over takeovers without a last commit',
+  withNode(async ({ node, another }) => {
+    const inner = await node.port('records')
+    await topic(node, 'sales', { partitions: 3 }).send({ key: 'a', at: 900, cents: 1 })
+    for (let run = 0; run < 4; run++) {
+      let isCut = false
+      const put: typeof inner.put = (write) =>
+        isCut ? Promise.reject(new OutcomeUnknownError('the connection broke')) : inner.put(write)
+      const open = async () => ({ records: { ...inner, put }, close: async () => {} })
+      const worker = another({ records: { name: 'cut', offers: { records: true }, open } })
+      shop(worker, { quietMs: 20_000 })
+      await worker.start()
+      await passMs(node, 13_000)
+      isCut = true
+      await worker.stop()
+    }
+    expect(await logged(node)).toEqual(['a 0 1000 1'])
+  }),
+)
+
+it(
+  'SW-1: a partition that got events while no process ran holds the watermark again',
+  withNode(async ({ node, another }) => {
+    const options = { quietMs: 5_000, window: tumbling({ sizeMs: 60_000 }) }
+    const placeOf = (key: string) => partitionOf({ key, id: key, body: '' }, 3)
+    const ahead = [...'bcdef'].find((key) => placeOf(key) !== placeOf('a'))
+    const first = another()
+    shop(first, options)
+    const { sell } = shop(node, options)
+    await first.start()
+    await passMs(node, 8_000)
+    await first.stop()
+    await Promise.all([sell(1, 1), sell(70_000, 1, ahead)])
+    await node.start()
+    await passMs(node)
+    await sell(2, 1)
+    await passMs(node, 8_000)
+    expect(await logged(node)).toEqual(['a 0 60000 2'])
+  }),
+)
+
 it(
   'bad events are named with their place, one from the future closes nothing, and the rest goes on',
   withNode(async ({ node }) => {

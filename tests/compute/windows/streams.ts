@@ -113,13 +113,13 @@ export async function holdfastAnswer(node: HoldfastNode, name: string): Promise<
   return { results: results.sort(), late: late.sort() }
 }
 
-/** The watermark before each step. A partition holds it for `activeSteps` after its last event, its creation or a restart. */
+/** The watermark before each step. A partition holds it for `activeSteps` after its last event or its creation. */
 const watermarks = (activeSteps: number): string => `
   progress AS (
     SELECT s.step, p.part,
       (SELECT coalesce(max(t), -1e12) FROM events e WHERE e.part = p.part AND e.step <= s.step) AS t,
       EXISTS (FROM steps o WHERE o.step BETWEEN s.step - ${activeSteps - 1} AND s.step
-        AND (o.part = p.part OR o.restart OR o.step = (SELECT min(step) FROM steps WHERE parts > p.part))) AS active
+        AND (o.part = p.part OR o.step = (SELECT min(step) FROM steps WHERE parts > p.part))) AS active
     FROM steps s JOIN range(${partitionsMax}) p(part) ON p.part < s.parts),
   marks AS (
     SELECT step + 1 AS step, max(min(t) FILTER (active)) OVER (ORDER BY step) - ${lateMaxMs} AS mark
@@ -159,15 +159,13 @@ export async function duckdbAnswer(
   const connection = await instance.connect()
   const lines = async (sql: string): Promise<string[]> =>
     (await connection.runAndReadAll(sql)).getRows().map((row: unknown[]) => row.join(' '))
-  const stepRows = steps.map(
-    (one, n) => `(${n}, ${one.partition}, ${one.partitions}, ${one.isRestart})`,
-  )
+  const stepRows = steps.map((one, n) => `(${n}, ${one.partition}, ${one.partitions})`)
   const eventRows = steps
     .flatMap(({ bids, partition }, step) => bids.map((bid) => ({ ...bid, step, partition })))
     .map((e, n) => `(${n}, ${e.step}, ${e.partition}, '${e.id}', '${e.key}', ${e.at}, ${e.price})`)
   try {
     await connection.run(`
-      CREATE TABLE steps AS FROM (VALUES ${stepRows}) v(step, part, parts, restart);
+      CREATE TABLE steps AS FROM (VALUES ${stepRows}) v(step, part, parts);
       CREATE TABLE events AS FROM (VALUES ${eventRows}) v(n, step, part, id, key, t, price);
       CREATE TABLE arrived AS WITH ${watermarks(activeSteps)} FROM bids WHERE key <> 'end';
       CREATE TABLE late (id TEXT)`)
