@@ -78,7 +78,8 @@ export const kinds = {
           const altering = new Set()
           let commits = 0
           interrupt(context, (text, client) => {
-            if (/^ALTER TABLE.*nickname/is.test(text)) altering.add(client)
+            // Since 0.6, MySQL first tries it on a scratch table.
+            if (/^ALTER TABLE(?!.*holdfast_scratch).*nickname/is.test(text)) altering.add(client)
             const isCommit = context.engine !== 'postgres' || /^COMMIT/i.test(text)
             return isCommit && altering.delete(client) && ++commits > 1
           })
