@@ -98,7 +98,7 @@ export const kinds = {
         },
         async read() {
           await load.acquire('left', { count: 3 })
-          return haveGrown(await holdersOf(load, 'left'), facts)
+          return (await holdersOf(load, 'left')).map(({ token }) => token > BigInt(facts[0]))
         },
       }
     },
