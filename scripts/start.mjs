@@ -8,7 +8,7 @@ import { installDependencies } from './build/install-dependencies.mjs'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const flags = process.argv.slice(2)
 installDependencies(root)
-process.argv = [...process.argv.slice(0, 2), '--if-stale']
+process.argv = [...process.argv.slice(0, 2), '--if-stale', '--chunks']
 await import('./build/build.mjs')
 
 const command = join(root, 'dist/cli/main.js')

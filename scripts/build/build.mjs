@@ -2,6 +2,7 @@
  * Builds the complete package in `dist`, and the shop in `build`.
  *
  *   --if-stale             only what tests need, and only if a source is newer than the last build
+ *   --if-stale --chunks    also joins the modules into chunks, on which a process starts in half the time
  *   --if-stale --complete  also what only the packed package needs: see `package/assemble.mjs`
  */
 import { execFileSync } from 'node:child_process'
@@ -60,16 +61,15 @@ function prune(folder, builtAtMs) {
   }
 }
 
+const forward = (extension) => (path) => [
+  chunkName(path) + extension,
+  `export * from "../${path}";\n`,
+]
+const forwardedTypes = typeEntryFiles.map(forward('.d.ts'))
+
 /** In a quick build, each entry point of `dist/esm` only re-exports the single modules. */
 function forwardEntries() {
-  const forward = (extension) => (path) => [
-    chunkName(path) + extension,
-    `export * from "../${path}";\n`,
-  ]
-  replaceFolder(join(dist, 'esm'), [
-    ...entryFiles.map(forward('.js')),
-    ...typeEntryFiles.map(forward('.d.ts')),
-  ])
+  replaceFolder(join(dist, 'esm'), [...entryFiles.map(forward('.js')), ...forwardedTypes])
   // The CommonJS loader runs chunks only.
   rmSync(join(dist, 'cjs'), { recursive: true, force: true })
 }
@@ -91,9 +91,15 @@ if (always || stale()) {
   if (always) for (const name of ['dist', 'build']) prune(join(root, name), startedAtMs)
 }
 
-if ((always || process.argv.includes('--complete')) && readFileSync(stamp, 'utf8') !== 'complete') {
-  // An interrupted run may have replaced the programs already.
+const built = readFileSync(stamp, 'utf8')
+if ((always || process.argv.includes('--complete')) && built !== 'complete') {
+  // `--chunks` or an interrupted run may have replaced the programs already.
   transpile(root, { changedOnly: true, overwritten })
   await (await import('./package/assemble.mjs')).assemblePackage(dist)
   writeFileSync(stamp, 'complete')
+} else if (process.argv.includes('--chunks') && built === '') {
+  transpile(root, { changedOnly: true, overwritten })
+  const { buildChunks, writeChunks } = await import('./package/chunks.mjs')
+  writeChunks(dist, [...(await buildChunks(dist)), ...forwardedTypes])
+  writeFileSync(stamp, 'chunks')
 }

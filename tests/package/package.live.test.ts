@@ -223,6 +223,24 @@ describe('the chunks that Node loads', () => {
     expect(loaded.filter((url) => !url.includes('/dist/esm/'))).toEqual([])
     expect(loaded).toContainEqual(expect.stringMatching(/\/esm\/jobs\.js$/))
   })
+
+  it.each(['cli', 'drivers/cluster', 'hono', 'observability', 'resilience'])(
+    'for holdfast/%s hold no feature of which it only uses a helper',
+    (path) => {
+      const program = `import 'holdfast/${path}'`
+      installed.write({ ...loadRecorder, 'loaded.txt': '', 'one.mjs': program })
+      const { status, stderr } = installed.run('one.mjs', { flags: ['--import=./register.mjs'] })
+      expect(status, stderr).toBe(0)
+      const modules = readFileSync(join(folder, 'loaded.txt'), 'utf8')
+        .split('\n')
+        .filter((url) => url.includes('/holdfast/dist/'))
+        .flatMap((url) => modulesIn(new URL(url)))
+      expect(modules).toContain('errors.js')
+      const features =
+        /^(compute\/map-reduce|jobs\/schedules|services\/gateway|sharding\/routing|transactions\/saga)\//
+      expect(modules.filter((module) => features.test(module))).toEqual([])
+    },
+  )
 })
 
 // All exports have the same form. `types.long.test.ts` checks every one, which takes minutes.

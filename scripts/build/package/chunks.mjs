@@ -2,17 +2,18 @@
  * Builds the code of `dist/esm`: the modules of `dist` joined into few files, because Node spends far longer on finding
  * and linking a module than on its code. No name is shortened, and a `#region` comment names each module.
  */
-import { dirname, isAbsolute, join, relative } from 'node:path'
+import { dirname, isAbsolute, join, posix, relative } from 'node:path'
 import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
 import { licences } from '../licences.mjs'
-import { finishChunk } from './finish-chunk.mjs'
 import {
   bundledPackages,
   chunkName,
   entryFiles,
   isExternal,
   programs,
+  replaceFile,
+  replaceFolder,
   scenarioRegistry,
 } from './layout.mjs'
 
@@ -40,19 +41,30 @@ const lazyEntriesOfJobs = {
   schedules: 'jobs/schedules/runner.js',
   workflows: 'jobs/workflow/worker/runner.js',
 }
+/**
+ * These entry points use a few modules of the common ones. Those modules get chunks of their own, so that a checksum or a
+ * constant does not load a whole feature.
+ */
+const borrowers = entryFiles.filter((path) =>
+  /^(adapters.(express|fastify|hono)|cli|drivers.(cluster|etcd|nats|opensearch|zookeeper)|observability|primitives|protocol-hosts|resilience|runtime)\b/.test(
+    path,
+  ),
+)
 /** A module that so many entry points import joins the main one's chunk, or `common` if jobs on Postgres do not need it. */
 const coreUsersMin = 4
 /** These are too small for chunks of their own. */
 const smallHelpers =
   /^(errors|runtime.lifecycle)\b|^(ports.(transaction|data.(entry-store|server-findings))|primitives.(canonical-json|join.(commit-wakes|run-alone))|runtime.(sqlite.synchronous-work|text.statement-checks))\.js$/
 
-function groupName(path, users) {
+function groupName(path, users, isBorrowed) {
   const entries = users.filter((entry) => !(users.includes('jobs') && entry in lazyEntriesOfJobs))
   if (entries.includes('core') || smallHelpers.test(path)) return 'core'
-  if (entries.length < coreUsersMin) return entries.join('-')
+  if (entries.length < coreUsersMin) return entries.join('-') + (isBorrowed ? '-shared' : '')
   return entries.includes('jobs') || entries.includes('postgres') ? 'core' : 'common'
 }
 
+/** The package leaves out the scenarios, by this prefix. */
+export const scenarioPrefix = 'testing-scenarios-'
 const isScenario = (id) => /[/\\]testing[/\\]scenarios[/\\]/.test(id)
 
 /** `import.meta.url` stays that of the single module, so every build finds the same programs and pages. */
@@ -106,10 +118,11 @@ function grouping(dist) {
       for (const [entry, path] of Object.entries(roots)) {
         reach(entry, join(dist, path), graph)
       }
+      for (const path of borrowers) reach('borrower', join(dist, path), graph)
     }
-    const entries = [...(users.get(id) ?? [])]
+    const entries = [...(users.get(id) ?? [])].filter((entry) => entry !== 'borrower')
     if (entries.length === 0) return null
-    const name = groupName(relative(dist, id), entries)
+    const name = groupName(relative(dist, id), entries, users.get(id).has('borrower'))
     // webpack follows each `import()` of a file that it uses, also in dead code, so these modules stay apart.
     return reachesDynamicImport(id, graph) ? `${name}-dynamic` : name
   }
@@ -160,9 +173,8 @@ export async function buildChunks(dist) {
     plugins: [...options.plugins, licences()],
     preserveEntrySignatures: 'allow-extension',
     output: {
-      // The package leaves out the scenarios, by this prefix.
       chunkFileNames: ({ moduleIds }) =>
-        `${moduleIds.some(isScenario) ? 'testing-scenarios-' : ''}[name]-[hash].js`,
+        `${moduleIds.some(isScenario) ? scenarioPrefix : ''}[name]-[hash].js`,
       comments: { legal: true, annotation: true, jsdoc: false },
       minifyInternalExports: false,
       // An error's `name` is that of its class.
@@ -179,11 +191,21 @@ export async function buildChunks(dist) {
     output: { format: 'cjs', strict: true, entryFileNames: '[name].cjs', comments: false },
   })
   return [
-    ...chunks.map(({ fileName, code, moduleIds }) => [
-      fileName,
-      moduleIds.some(isScenario) ? code : finishChunk(fileName, code),
-    ]),
+    ...[...chunks, ...worker.output].map(({ fileName, code }) => [fileName, code]),
     ...assets.map(({ fileName, source }) => [fileName, source]),
-    ...worker.output.map(({ fileName, code }) => [fileName, code]),
   ]
+}
+
+/** Replaces `dist/esm` with `files`, and each program with a re-export of its chunk. */
+export function writeChunks(dist, files) {
+  replaceFolder(join(dist, 'esm'), [
+    // For each import of a `.js` file, Node 24 parses the `exports` of the nearest `package.json`, and the root's are long.
+    ['package.json', '{ "type": "module", "sideEffects": false }\n'],
+    ...files,
+  ])
+  for (const path of [...programs, scenarioRegistry]) {
+    const target = posix.relative(posix.dirname(`/${path}`), `/esm/${chunkName(path)}.js`)
+    const shebang = path === 'cli/main.js' ? '#!/usr/bin/env node\n' : ''
+    replaceFile(join(dist, path), `${shebang}export * from "${target}";\n`)
+  }
 }
