@@ -35,7 +35,10 @@ export async function openGateway(
   // All callers of the inventory share their records, where a rollout keeps its traffic split.
   const node = shopNode(context, { recordsOf: 'order', ...(listen && { listen }) })
   const { clock, random } = node.runtime
-  const books = await openBooks(node, context)
+  // Only the audit reads them, and each file takes a thread, so the first audit opens them.
+  let books: Books | undefined
+  // The table that the catalogue follows must exist. On SQLite, `stockFile` creates it.
+  await context.openTables?.('inventory')
   const retention = retentionOf(context.environment)
   const stock = client(node, inventory, callOptions)
   // The simulated shop gives the gateway no database.
@@ -57,10 +60,13 @@ export async function openGateway(
     newId: () => random.id('request'),
     hash,
     search: productSearch(node),
-    invariants: audit(clock, observer, async (nowMs) => [
-      ...(await invariants(books, nowMs, retention)),
-      ...((await context.moreChecks?.(books, nowMs)) ?? []),
-    ]),
+    invariants: audit(clock, observer, async (nowMs) => {
+      books ??= await openBooks(node, context)
+      return [
+        ...(await invariants(books, nowMs, retention)),
+        ...((await context.moreChecks?.(books, nowMs)) ?? []),
+      ]
+    }),
   })
   return { node, api }
 }

@@ -3,7 +3,6 @@
  */
 import type { PortDrivers } from 'holdfast'
 import type { ServiceContext } from 'holdfast/cli'
-import { cluster } from 'holdfast/drivers/cluster'
 import { clusterPlan } from '../cluster/cluster-plan.ts'
 import type { DatabasePlace } from './databases.ts'
 
@@ -42,6 +41,7 @@ export async function enginesOf(context: Chosen): Promise<Engines> {
 
 async function driverOf(engine: string, context: Chosen) {
   if (engine === 'cluster') {
+    const { cluster } = await import('holdfast/drivers/cluster')
     const { members, secret } = await clusterPlan(context.dataFolder)
     return cluster({ members: Object.values(members), secret })
   }
