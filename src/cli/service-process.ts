@@ -15,6 +15,7 @@ import { type Publications, publications } from '../observability/publications.t
 import type { HoldfastNode } from '../ports/node.ts'
 import { nodeClock, nodeTimers } from '../runtime/nodejs/clock.ts'
 import { standardErrorEvents } from '../runtime/nodejs/index.ts'
+import { flushCompileCache } from './compile-cache.ts'
 import { type DriverNames, defaultDriver } from './up/driver-names.ts'
 import type { FromChild, ToChild } from './up/ipc-messages.ts'
 
@@ -85,6 +86,7 @@ export async function serviceProcess(
   }
   try {
     send({ type: 'ready', ...(await start(context)) })
+    flushCompileCache()
   } catch (error) {
     if (!shutdown.hasBegun()) throw error
     // The shutdown has interrupted the start. Rejecting would end the process before its cleanup.

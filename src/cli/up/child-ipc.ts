@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { CommandRequest, CommandResult } from '../../observability/publications.ts'
+import { compileCacheEnvironment } from '../compile-cache.ts'
 import type { ChildRequest, FromChild, Sections } from './ipc-messages.ts'
 
 export interface ChildIpc {
@@ -26,7 +27,7 @@ export interface ChildOptions {
 
 export function spawnChild({ entry, environment, log, onReady, onExit }: ChildOptions): ChildIpc {
   const child = spawn(process.execPath, [entry], {
-    env: { ...process.env, ...environment },
+    env: { ...compileCacheEnvironment(), ...process.env, ...environment },
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     serialization: 'json',
   })
