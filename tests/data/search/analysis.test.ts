@@ -5,6 +5,7 @@ import { searchIndex } from '../../../src/data/search/search-index.ts'
 import { loadAnalysis } from '../../../src/data/search/text/analysis.ts'
 import { type SearchLanguage, searchLanguages } from '../../../src/data/search/text/languages.ts'
 import { passagesOf } from '../../../src/ports/search/phrases.ts'
+import { termsOf, textConditionOf } from '../../../src/ports/search/text-conditions.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import {
   expectDocumentsOfEarlierRelease,
@@ -78,6 +79,27 @@ it('the words of format 2 stay as they are stored', async () => {
     'wh1000xm5',
     '1000xm5',
   ])
+  expect(passagesOf(analysis.index([{ text: '1,5m 2,000', weight: 1 }]))).toEqual([
+    '1\u02b95 m 2000',
+    '1\u02b95m',
+    '2\u02b9000\u02bc',
+  ])
+})
+
+it('no separator of a number is stored or searched as it is', async () => {
+  const analysis = await loadAnalysis(2, 'german')
+  const asTyped = { isPrefix: true, countMax: 64 }
+  const pieces = [...'.,.,10a- ²٣٫．２茶ก\u0301', '000', '1.'.repeat(600)]
+  fc.assert(
+    fc.property(fc.array(fc.constantFrom(...pieces)), (chosen) => {
+      const text = chosen.join('')
+      for (const word of analysis.index([{ text, weight: 1 }]).words)
+        expect(word).toMatch(/^[\p{L}\p{N}\p{M}]{1,64}$/u)
+      for (const term of termsOf(textConditionOf(analysis.parse(text, asTyped))))
+        expect(term).toMatch(/^[\p{L}\p{N}\p{M} ]+\*?$/u)
+    }),
+    { seed: 1, numRuns: 300 },
+  )
 })
 
 it(

@@ -4,6 +4,7 @@
 import { createFormat1 } from './format-1.ts'
 import { createFormat2 } from './format-2.ts'
 import type { SearchLanguage } from './languages.ts'
+import { withNumbers } from './numbers.ts'
 import { loadSpeller } from './speller.ts'
 import type { TextAnalysis } from './types.ts'
 
@@ -11,5 +12,6 @@ export async function loadAnalysis(
   format: 1 | 2,
   language: SearchLanguage | undefined,
 ): Promise<TextAnalysis> {
-  return (format === 1 ? createFormat1 : createFormat2)(await loadSpeller(language))
+  const speller = await loadSpeller(language)
+  return format === 1 ? createFormat1(speller) : createFormat2(withNumbers(speller))
 }

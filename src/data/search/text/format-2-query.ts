@@ -3,6 +3,7 @@
  */
 import type { TextCondition } from '../../../ports/search/search-store.ts'
 import { allOf, anyOf, termsOf } from '../../../ports/search/text-conditions.ts'
+import { endsInsideNumber, separatorMark } from './numbers.ts'
 import { distinct } from './passages.ts'
 import type { Speller } from './speller.ts'
 import type { ParsedText, ParseOptions } from './types.ts'
@@ -28,9 +29,12 @@ const termsMax = 320
 export function parseQuery(speller: Speller, text: string, options: ParseOptions): ParsedText {
   const typed = new Map<string, TypedWord>()
   let [count, termCount] = [0, 0]
+  const [openEnd, wildcard] = endsInsideNumber(text)
+    ? [text.length - 1, `${separatorMark}*`]
+    : [text.length, '*']
   eachUnit(text, (written, start, isCjk) => {
-    const isPrefix = options.isPrefix && start + written.length === text.length
-    const words = isCjk ? cjkWords(speller, written) : compoundWords(speller, written, isPrefix)
+    const ending = options.isPrefix && start + written.length === openEnd ? wildcard : undefined
+    const words = isCjk ? cjkWords(speller, written) : compoundWords(speller, written, ending)
     for (const word of words) {
       const key = JSON.stringify(word.condition)
       if (typed.has(key)) continue
@@ -68,12 +72,16 @@ function cjkWords(speller: Speller, run: string): TypedWord[] {
   })
 }
 
-/** `wi-fi` finds `wifi` and `wi fi`. `128gb` finds `128 gb` only if the two are adjacent. */
-function compoundWords(speller: Speller, compound: string, isPrefix: boolean): TypedWord[] {
+/**
+ * `wi-fi` finds `wifi` and `wi fi`. `128gb` finds `128 gb` only if the two are adjacent.
+ * @param ending turns the last word into a prefix.
+ */
+function compoundWords(speller: Speller, compound: string, ending?: string): TypedWord[] {
+  const isPrefix = ending !== undefined
   const spellings = (written: string): string[] =>
     distinct([speller.first(written), speller.second(written)]).filter((word) => word !== '')
   const wordOf = (written: string, isOpen: boolean): TextCondition =>
-    anyOf([...spellings(written), ...(isOpen ? [`${speller.folded(written)}*`] : [])])
+    anyOf([...spellings(written), ...(isOpen ? [`${speller.folded(written)}${ending}`] : [])])
   function partOf(atoms: readonly Piece[], isOpen: boolean): TextCondition {
     const whole = wordOf(joinAtoms(atoms), isOpen)
     if (atoms.length === 1) return whole

@@ -4,6 +4,7 @@
  *   written      passage       further words
  *   Wi-Fi        wi fi         wifi
  *   128GB        128 gb        128gb
+ *   1.5m         1ʹ5 m         1ʹ5m
  *   绿茶叶        绿 茶 叶       绿茶, 茶叶
  *   running      run           runningʼ, so that the prefix `runni` finds it
  */

@@ -22,7 +22,7 @@ const cachedMax = 50_000
 
 export const isAscii = (text: string): boolean => !/[\u0080-\uffff]/.test(text)
 
-const truncate = (word: string): string =>
+export const truncate = (word: string): string =>
   word.length <= wordLengthMax ? word : [...word].slice(0, wordLengthMax).join('')
 
 const fold = (word: string): string => (isAscii(word) ? word.toLowerCase() : foldWord(word))

@@ -1,7 +1,9 @@
 /**
  * Cuts a text into units for format 2. A unit is a run of Chinese, Japanese or Korean characters, or a compound such as
  * `WH-1000XM5`. A compound has parts between its joiners (`WH`, `1000XM5`), and a part has atoms (`1000`, `XM`, `5`).
+ * A number such as `2.5` is one atom.
  */
+import { normalizeSeparators } from './numbers.ts'
 import { isAscii } from './speller.ts'
 
 const cjk =
@@ -10,17 +12,17 @@ const cjkLetter = `(?=[\\p{L}\\p{N}])${cjk}`
 const letter = `(?!${cjk})[\\p{L}\\p{N}]`
 /** Soft hyphens, joiners and direction marks do not end a word. The zero-width space does. */
 const mark = '(?:\\p{M}|(?!\\u200b)\\p{Cf})'
-const part = `${letter}(?:${letter}|${mark}){0,999}`
+const part = `${letter}(?:${letter}|${mark}|(?<=\\p{Nd})[.,]\\p{Nd}){0,999}`
 const joiner = "[-'._&\\u2010\\u2011\\u2019\\uff0d]"
 
 const units = new RegExp(
   `(${cjkLetter}(?:${cjkLetter}|${mark}){0,9999})|${part}(?:${joiner}${part}){0,99}`,
   'gu',
 )
-const asciiUnits = /[a-z\d]{1,1000}(?:[-'._&][a-z\d]{1,1000}){0,99}/gi
+const asciiUnits = /[a-z\d]{1,1000}(?:(?:[-'._&]|(?<=\d),(?=\d))[a-z\d]{1,1000}){0,99}/gi
 const parts = new RegExp(part, 'gu')
-/** A code such as `A4` or `S24` is one atom. */
-const atoms = new RegExp(`(?:^\\p{L})?\\p{N}(?:\\p{N}|${mark})*|\\P{N}+`, 'gu')
+/** A code such as `A4` or `S24` is one atom, but `v2.5` is two. */
+const atoms = new RegExp(`(?:^\\p{L}(?!\\p{N}+[.,]))?\\p{N}(?:[\\p{N}.,]|${mark})*|\\P{N}+`, 'gu')
 /** A Hangul syllable can be decomposed, and a half-width kana has its voicing in another character. */
 const characters = new RegExp(
   `(?:[\\u1100-\\u115f][\\u1160-\\u11ff]+|.)(?:${mark}|[\\uff9e\\uff9f])*`,
@@ -52,9 +54,10 @@ export function dictionaryWords(run: string): Piece[] {
 }
 
 export function eachUnit(
-  text: string,
+  original: string,
   visit: (written: string, start: number, isCjk: boolean) => void,
 ): void {
+  const text = normalizeSeparators(original)
   const isPlain = isAscii(text)
   const pattern = isPlain ? asciiUnits : units
   for (let at = 0; ; ) {
@@ -86,10 +89,10 @@ export const joinAtoms = (pieces: readonly Piece[]): string =>
 
 /**
  * Returns the runs of atoms that people also write as one word: the whole compound, two neighbouring parts, and each part.
- * The numbers in `3.5` and `2-3` stay apart, but those of a telephone number or an ISBN do not.
+ * The numbers in `2-3` and `10.5-12.5` stay apart, but those of a telephone number or an ISBN do not.
  */
 export function joinedForms(compound: string, split: readonly (readonly Piece[])[]): Piece[][] {
-  const isCode = compound.length >= 8 && !compound.includes('.')
+  const isCode = compound.length >= 8 && !/[.,]/.test(compound)
   const canJoin = (run: readonly (readonly Piece[])[], joinsNumbers: boolean): boolean =>
     joinsNumbers || !/\p{N} \p{N}/u.test(run.map(joinAtoms).join(' '))
   const pairs = split.length > 2 ? split.slice(1).map((_, at) => split.slice(at, at + 2)) : []
