@@ -44,7 +44,7 @@ type FilterValue<Value> = Value extends readonly (infer Item)[]
 export interface FindOptions<Document> extends Waiting {
   /**
    * With `'all'`, a document must have every word. With `'best'`, documents with only some of the words follow if fewer than
-   * 10, or than `limit`, have all. Default: `match` of the index.
+   * 10 have all before the filters, or none after them. Default: `match` of the index.
    */
   readonly match?: 'all' | 'best'
   /**
@@ -114,6 +114,8 @@ export interface SearchedIndex<Document> extends Mapping<Document> {
   /** The user's name of the index, for messages. */
   readonly index: string
   readonly match: 'all' | 'best'
+  /** Identifies the generation in cursors. `undefined` for the one that earlier releases search. */
+  readonly generation: string | undefined
   shards(): Promise<readonly ReplicaSet[]>
 }
 
@@ -167,7 +169,7 @@ export async function find<Document>(
 }
 
 function buildRequest<Document>(
-  { index, fields, analysis, match: usualMatch }: SearchedIndex<Document>,
+  { index, fields, analysis, generation, match: usualMatch }: SearchedIndex<Document>,
   text: string,
   options: FindOptions<Document>,
 ): FindRequest {
@@ -201,7 +203,10 @@ function buildRequest<Document>(
     facetLimit,
     highlight,
     limit,
-    cursor: after === undefined ? undefined : parseCursor(after, scoredCount, sort),
+    generation,
+    ...(after === undefined
+      ? { cursor: undefined, offset: 0 }
+      : parseCursor(after, scoredCount, sort, generation)),
     partial,
     timeoutMs,
     signal: options.signal,

@@ -3,8 +3,10 @@ import { searchIndex } from '../../../src/data/search/search-index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import {
   expectBestMatches,
+  expectFiltersToNarrow,
   expectJoinedAndSplitWords,
   expectListings,
+  expectNumbers,
   expectPrefixes,
 } from '../../scenarios/search/listing-cases.sim.ts'
 
@@ -23,6 +25,16 @@ it(
   withNode(({ node }) => expectBestMatches(node)),
 )
 
+it(
+  'SE-1: a decimal number or a version is one word, also while it is typed',
+  withNode(({ node }) => expectNumbers(node)),
+)
+
+it(
+  'SE-2: a filter finds as many documents as its facet has counted, whatever the page size',
+  withNode(({ node }) => expectFiltersToNarrow(node)),
+)
+
 for (const shards of [1, 3]) {
   it(
     `SE-2, SE-3: filters, sorting and pages of ${shards} shard(s) agree with the rows`,
@@ -39,6 +51,8 @@ it(
       Array.from({ length: count }, (_, price) => index.set(name + price, { name, shop, price }))
     await Promise.all([...add(2_100, 'soap', 'large'), ...add(12, 'kelp', 'small')])
     expect((await index.find('kelp soap')).total).toBe(12)
+    expect((await index.find('kelp soap', { limit: 50 })).total).toBe(12)
+    expect((await index.find('kelp soap', { where: { price: 3 } })).total).toBe(1)
     expect((await index.find('kelp soap', { where: { shop: 'large' } })).total).toBe(2_100)
     expect((await index.find('soap', { where: { price: { min: 50 } } })).total).toBe(2_050)
   }),

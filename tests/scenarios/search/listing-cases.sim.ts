@@ -69,6 +69,55 @@ export async function expectJoinedAndSplitWords(node: HoldfastNode): Promise<voi
     expect(await find(text), text).toEqual(expected)
 }
 
+export async function expectNumbers(node: HoldfastNode): Promise<void> {
+  const typed = ['2.5 inch SSD', '1,000,000 beads', 'Driver v1.10.2']
+  const find = await named(node, 'numbers', [
+    ...typed,
+    '5.2 inch SSD',
+    '25 inch screen',
+    '1.5m cable',
+    '5m cable, 1 pack',
+    'Kabel 1,5 m',
+    '1,000 piece puzzle',
+    '1000pcs',
+    '0,125 l',
+    '1.125 in',
+    'Sizes 38,39,40',
+    '矿泉水1.5L',
+    '矿泉水 5L 1桶',
+  ])
+  for (const [text, expected] of Object.entries({
+    '2.5 inch': ['[2.5] [inch] SSD'],
+    '"２．５ inch"': ['[2.5] [inch] SSD'],
+    '1.5m': ['Kabel [1,5] [m]', '[1.5m] cable'],
+    '5m cable': ['[5m] [cable], 1 pack'],
+    '"1000 piece"': ['[1,000] [piece] puzzle'],
+    '1,000': ['[1,000] piece puzzle', '[1000]pcs'],
+    '0.125': ['[0,125] l'],
+    '1125': [],
+    '39': ['Sizes 38,[39],40'],
+    '1.10.2': ['Driver v[1.10.2]'],
+    '1.1.2': [],
+    '矿泉水 1.5l': ['[矿泉水1.5L]'],
+    矿泉水5L: ['[矿泉水] [5L] 1桶'],
+  }))
+    expect(await find(text), text).toEqual(expected)
+  for (const name of typed) {
+    for (let end = 1; end <= name.length; end += 1) {
+      const found = await find(name.slice(0, end), { prefix: true, limit: 20 })
+      const names = found.map((marked) => marked?.replace(/[[\]]/g, ''))
+      expect(names, name.slice(0, end)).toContain(name)
+    }
+  }
+  expect(await find('2.', { prefix: true })).toEqual(['[2.5] inch SSD'])
+
+  const german = await named(node, 'zahlen', ['1.000 Teile', '1.299,50 Euro'], {
+    language: 'german',
+  })
+  expect(await german('1000')).toEqual(['[1.000] Teile'])
+  expect(await german('1299,50')).toEqual(['[1.299,50] Euro'])
+}
+
 export async function expectPrefixes(node: HoldfastNode): Promise<void> {
   const name = 'Wireless running headphones'
   const find = await named(node, 'typing', [name, 'Wired head', 'iPhone 15', 'Wi-Fi'], {
@@ -112,6 +161,35 @@ export async function expectBestMatches(node: HoldfastNode): Promise<void> {
     isRelaxed: false,
   })
   expect(await index.find('green soap', slow)).toMatchObject({ total: 2, isRelaxed: true })
+}
+
+export async function expectFiltersToNarrow(node: HoldfastNode): Promise<void> {
+  const fields = { name: 'text', brand: 'keyword' } as const
+  const index = searchIndex(node, 'narrowed', { fields, match: 'best', shards: 2 })
+  const stock = [
+    [12, 'red shoe', 'Kelp'],
+    [2, 'red shoe', 'Zest'],
+    [3, 'red hat', 'Zest'],
+    [4, 'blue shoe', 'Moss'],
+  ] as const
+  await Promise.all(
+    stock.flatMap(([count, name, brand]) =>
+      Array.from({ length: count }, (_, at) => index.set(name + brand + at, { name, brand })),
+    ),
+  )
+  for (const [text, isRelaxed, brands] of [
+    ['red shoe', false, { Kelp: 12, Zest: 2 }],
+    ['red hat', true, { Kelp: 12, Zest: 5 }],
+  ] as const) {
+    for (const limit of [1, 50]) {
+      const found = await index.find(text, { ...slow, limit, facets: ['brand'] })
+      expect([found.isRelaxed, found.facets.brand]).toEqual([isRelaxed, brands])
+      for (const [brand, total] of Object.entries(brands))
+        expect((await index.find(text, { ...slow, limit, where: { brand } })).total).toBe(total)
+    }
+  }
+  const withoutFullMatch = await index.find('red shoe', { ...slow, where: { brand: 'Moss' } })
+  expect(withoutFullMatch).toMatchObject({ total: 4, isRelaxed: true })
 }
 
 async function allPages(index: SearchIndex<Row>, text: string, options: FindOptions<Row>) {
@@ -192,8 +270,10 @@ export async function expectListings(node: HoldfastNode, shards: number): Promis
 
 export async function expectShopCases(node: HoldfastNode): Promise<void> {
   await expectJoinedAndSplitWords(node)
+  await expectNumbers(node)
   await expectPrefixes(node)
   await expectBestMatches(node)
+  await expectFiltersToNarrow(node)
   await expectListings(node, 1)
   await expectListings(node, 3)
 }

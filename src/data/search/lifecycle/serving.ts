@@ -8,7 +8,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { type FindOptions, type Found, find } from '../find.ts'
 import { analysisOf } from './contents.ts'
 import type { IndexContext } from './context.ts'
-import type { Generation } from './generations.ts'
+import { type Generation, isSharedWithOldReleases } from './generations.ts'
 import type { OpenIndex } from './open-index.ts'
 
 export interface Search {
@@ -84,6 +84,9 @@ export async function findInServing(
     return {
       index,
       match,
+      generation: isSharedWithOldReleases(serving)
+        ? undefined
+        : `${serving.number}.${serving.attempt}`,
       fields: serving.layout.fields,
       analysis,
       values,

@@ -18,19 +18,20 @@ import type {
 import { holds, textConditionOf } from '../../../ports/search/text-conditions.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Cursor, encodeCursor } from './cursor.ts'
+import { encodeCursor, type PageStart } from './cursor.ts'
 import { addStatistics, compareHits, computeRanking, type Place } from './ranking.ts'
 import { candidateCountOf, enoughMatches, relax, type ScoredConditions } from './relaxation.ts'
 import { type Rounds, readWithin, type SearchLimits, scatterGather } from './scatter-gather.ts'
 
-export interface SearchRequest extends SearchLimits {
+export interface SearchRequest extends SearchLimits, PageStart {
+  /** As in the cursor. */
+  readonly generation: string | undefined
   readonly conditions: ScoredConditions
   readonly mayRelax: boolean
   readonly sort: readonly SortKey[]
   readonly facets: readonly string[]
   readonly facetLimit: number
   readonly limit: number
-  readonly cursor: Cursor | undefined
 }
 
 export interface MergedPage {
@@ -75,12 +76,15 @@ interface Search {
 /** The count of a facet's value is exact if each shard has at most this many values among the matches. */
 const shardFacetValuesMax = 50_000
 
+/** A relaxed search began with fewer than 10 full matches, but more may have been written since its first page. */
+const laterFullMatchesMax = 1_000
+
 export async function queryThenFetch(
   runtime: Runtime,
   openShards: () => Promise<readonly ReplicaSet[]>,
   request: SearchRequest,
 ): Promise<MergedPage> {
-  const { conditions, limit, cursor } = request
+  const { conditions, limit, cursor, offset, generation } = request
   const deadlineMs = runtime.clock.monotonicMs() + request.timeoutMs
   const shards = await readWithin(runtime, request, request.timeoutMs, openShards)
   const rounds = scatterGather(runtime, request, deadlineMs, shards.length)
@@ -94,13 +98,20 @@ export async function queryThenFetch(
   const ranking = cursor?.ranking ?? computeRanking(totals)
   const search = { request, rounds, shards, words, statistics, totals, ranking }
 
+  const skipped = cursor === undefined ? offset : 0
   const found = request.mayRelax
-    ? await bestMatches(search)
-    : await queryShards(search, conditions, limit, cursor?.after)
-  const { ranked, candidateCount } = found
+    ? await bestMatches(search, skipped + limit)
+    : await queryShards(search, conditions, skipped + limit, cursor?.after)
+  const { candidateCount } = found
+  const ranked = found.ranked.slice(skipped)
   const page = ranked.slice(0, limit)
   const last = ranked.length > limit ? page.at(-1) : undefined
-  const isPartial = last?.isPartial === true
+  const next = last && {
+    ranking,
+    after: last.hit,
+    candidateCount,
+    isPartial: last.isPartial === true,
+  }
   return {
     hits: await fetchPage(rounds, raiseFullMatches(page, ranked)),
     conditions: found.conditions,
@@ -108,17 +119,16 @@ export async function queryThenFetch(
     total: found.total,
     facets: request.facets.map((_, position) => mergeFacet(position, found.answers)),
     missing: [...rounds.missing].sort(),
-    next: last && encodeCursor({ ranking, after: last.hit, candidateCount, isPartial }),
+    next: next && encodeCursor(next, generation, offset + limit),
   }
 }
 
-async function bestMatches(search: Search): Promise<Matches> {
-  const { conditions, cursor, limit, sort } = search.request
+async function bestMatches(search: Search, limit: number): Promise<Matches> {
+  const { conditions, cursor, sort } = search.request
   if (cursor?.candidateCount === 0) return queryShards(search, conditions, limit, cursor.after)
-  const enough = enoughMatches(limit)
-  // The page size may have been larger when the search was relaxed.
-  const full = await queryShards(search, conditions, cursor ? enoughMatches(1_000) : enough)
-  if (cursor === undefined && full.total >= enough) return full
+  const fullLimit = Math.max(limit, cursor ? laterFullMatchesMax : enoughMatches)
+  const full = await queryShards(search, conditions, fullLimit)
+  if (cursor === undefined && (await hasEnough(search, full))) return full
 
   const after = cursor?.isPartial ? cursor.after : undefined
   async function queryRelaxed(candidateCount: number): Promise<Matches> {
@@ -129,7 +139,7 @@ async function bestMatches(search: Search): Promise<Matches> {
   const { length } = search.words
   let some = await queryRelaxed(cursor?.candidateCount ?? candidateCountOf(search.totals))
   // The filters may exclude the documents of the rarer words.
-  if (cursor === undefined && some.total < enough && some.candidateCount < length)
+  if (cursor === undefined && some.candidateCount < length && !(await hasEnough(search, some)))
     some = await queryRelaxed(length)
   if (cursor === undefined && some.total <= full.total) return full
 
@@ -142,6 +152,16 @@ async function bestMatches(search: Search): Promise<Matches> {
     ...partial.map((match) => ({ ...match, isPartial: true })),
   ]
   return { ...some, ranked }
+}
+
+/** Filters count only if they leave no match, so that a filter finds as many documents as its facet has counted. */
+async function hasEnough(search: Search, { conditions, total }: Matches): Promise<boolean> {
+  const { equal, ranges, anyOf = [], ...text } = conditions
+  const hasFilters = equal.length + ranges.length + anyOf.length > 0
+  if (total === 0 || total >= enoughMatches || !hasFilters) return total >= enoughMatches
+  const counting = { ...search, request: { ...search.request, sort: [], facets: [] } }
+  const unfiltered = { ...text, optionalWords: [], equal: [], ranges: [] }
+  return (await queryShards(counting, unfiltered, 0)).total >= enoughMatches
 }
 
 /** Returns one match more than `limit` if there are more. */
@@ -158,7 +178,7 @@ async function queryShards(
     ...conditions,
     ranking,
     sort,
-    wantsBodies: isAlone && limit <= 2 * enoughMatches(request.limit),
+    wantsBodies: isAlone && limit <= 2 * Math.max(enoughMatches, request.limit),
     facets,
     facetValuesMax: isAlone ? request.facetLimit : shardFacetValuesMax,
     limit: limit + 1,

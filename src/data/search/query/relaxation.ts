@@ -13,8 +13,8 @@ export interface ScoredConditions extends SearchConditions {
   readonly optionalWords: readonly string[]
 }
 
-/** A search with fewer full matches than this is relaxed. */
-export const enoughMatches = (limit: number): number => Math.max(10, limit)
+/** A search is relaxed if it has fewer matches than this without its filters, or none with them. */
+export const enoughMatches = 10
 
 const candidatesMax = 2_000
 
