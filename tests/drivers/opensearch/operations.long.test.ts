@@ -65,7 +65,9 @@ engineSuiteWith(describe, { controlled: true })(
     async function everything(index: ReturnType<typeof opened>): Promise<string[]> {
       await Promise.all([index.set('1', soap), index.set('2', soap)])
       await index.delete('2')
-      return found(index)
+      const ids = await found(index)
+      await index.drop()
+      return ids
     }
     const moveAlias = (...changes: object[]) =>
       admin.indices.updateAliases({ body: { actions: changes } })
