@@ -103,6 +103,7 @@ async function tsvector(pool) {
   await pool.query(`CREATE TABLE product (id int PRIMARY KEY, name text, about text, category text, price float8,
       words tsvector GENERATED ALWAYS AS (to_tsvector('english', name || ' ' || about)) STORED);
     CREATE INDEX ON product USING gin (words); CREATE INDEX ON product (price)`)
+  // Ordered by a plain `id`, a price range is read through the primary key.
   const page = (condition, order) =>
     `SELECT id, name, about, count(*) OVER () FROM product WHERE ${condition} ORDER BY ${order} LIMIT 10`
   const query = "to_tsquery('english', $1)"
@@ -114,7 +115,7 @@ async function tsvector(pool) {
       ),
     find: ({ words, isAny, min, max }) =>
       max
-        ? pool.query(page('price BETWEEN $1 AND $2', 'id'), [min, max])
+        ? pool.query(page('price BETWEEN $1 AND $2', 'id + 0'), [min, max])
         : pool.query(page(`words @@ ${query}`, `ts_rank(words, ${query}) DESC`), [
             words.join(isAny ? ' | ' : ' & '),
           ]),
