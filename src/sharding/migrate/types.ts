@@ -4,7 +4,7 @@ import type { Waiting } from '../../ports/node.ts'
 export interface ShardMigrationOptions extends Waiting {
   /** Applies the SQL only once, however many calls have this id. Up to 200 characters. */
   readonly id?: string
-  /** Runs only the DDL of sharded and broadcast tables, and only in this database, which must not hold buckets yet. */
+  /** Runs only the DDL, and only in this database, which must not hold buckets yet. It keeps the sharded and broadcast tables. */
   readonly database?: string
   /**
    * First gives up a statement that some tables have applied and another rejects. Undo it in those tables yourself.

@@ -42,7 +42,7 @@ import { SplitSession } from './split-session.ts'
 import { createViews } from './views.ts'
 
 export interface ReadWriteSplitOptions<Tx> {
-  /** `postgres(pool)` of pg, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
+  /** `postgres(pool)` of pg, `mysql(pool)`, `mariadb(pool)`, or what `replication()` returns. One connection of each pool is reserved. */
   readonly primary: Database<Tx>
   /** The 1 to 32 read replicas, each a pool that leads to one server. */
   readonly replicas: readonly Database<Tx>[]

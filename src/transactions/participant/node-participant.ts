@@ -151,7 +151,7 @@ export interface ParticipantOptions {
    */
   readonly retainMs?: number
   /**
-   * How long an id is kept while it is only applied. After that its `undo` does nothing and its `confirm` fails, so choose
+   * How long an id is kept while it is only applied. After that its `undo` undoes nothing and its `confirm` fails, so choose
    * it above the time for which a transaction can stay parked. 1_000 to 100 years.
    * @defaultValue forever
    */
