@@ -63,8 +63,8 @@ export interface ShardsOptions<Tx> {
    */
   readonly databases: Readonly<Record<string, Database<Tx> | ReadWriteSplit<Tx>>>
   /**
-   * The same databases under the same names, through a role that sees all rows and may skip triggers. Only resharding
-   * uses them, and only processes that have them continue a resharding that began with them.
+   * The same databases under the same names, through a role that sees all rows and may skip triggers. Only resharding,
+   * `check` and `verify` use them, and only processes that have them continue a resharding that began with them.
    * @defaultValue `databases`
    */
   readonly moverDatabases?: Readonly<Record<string, Database<unknown>>>
