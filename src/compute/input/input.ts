@@ -41,6 +41,7 @@ const parquetOptions = { ...common, columns: true, bigIntegers: true } as const
 const csvOptions = {
   ...common,
   delimiter: true,
+  escape: true,
   multiline: true,
   encoding: true,
   headerLine: true,
@@ -57,6 +58,7 @@ const formats = {
     own: csvOptions,
     names: optionNames<CsvOptions>(csvOptions, {
       separator: 'delimiter',
+      escapeChar: 'escape',
       skipRows: 'headerLine',
       nullValues: 'missing',
     }),
@@ -110,6 +112,7 @@ const checks: Record<string, (subject: string, value: never) => unknown> = {
   partitions: requireBoolean,
   header: requireNames,
   yearMin: (subject, value: number) => requireInteger(subject, value, 1_000, 9_900),
+  escape: oneOf('\\', '"'),
 }
 
 /**

@@ -70,6 +70,11 @@ export interface CsvOptions extends InputOptions, Pick<JsonLinesOptions, 'encodi
    */
   readonly delimiter?: string
   /**
+   * Set it to a backslash for files of Spark and MySQL. In a quoted field, it then escapes a quote, a line break or itself.
+   * @defaultValue a quote in a quoted field is doubled
+   */
+  readonly escape?: '\\' | '"'
+  /**
    * Reads each file as one task. Line breaks in quoted fields need it only if a field is longer than 256 KiB.
    * @defaultValue `false`
    */

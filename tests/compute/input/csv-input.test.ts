@@ -50,6 +50,22 @@ describe('MR-4: the records equal those of the clean file', () => {
   })
 })
 
+describe('MR-4: quotes that are escaped with a backslash', () => {
+  const text = 'id,x\n1,"12\\" pizza"\n2,"say \\"hi\\", Ann"\n3,"a,\\\\"\n4,C:\\new\n5,""\n'
+
+  it('are read as Spark and MySQL write them, wherever the splits end', async () => {
+    const cells = ['12" pizza', 'say "hi", Ann', 'a,\\', 'C:\\new', '', '"\n7,"', 'a"b\\d']
+    const all = `${text}6,"\\"\\\n7,\\""\n8,"a""b\\d"\n`
+    for (const splitBytes of [1, 7, 1_000])
+      expect(await cellsOf(all, { escape: '\\', splitBytes })).toEqual(cells)
+  })
+
+  it.each([text, 'id,x\n1,"12\\""\n', 'id,"x\\" y"\n1,2\n'])(
+    'fail without the option, and the error names it: %j',
+    (content) => expect(rowsOf(csv('a'), content)).rejects.toThrow("set escape: '\\\\'"),
+  )
+})
+
 it('MR-4: arbitrary cells, line ends and splits give the records that csv-parse gives', async () => {
   const cell = fc.string({ unit: fc.constantFrom(...'a1é",; \n\r'), maxLength: 5 })
   const table = fc.array(fc.tuple(cell, cell), { minLength: 1, maxLength: 6 })

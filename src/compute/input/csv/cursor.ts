@@ -7,7 +7,12 @@ export interface Dialect {
   readonly delimiter: string
   /** Unquoted fields are trimmed, because the file has spaces after its separators. */
   readonly isPadded: boolean
+  /** In a quoted field, a backslash escapes a quote, a line break or itself. */
+  readonly hasEscapes: boolean
 }
+
+/** For the errors of a file whose quotes are wrong. */
+export const escapeHint = `if the file has \\" for a quote, as from Spark or MySQL, set escape: '\\\\'`
 
 /** `open`: the text ends inside quotes. `malformed`: text follows a closing quote. */
 export type ParseStatus = 'record' | 'open' | 'malformed'
@@ -17,6 +22,8 @@ export const columnsMax = 20_000
 
 const quote = 34
 const space = 32
+const backslash = 92
+const escapeSequence = /\\(["\\\r\n])|"(")/g
 
 /** A class, because V8 reads its fields faster than the variables of a closure. */
 export class Cursor {
@@ -30,15 +37,17 @@ export class Cursor {
   readonly text: string
   private readonly delimiter: string
   private readonly isPadded: boolean
+  private readonly hasEscapes: boolean
   // The next occurrence of each, or the length of the text. They are searched again only once they are passed.
   private nextDelimiter = -1
   private nextFeed = -1
   private nextReturn = -1
 
-  constructor(text: string, { delimiter, isPadded }: Dialect) {
+  constructor(text: string, { delimiter, isPadded, hasEscapes }: Dialect) {
     this.text = text
     this.delimiter = delimiter
     this.isPadded = isPadded
+    this.hasEscapes = hasEscapes
   }
 
   /** Parses the record at `position`, and advances only if it is complete and well formed. */
@@ -86,6 +95,7 @@ export class Cursor {
 
   /** Stores the field that opens at `opening`. @returns the position of its closing quote, or -1. */
   private readQuoted(opening: number, index: number): number {
+    if (this.hasEscapes) return this.readEscaped(opening, index)
     const { text } = this
     let closing = text.indexOf('"', opening + 1)
     const first = closing
@@ -95,6 +105,21 @@ export class Cursor {
     const field = text.slice(opening + 1, closing)
     this.fields[index] = closing === first ? field : field.replaceAll('""', '"')
     return closing
+  }
+
+  private readEscaped(opening: number, index: number): number {
+    const { text } = this
+    for (let at = text.indexOf('"', opening + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+      let backslashes = 0
+      while (text.charCodeAt(at - backslashes - 1) === backslash) backslashes++
+      if (backslashes % 2 === 1) continue
+      if (text.charCodeAt(at + 1) === quote) at++
+      else {
+        this.fields[index] = text.slice(opening + 1, at).replace(escapeSequence, '$1$2')
+        return at
+      }
+    }
+    return -1
   }
 
   private afterSpaces(from: number): number {

@@ -6,7 +6,7 @@ import { SchemaMismatchError } from '../../../errors.ts'
 import type { CsvOptions } from '../options.ts'
 import { isDate } from '../types/dates.ts'
 import { isNumber } from '../types/numbers.ts'
-import { Cursor, columnsMax, type Dialect } from './cursor.ts'
+import { Cursor, columnsMax, type Dialect, escapeHint } from './cursor.ts'
 
 export interface Layout extends Dialect {
   readonly header: readonly string[]
@@ -47,8 +47,9 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
   const declared = /^"?sep=(.)"?[,;\t]*(?:[\r\n]|$)/i.exec(text)?.[1]
   const explicit = options.delimiter ?? declared
   const firstLine = options.headerLine ?? (declared ? 2 : 1)
+  const hasEscapes = options.escape === '\\'
   const tables = (explicit ? [explicit] : delimiters).map((delimiter): Table => {
-    const all = parseRows(text, { delimiter, isPadded: false }, firstLine, rowsMax)
+    const all = parseRows(text, { delimiter, isPadded: false, hasEscapes }, firstLine, rowsMax)
     const rows = all.slice(options.headerLine || options.header ? 0 : findHeaderIndex(all))
     const width = rows[0]?.cells.length ?? 0
     const fits = (row: SampleRow, index: number) =>
@@ -63,7 +64,7 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
   const hasHeader = options.header === undefined || options.headerLine !== undefined
   if (first.cells.length === 0 && hasHeader) {
     throw new SchemaMismatchError(
-      `${path}:${first.line} is no header: it has a quote that is not closed, or text after a closing quote; if it is a title, set headerLine`,
+      `${path}:${first.line} is no header: it has a quote that is not closed, or text after a closing quote; if it is a title, set headerLine; ${escapeHint}`,
     )
   }
   if (first.cells.length >= columnsMax)
@@ -72,7 +73,11 @@ export function detectLayout(path: string, text: string, options: CsvOptions): L
     )
   const later = first.cells.slice(1).filter((cell) => cell !== '')
   const isPadded = later.length > 0 && later.every((cell) => cell.startsWith(' '))
-  const dialect = { delimiter, isPadded: isPadded || hasPaddedQuotes(text, delimiter, first) }
+  const dialect = {
+    delimiter,
+    isPadded: isPadded || hasPaddedQuotes(text, delimiter, first),
+    hasEscapes,
+  }
   const headerEnd = hasHeader ? first.lastLine : firstLine - 1
   const data = parseRows(text, dialect, headerEnd + 1, Number.POSITIVE_INFINITY)
   if (hasHeader && options.headerLine === undefined) requireNoData(path, first, data)

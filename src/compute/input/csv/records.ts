@@ -9,17 +9,17 @@ import { Ambiguity, BadRecord, type Batch, isRecord } from '../bad-record.ts'
 import type { Split } from '../splits.ts'
 import { badLine, findLineStart, type TextFile } from '../text-file.ts'
 import { createRecordBuilder, type RecordBuilder } from './columns.ts'
-import { Cursor } from './cursor.ts'
+import { Cursor, escapeHint } from './cursor.ts'
 import { detectLayout, filledCount, type Layout } from './layout.ts'
 import { closesAfter, findRecordBoundary, positionAfter } from './split-boundaries.ts'
 import { classifyLastRow, hasTotalLabel } from './total-row.ts'
 
 const batchLines = 1_024
 const unclosed = new BadRecord(
-  `the line has a quote that is not closed within ${lineBytesMax} characters or before the end of the file`,
+  `the line has a quote that is not closed within ${lineBytesMax} characters or before the end of the file; ${escapeHint}`,
 )
 const malformed = new BadRecord(
-  'the line has a quote that is not closed, or text after a closing quote; a quote inside quotes must be doubled ("")',
+  `the line has a quote that is not closed, or text after a closing quote; a quote inside quotes must be doubled (""); ${escapeHint}`,
 )
 
 /** A row with a label such as `Total`. It is held back until it is known whether another record follows. */

@@ -14,9 +14,10 @@ const lookAheadBytes = 2 ** 14
 const unclosedMax = 16
 
 /** Positions in text from `latin1` are positions in the bytes. */
-const toByteDialect = ({ delimiter }: Dialect): Dialect => ({
+const toByteDialect = ({ delimiter, hasEscapes }: Dialect): Dialect => ({
   delimiter: latin1(new TextEncoder().encode(delimiter)),
   isPadded: false,
+  hasEscapes,
 })
 
 /** The position after the first `lines` lines. */
