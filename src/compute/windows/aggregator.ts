@@ -63,8 +63,8 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   const grid = gridOf(definition.window)
   /** It changes when the watermark passes the end of a possible window. */
   const openFromMs = (): number => firstStartMs(grid, windows.time.closedMs)
-  /** The last commit lacks events, or has outputs that are sent. */
-  let isStale = state.outputs.length > 0
+  /** The last commit lacks events, has outputs that are sent, or tells followers that 0.5 is running. */
+  let isStale = state.outputs.length > 0 || store.isImported
   let last = { atMs: clock.monotonicMs(), tookMs: 0, totals: { ...state.totals } }
   let committedMs = openFromMs()
   let published = { atMs: -Infinity, openFromMs: Number.NaN }
@@ -93,6 +93,13 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     isStale = state.outputs.length > 0
   }
 
+  async function commitLast(): Promise<void> {
+    const outcome = await store.commitLast()
+    const fields = { aggregation: name }
+    if (outcome === 'written') node.observer.event('aggregationSnapshotWritten', fields)
+    if (outcome === 'too-large') node.observer.event('aggregationSnapshotSkipped', fields)
+  }
+
   /** Followers may only learn of a watermark whose results are committed and sent. */
   async function publish(): Promise<void> {
     const atMs = clock.monotonicMs()
@@ -103,7 +110,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   }
 
   state.outputs = await findUnsent(logs, state.ends, state.outputs)
-  if (!(await send())) return store.commitLast()
+  if (!(await send())) return commitLast()
   await publish()
   const readRound = await createIntake(definition, stores, state)
   for (let emptyRounds = 0; leader.isHeld(); ) {
@@ -118,7 +125,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     const isDue = length > 0 ? waitedMs >= outputEveryMs : isStale && waitedMs >= commitEveryMs
     if (isDue || length >= outputsMax) {
       await commit()
-      if (!(await send())) return store.commitLast()
+      if (!(await send())) return commitLast()
       await leader.onProgress()
     }
     await publish()
@@ -134,7 +141,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   if (!leader.signal.aborted) return
   // A stop keeps the work since the last commit. The next holder sends its outputs.
   await prepareCommit()
-  await store.commitLast()
+  await commitLast()
   report(definition, state, last.totals)
 }
 

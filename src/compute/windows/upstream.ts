@@ -45,7 +45,7 @@ interface PartitionProgress {
 
 const sentSpace = 'aggregation-watermark'
 const requestSpace = 'aggregation-watermark-request'
-const rollbackCheckEveryMs = 5_000
+const releaseCheckEveryMs = 5_000
 
 export async function publishWatermark(
   records: RecordStore,
@@ -79,11 +79,13 @@ export function createFollower(
   definition: Definition,
   state: State,
 ): Follower {
-  const { clock } = definition.node.runtime
+  const { observer, runtime } = definition.node
+  const { clock } = runtime
   const { name: key } = definition.source.log
   const partitions: PartitionProgress[] = []
   let sent: SentWatermark | undefined
-  let rollback = { checkAtMs: -Infinity, isRolledBack: false }
+  /** An upstream that runs on 0.5 publishes no watermark. */
+  let release = { checkAtMs: -Infinity, isOutdated: false }
   let lastEndMs = beforeAllMs
   let lastRequest = ''
   /** A snapshot of 0.5 has windows, but no offsets. */
@@ -103,11 +105,13 @@ export function createFollower(
   return {
     async refresh() {
       const record = await records.get(sentSpace, key)
-      if (record !== undefined && clock.monotonicMs() >= rollback.checkAtMs) {
-        const isRolledBack = await hasOnlySnapshot(records, key)
-        rollback = { checkAtMs: clock.monotonicMs() + rollbackCheckEveryMs, isRolledBack }
+      if (clock.monotonicMs() >= release.checkAtMs) {
+        const isOutdated = await hasOnlySnapshot(records, key)
+        if (isOutdated && !release.isOutdated)
+          observer.event('aggregationSourceOutdated', { aggregation: definition.name, from: key })
+        release = { checkAtMs: clock.monotonicMs() + releaseCheckEveryMs, isOutdated }
       }
-      sent = record === undefined || rollback.isRolledBack ? undefined : JSON.parse(record.value)
+      sent = record === undefined || release.isOutdated ? undefined : JSON.parse(record.value)
       return sent !== undefined
     },
     onEvent(event, atMs) {

@@ -13,14 +13,16 @@ import { createOpenWindows, type OperatorOptions } from '../operator/open-window
 import type { Span } from '../operator/spans.ts'
 import { createState, type Head, type Row, type State } from '../state.ts'
 import { type ChunkRecord, type ChunkSpace, chunkSpace } from './chunks.ts'
-import { exportSnapshot, importSnapshot, snapshotSpace } from './snapshots.ts'
+import { exportSnapshot, importSnapshot, type SnapshotOutcome, snapshotSpace } from './snapshots.ts'
 
 export interface StateStore {
   readonly state: State
+  /** It was restored from a commit of 0.5. */
+  readonly isImported: boolean
   /** After any error, claim again. @throws {LeaseLostError} another process has claimed the checkpoint. */
   commit(): Promise<void>
   /** Commits, and leaves a snapshot from which 0.5 can continue. */
-  commitLast(): Promise<void>
+  commitLast(): Promise<SnapshotOutcome>
 }
 
 interface Segment {
@@ -50,6 +52,7 @@ const segmentSpace = (records: RecordStore, name: string): ChunkSpace =>
 /** Whether the last commit of an aggregation is one of 0.5, as after a rollback. */
 export async function hasOnlySnapshot(records: RecordStore, name: string): Promise<boolean> {
   const { value } = await checkpointsOf(records).open(name)
+  if (value === 0n) return false
   return !(await segmentSpace(records, name).has(value)) && snapshotSpace(records, name).has(value)
 }
 
@@ -145,10 +148,11 @@ export async function claimState(
 
   return {
     state,
+    isImported: checkpoint.value > 0n && restored.length === 0,
     commit: () => commit(chooseReplaced(segments)),
     async commitLast() {
       await commit(chooseReplaced(segments))
-      await exportSnapshot(snapshots, number, state, options)
+      return exportSnapshot(snapshots, number, state, options)
     },
   }
 }

@@ -43,13 +43,18 @@ function* toRows(
   for (const output of outputs) yield ['output', output]
 }
 
-/** Writes nothing for a state that 0.5 could not hold. */
+/** `too-large`: it has more windows than 0.5 could hold. `unsupported`: 0.5 does not have its summary. */
+export type SnapshotOutcome = 'written' | 'too-large' | 'unsupported'
+
 export async function exportSnapshot(
   space: ChunkSpace,
   number: bigint,
   state: State,
   { accumulator }: OperatorOptions,
-): Promise<void> {
-  const windows = knownSummaries.includes(accumulator.name) && state.windows.saveWindows()
-  if (windows) await space.write(number, toRows(state, windows))
+): Promise<SnapshotOutcome> {
+  if (!knownSummaries.includes(accumulator.name)) return 'unsupported'
+  const windows = state.windows.saveWindows()
+  if (windows === undefined) return 'too-large'
+  await space.write(number, toRows(state, windows))
+  return 'written'
 }
