@@ -7,6 +7,7 @@
  *     7-log/1, 7-log/2 …      the log, without a gap
  *     index/7.complete.<ms>   the manifest: from this moment on, it can be restored
  *     index/7.verified.<ms>   a drill has restored it to this moment
+ *     index/7.damaged         an object was found missing or wrong, so a new generation must replace it
  *     completed/7             there was a manifest, so its loss is not mistaken for an upload that never ended
  *     source/1, source/2 …    the database that the archive belongs to; the last one counts
  */
@@ -22,6 +23,7 @@ export interface Generation {
   readonly verifiedMs?: number
   /** It was complete once, whether or not its manifest is there. */
   readonly wasCompleted?: boolean
+  readonly isDamaged?: boolean
 }
 export type CompleteGeneration = Generation & { readonly sinceMs: number }
 export const isComplete = (generation: Generation): generation is CompleteGeneration =>
@@ -57,6 +59,13 @@ export interface Archive {
   claim(attempt: string): Promise<number>
   markVerified(number: number, atMs: number): Promise<void>
   markCompleted(number: number): Promise<void>
+  markDamaged(number: number): Promise<void>
+  /**
+   * Checks by listings, without downloading the pieces, that a generation is still whole.
+   * @param logPieces how many pieces of the log to look for.
+   * @throws {CorruptDataError} its manifest or a piece is gone, or it is marked as damaged.
+   */
+  requireIntact(generation: CompleteGeneration, logPieces: number): Promise<void>
   /** Lists the ids of the databases that have owned the archive, with the current one last. */
   owners(): Promise<readonly string[]>
   /** Does nothing if another process has added the owner of this number, which counts from 1. */
@@ -68,6 +77,7 @@ export interface Archive {
 }
 
 const concurrentDeletesMax = 16
+const indexPattern = /^(\d+)\.(?:begun|damaged|(complete|verified)\.(\d+))$/
 
 /** A `catch` handler that returns `undefined` if an object is damaged or missing, or its secret is missing. */
 export function ignoreUnreadable(error: unknown): undefined {
@@ -120,14 +130,23 @@ export function openArchive(store: ObjectStore, prefix: string, format: ObjectFo
     for (const number of await listNumbers('completed'))
       byNumber.set(number, { number, wasCompleted: true })
     for await (const name of store.list(key('index'))) {
-      const [, digits, kind, ms] = /^(\d+)\.(?:begun|(complete|verified)\.(\d+))$/.exec(name) ?? []
+      const [, digits, kind, ms] = indexPattern.exec(name) ?? []
       if (digits === undefined) continue
       const one = byNumber.get(Number(digits)) ?? { number: Number(digits) }
       if (kind === 'complete') one.sinceMs = Number(ms)
       if (kind === 'verified') one.verifiedMs = Math.max(one.verifiedMs ?? 0, Number(ms))
+      if (name.endsWith('.damaged')) one.isDamaged = true
       byNumber.set(one.number, one)
     }
     return [...byNumber.values()].sort((one, other) => one.number - other.number)
+  }
+
+  async function requirePieces(folder: string, count: number): Promise<void> {
+    const listed = new Set(count > 0 ? await listNumbers(folder) : [])
+    for (let piece = 1; piece <= count; piece += 1) {
+      // A listing may miss an object that is written meanwhile.
+      if (!listed.has(piece)) await read(`${folder}/${piece}`)
+    }
   }
 
   async function deleteAll(folder: string, namePrefix: string, signal: AbortSignal): Promise<void> {
@@ -147,10 +166,22 @@ export function openArchive(store: ObjectStore, prefix: string, format: ObjectFo
     read,
     generations,
     async claim(attempt) {
-      const number = ((await generations()).at(-1)?.number ?? 0) + 1
-      await write(`index/${number}.begun`, { attempt })
-      return number
+      for (let number = ((await generations()).at(-1)?.number ?? 0) + 1; ; number += 1) {
+        await write(`index/${number}.begun`, { attempt })
+        // An archive that was emptied under a running backup holds the log that was shipped afterwards.
+        if ((await listNumbers(`${number}-log`)).length === 0) return number
+      }
     },
+    async requireIntact(generation, logPieces) {
+      const { number } = generation
+      const { head } = await read<Manifest>(manifestName(generation))
+      await requirePieces(`${number}-base`, head.pieces)
+      await requirePieces(`${number}-log`, logPieces)
+      if ((await store.get(key(`index/${number}.damaged`))) === undefined) return
+      throw new CorruptDataError(`generation ${number} of ${location} was found damaged`)
+    },
+    markDamaged: async (number) =>
+      void (await store.create(key(`index/${number}.damaged`), Uint8Array.of(10))),
     markVerified: (number, atMs) => write(`index/${number}.verified.${atMs}`, {}),
     markCompleted: async (number) =>
       void (await store.create(key(`completed/${number}`), Uint8Array.of(10))),

@@ -9,6 +9,7 @@ import { CorruptDataError, UnavailableError } from '../../errors.ts'
 import type { LogFollower } from '../../ports/data/backup-engine.ts'
 import { exponentialMs } from '../../runtime/backoff.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { notifier } from '../../runtime/notifier.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import {
   type CompleteGeneration,
@@ -27,6 +28,10 @@ import type { Step } from './status.ts'
 
 const retry = { baseMs: 1_000, capMs: 3_600_000 }
 
+/** A check is three requests, so it runs once for a dozen uploads of the log. */
+const checkEveryMs = (logEveryMs: number): number =>
+  Math.min(Math.max(12 * logEveryMs, 1_000), 60_000)
+
 /** Runs until `stopping` aborts or the log cannot be continued. */
 export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Promise<void> {
   const { node, settings, status, archive, engine } = backup
@@ -36,8 +41,12 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   const signal = anySignal([stopping, broken.signal])
   const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
   let current: (CompleteGeneration & LogShipper) | undefined
-  /** After a secret rotation, take a new base backup so that the old secret can be retired soon. */
-  let isRotated = false
+  let nextBaseMs = 0
+  /** The log of a damaged generation is still shipped, in case it can be repaired, but it does not count as archived. */
+  let isDamaged = false
+  /** The generations that were found damaged since the drills last passed. */
+  let damagedInRow = 0
+  const maintenance = notifier(timers)
   let archivedMs: number | undefined
 
   /** Also called while nothing is shipped, so that an alert on the lag fires. */
@@ -66,17 +75,23 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     status.update({ untilMs: archivedMs })
     measureLag()
     const follower = await engine.resume(last.number, end.position)
-    if (follower) await archive.markCompleted(last.number)
-    isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
-    if (follower) current = { ...last, ...createLogShipper(archive, last.number, follower, end) }
+    if (follower === undefined) return
+    await archive.markCompleted(last.number)
+    // After a secret rotation, take a new base backup so that the old secret can be retired soon.
+    const isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
+    nextBaseMs = isRotated ? 0 : last.sinceMs + everyMs
+    current = { ...last, ...createLogShipper(archive, last.number, follower, end) }
   }
 
   async function ship(): Promise<void> {
     const shipper = current
     if (shipper === undefined) return
     try {
-      archivedMs = await status.watch(shipper.ship())
-      status.update({ untilMs: archivedMs })
+      const untilMs = await status.watch(shipper.ship())
+      if (!isDamaged) {
+        archivedMs = untilMs
+        status.update({ untilMs })
+      }
       status.onSuccess('log')
     } catch (error) {
       if (shipper !== current) return
@@ -150,7 +165,9 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
           throw error
         })
       current = { number, sinceMs, ...shipper }
-      isRotated = false
+      nextBaseMs = sinceMs + everyMs
+      isDamaged = false
+      status.onSuccess('check')
       node.observer.event('backupTaken', { name, generation: number, since: formatTime(sinceMs) })
     } catch (error) {
       await shipper.close()
@@ -171,7 +188,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
     if (newest === undefined) return
     if (newest.verifiedMs === undefined) await backup.drill(undefined, signal)
-    if (previous === undefined) return
+    if (previous === undefined || previous.isDamaged) return
     const end = await archive.readLogEnd(previous.number)
     if (end === undefined || end.untilMs !== previous.verifiedMs) {
       await backup.drill(undefined, signal, newest.number)
@@ -191,17 +208,44 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   }
 
   async function maintain(): Promise<void> {
-    const dueInMs = (): number =>
-      current && !isRotated ? current.sinceMs + everyMs - clock.wallMs() : 0
+    const dueInMs = (): number => nextBaseMs - clock.wallMs()
     for (let failures = 0; !signal.aborted; ) {
       const hasBase = dueInMs() > 0 || (await attempt('base', createGeneration))
       const isVerified = hasBase && (await attempt('drill', runDrills))
       const isPruned = hasBase && (await attempt('retention', applyRetention))
+      if (isVerified && !isDamaged) damagedInRow = 0
       failures = isVerified && isPruned ? 0 : failures + 1
       const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
       // Without a generation nothing is backed up, so that is tried again soon.
-      await pause(Math.min(retryMs, hasBase ? dueInMs() : current ? everyMs : 30_000))
+      const limitMs = hasBase ? dueInMs() : current && !isDamaged ? everyMs : 30_000
+      await maintenance.wait({ timeoutMs: Math.max(0, Math.min(retryMs, limitMs)), signal })
     }
+  }
+
+  /** The log is left to drills and `wait()`, because its listing is long. */
+  async function checkCurrent(): Promise<void> {
+    const checked = current
+    if (checked === undefined || isDamaged) return
+    try {
+      await archive.requireIntact(checked, 0)
+      status.onSuccess('check')
+    } catch (error) {
+      if (checked !== current || signal.aborted) return
+      status.onFailure('check', error)
+      if (!(error instanceof CorruptDataError)) return
+      isDamaged = true
+      await backup.markDamaged(checked.number)
+      if (checked !== current) return
+      // A store that damages every generation must not be filled with them.
+      const delayMs = damagedInRow > 0 ? exponentialMs(retry, damagedInRow) : 0
+      damagedInRow += 1
+      nextBaseMs = Math.min(nextBaseMs, clock.wallMs() + delayMs)
+      maintenance.notify()
+    }
+  }
+
+  async function checkContinuously(): Promise<void> {
+    for (; !signal.aborted; await pause(checkEveryMs(logEveryMs))) await checkCurrent()
   }
 
   async function shipContinuously(): Promise<void> {
@@ -216,6 +260,6 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   await backup.refreshStatus()
   await resume()
   status.onSuccess('start')
-  await Promise.all([maintain(), shipContinuously()])
+  await Promise.all([maintain(), shipContinuously(), checkContinuously()])
   await current?.close()
 }

@@ -2,7 +2,7 @@
  * An opened backup, which runs restores and drills and lists its recovery windows.
  */
 
-import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { CorruptDataError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import type { BackupEngine, BackupSource, Comparison } from '../../ports/data/backup-engine.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { keyring } from '../../primitives/encryption/keyring.ts'
@@ -35,7 +35,7 @@ export interface Verified {
 /** The inclusive time range that one generation can restore. Damage inside it shows only in a restore or a drill. */
 export interface RecoveryWindow {
   readonly since: Date
-  /** `undefined` if the end of the log is damaged. */
+  /** `undefined` if the end of the log is damaged, or a check or a drill has found other damage. */
   readonly until: Date | undefined
   /** The latest moment that a drill has restored. */
   readonly verified: Date | undefined
@@ -70,7 +70,9 @@ export interface OpenBackup {
   /** Throws if the source is known to be no longer the primary. */
   refuseFormerPrimary(signal: AbortSignal): Promise<void>
   windows(): AsyncIterable<RecoveryWindow>
-  /** The latest moment that can be restored, or 0. */
+  /** Makes the archiver replace a generation, whichever process it runs in. It reports a failure, and does not throw. */
+  markDamaged(generation: number): Promise<void>
+  /** Where the log of the newest generation ends, or 0. */
   latestMs(): Promise<number>
   /** Updates the status from the archive. @returns the gaps between the latest generations. */
   refreshStatus(): Promise<NonNullable<Progress['gaps']>>
@@ -136,15 +138,37 @@ export async function openBackup(
     return { reached: new Date(reachedMs), durationMs }
   }
 
+  /** Other failures of a drill, such as a full scratch folder or a corrupt source, would not end with a new generation. */
+  async function throwAfterMarking(error: unknown, compared?: RecoveryPlan): Promise<never> {
+    if (error instanceof CorruptDataError) {
+      const { generation, tables } = error.details ?? {}
+      const damaged = tables === undefined ? generation : compared?.generation
+      if (typeof damaged === 'number') await open.markDamaged(damaged)
+    }
+    throw error
+  }
+
+  async function drill(
+    atMs: number | undefined,
+    signal: AbortSignal,
+    before?: number,
+  ): Promise<Verified> {
+    const beganMs = runtime.clock.monotonicMs()
+    const plan = await read(signal, () => planRecovery(archive, atMs, signal, before))
+    return recordDrill(plan, await requireSameEngine(plan, engine).drill(plan), beganMs)
+  }
+
   async function compare(signal: AbortSignal, quietMs: number): Promise<Verified> {
     await waitUntilArchived(open, signal, quietMs) // Fail before reading the database.
     let last: { plan: RecoveryPlan; beganMs: number } | undefined
-    const { reachedMs, ...compared } = await engine.compare(async (atMs) => {
-      const latestMs = await waitUntilArchived(open, signal, quietMs)
-      const plan = await read(signal, () => planRecovery(archive, atMs ?? latestMs, signal))
-      last = { plan, beganMs: runtime.clock.monotonicMs() }
-      return plan
-    }, signal)
+    const { reachedMs, ...compared } = await engine
+      .compare(async (atMs) => {
+        const latestMs = await waitUntilArchived(open, signal, quietMs)
+        const plan = await read(signal, () => planRecovery(archive, atMs ?? latestMs, signal))
+        last = { plan, beganMs: runtime.clock.monotonicMs() }
+        return plan
+      }, signal)
+      .catch((error: unknown) => throwAfterMarking(error, last?.plan))
     if (last === undefined) throw new UnavailableError(`the engine ${engine.name} restored nothing`)
     return { ...(await recordDrill(last.plan, reachedMs, last.beganMs)), compared }
   }
@@ -186,19 +210,17 @@ export async function openBackup(
       observer.event('backupRestored', { name, reached: formatTime(reachedMs) })
       return { reached: new Date(reachedMs), unloggedTables: emptied }
     },
-    async drill(atMs, signal, before) {
-      const beganMs = runtime.clock.monotonicMs()
-      const plan = await read(signal, () => planRecovery(archive, atMs, signal, before))
-      return recordDrill(plan, await requireSameEngine(plan, engine).drill(plan), beganMs)
-    },
+    drill: (atMs, signal, before) => drill(atMs, signal, before).catch(throwAfterMarking),
+    markDamaged: (generation) =>
+      archive.markDamaged(generation).catch((error: unknown) => status.onFailure('check', error)),
     async *windows() {
       for (const generation of await listComplete()) {
-        const { number, sinceMs, verifiedMs } = generation
+        const { number, sinceMs, verifiedMs, isDamaged } = generation
         const manifest = await archive
           .read<Manifest>(manifestName(generation))
           .catch(ignoreUnreadable)
         const needsOlderSecret = (await open.readKeyIds(generation)).some((id) => id !== open.keyId)
-        const until = dateOf(await readUntilMs(number))
+        const until = isDamaged ? undefined : dateOf(await readUntilMs(number))
         yield {
           since: new Date(sinceMs),
           until,

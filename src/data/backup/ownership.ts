@@ -19,6 +19,7 @@ export interface ArchiveContext {
 
 export interface NewestGeneration {
   readonly number: number
+  readonly sinceMs: number
   readonly source: SourceIdentity | undefined
   readonly end: LogEnd | undefined
   /** A log that has not grown for this long has no archiver. */
@@ -41,6 +42,7 @@ export async function readNewest({
   const end = await archive.readLogEnd(generation.number)
   return {
     number: generation.number,
+    sinceMs: generation.sinceMs,
     source: manifest?.source ?? (end && engine.identityAt(end.position)),
     end,
     quietMs: Math.max(3 * (manifest?.logEveryMs ?? settings.logEveryMs), 3_000),

@@ -88,7 +88,7 @@ export async function planRecovery(
   }
   let intactMs = sinceMs - 1
   const throwAsGap = (error: unknown): never => {
-    throw error instanceof CorruptDataError ? gapError(intactMs, next, error) : error
+    throw error instanceof CorruptDataError ? gapError(intactMs, next, error, number) : error
   }
 
   async function* readPieces(nameOf: typeof logName, count: number): AsyncIterable<Uint8Array> {
@@ -116,14 +116,16 @@ export async function planRecovery(
   return { generation: number, engine: head.engine, facts: head.facts, base, log, atMs, signal }
 }
 
+/** @param generation the one that has a missing or damaged object. */
 function gapError(
   afterMs: number,
   next: CompleteGeneration | undefined,
   cause: CorruptDataError,
+  generation?: number,
 ): Error {
   const [after, before] = [formatTime(afterMs), next && formatTime(next.sinceMs)]
   return new CorruptDataError(
     `the backup has a gap after ${after}${before ? ` and before ${before}` : ''}: ${cause.message}`,
-    { details: { ...cause.details, after, before } },
+    { details: { ...cause.details, after, before, ...(generation && { generation }) } },
   )
 }

@@ -4,8 +4,8 @@
 import type { Generation } from './archive.ts'
 
 /**
- * A generation expires only when a later one reaches back to `horizonMs` and has passed a drill, so nothing is deleted while
- * backups or drills fail.
+ * A generation expires only when a later one reaches back to `horizonMs` and has passed a drill and is not damaged, so
+ * nothing is deleted while backups or drills fail.
  * @param generations oldest first.
  */
 export function findExpired(
@@ -13,7 +13,8 @@ export function findExpired(
   horizonMs: number,
 ): readonly Generation[] {
   const oldestNeeded = generations.findLastIndex(
-    ({ sinceMs = Infinity, verifiedMs }) => sinceMs <= horizonMs && verifiedMs !== undefined,
+    ({ sinceMs = Infinity, verifiedMs, isDamaged }) =>
+      sinceMs <= horizonMs && verifiedMs !== undefined && !isDamaged,
   )
   return generations.slice(0, Math.max(0, oldestNeeded))
 }

@@ -7,7 +7,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { BackupSettings } from './options.ts'
 
-export type Step = 'start' | 'log' | 'base' | 'drill' | 'retention'
+export type Step = 'start' | 'log' | 'base' | 'check' | 'drill' | 'retention'
 
 /** What the process that makes the backup knows of the archive. */
 export interface Progress {

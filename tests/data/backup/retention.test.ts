@@ -18,3 +18,8 @@ it.each([
 ])('PI-6: retention deletes nothing that is needed: %s', (_, horizonMs, numbers) => {
   expect(findExpired(generations, horizonMs).map(({ number }) => number)).toEqual(numbers)
 })
+
+it('PI-6: a damaged generation does not let older ones expire', () => {
+  const damaged = generations.map((one) => ({ ...one, isDamaged: one.number === 4 }))
+  expect(findExpired(damaged, 1e12).map(({ number }) => number)).toEqual([1])
+})
