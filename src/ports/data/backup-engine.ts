@@ -45,8 +45,8 @@ export interface BackupEngine {
   identityAt(position: string): SourceIdentity | undefined
   /**
    * Distinguishes databases with the same identity, such as servers from one machine image.
-   * @returns `feeds` if this one retains its log for the generation, `behind` if it has never reached the position,
-   * `deposed` if it fed an earlier generation and the position is that of a server promoted since, and otherwise `apart`.
+   * @returns `feeds` if this one retains its log for the generation, `behind` if it is a stale copy of the one that does,
+   * `deposed` if it fed an earlier generation and the position is that of a server promoted or restored since, and otherwise `apart`.
    */
   relationTo?(generation: number, position: string): Promise<SourceRelation>
   /** Whether `original`, which has the same id, still exists beside this database, and this one was not created by a restore. */

@@ -21,11 +21,12 @@ import {
   pieceBytes,
   type Recovery,
   type SourceIdentity,
-  type SourceRelation,
 } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { createPostgresConnection, digest, type PostgresClient } from '../client.ts'
 import { type Checksums, compareChecksums, horizonSql, readChecksums } from './comparison.ts'
+import { writeDataFile } from './data-folder.ts'
+import { findRelation, restoreIdFile } from './lineage.ts'
 import {
   listUnlogged,
   type QueryColumn,
@@ -51,13 +52,6 @@ const serverFactsSql = `select ${serverMs} as "endedMs", ${majorVersion} as vers
   current_setting('max_prepared_transactions') as "preparedMax"`
 
 const currentTimelineSql = `select system_identifier || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8) from pg_control_system()`
-
-/**
- * A copy of a server lacks its slots. The slot is matched by pattern, so that this works whatever path a process uses for the
- * archive.
- */
-const relationSql = `select case when pg_current_wal_flush_lsn() - '0/0' < $1::numeric then 'behind'
-  when exists (select from pg_replication_slots where slot_name like $2) then 'feeds' else 'apart' end as relation`
 
 /** Holdfast's cache is meant to be empty after a restore. */
 const cacheTables = /\.holdfast_cache(_space|_change)?$/
@@ -113,14 +107,6 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     if (tables.length > 0) context.onUnlogged?.(tables)
   }
 
-  /** A restored server can be on an older timeline too, but has no slot of an earlier generation. */
-  async function hasEarlierSlot(generation: number): Promise<boolean> {
-    const slots = await queryColumn('select slot_name::text from pg_replication_slots')
-    return slots.some(
-      (slot) => slot.startsWith(slotPrefix) && Number(slot.slice(slotPrefix.length)) < generation,
-    )
-  }
-
   async function follow(generation: number, position?: string): Promise<LogFollower | undefined> {
     await requireWritable(connection)
     const reader = await openWalReader(connection, slotName(generation), position, {
@@ -145,7 +131,9 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       await recover(recovery, { folder, isKept: true }, (server) =>
         reportUnlogged(recovery, server),
       )
-      await rename(join(folder, 'data'), path)
+      const data = join(folder, 'data')
+      await writeDataFile(data, restoreIdFile, runtime.random.id('backup'))
+      await rename(data, path)
       await syncFolder(path)
       await syncFolder(dirname(path))
     })
@@ -222,19 +210,8 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     drill,
     compare,
     requirePrimary,
-    async relationTo(generation, position) {
-      const [system, timeline = '', byte] = position.split('/')
-      const [ownSystem, ownTimeline = ''] = (await queryColumn(currentTimelineSql))
-        .join()
-        .split('/')
-      if (ownSystem !== system || ownTimeline > timeline) return 'apart'
-      if (ownTimeline < timeline) return (await hasEarlierSlot(generation)) ? 'deposed' : 'apart'
-      const [row] = await connection.query<{ relation: SourceRelation }>(relationSql, [
-        byte ?? '0',
-        `holdfast_backup_%\\_${generation}`,
-      ])
-      return row?.relation ?? 'apart'
-    },
+    relationTo: (generation, position) =>
+      findRelation(connection, slotPrefix, generation, position),
     async identify() {
       const identity = identityAt((await queryColumn(currentTimelineSql)).join())
       if (identity) return identity

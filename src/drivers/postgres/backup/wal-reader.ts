@@ -6,6 +6,7 @@ import { Buffer } from 'node:buffer'
 import { CorruptDataError } from '../../../errors.ts'
 import { type LogFollower, pieceBytes } from '../../../ports/data/backup-engine.ts'
 import type { PostgresConnection } from '../client.ts'
+import { restoreIdSql } from './lineage.ts'
 
 export type WalReader = Pick<LogFollower, 'read' | 'confirm'>
 
@@ -50,7 +51,7 @@ const heartbeatSql = `select ${serverMs} as ms, set_config('synchronous_commit',
 const hex = (value: bigint): string => value.toString(16).toUpperCase().padStart(8, '0')
 
 /**
- * @param position `system/timeline/byte`. Default: the beginning of the oldest file that the slot holds.
+ * @param position `system/timeline/byte/restore id`. Default: the beginning of the oldest file that the slot holds.
  * @returns `undefined` if this server does not hold that log.
  */
 export async function openWalReader(
@@ -61,6 +62,10 @@ export async function openWalReader(
 ): Promise<WalReader | undefined> {
   const [first] = await query<SlotState>(slotStateSql, [slot])
   if (first === undefined) return undefined
+  const [{ restoreId = '' } = {}] = await query<{ restoreId?: string }>(
+    `select ${restoreIdSql} as "restoreId"`,
+    [],
+  )
   const { fileBytes } = first
   const size = BigInt(fileBytes)
   const [system = first.system, timeline = first.timeline, byte] = position?.split('/') ?? []
@@ -116,7 +121,7 @@ export async function openWalReader(
       if (!hasMore) round = undefined
       return {
         bytes: Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), bytes]),
-        position: `${system}/${timeline}/${next}`,
+        position: `${system}/${timeline}/${next}/${restoreId}`,
         untilMs: hasMore ? 0 : untilMs,
         hasMore,
       }
