@@ -204,7 +204,12 @@ export async function openBackup(
       const plan = await read(signal, () => planRecovery(archive, atMs, signal))
       const emptied: string[] = []
       const reachedMs = await requireSameEngine(plan, target).restore(
-        { ...plan, onUnlogged: (tables) => emptied.push(...tables) },
+        {
+          ...plan,
+          onUnlogged: (tables) => emptied.push(...tables),
+          onConfigMissing: (files) =>
+            observer.event('backupConfigMissing', { name, files: files.join(', ') }),
+        },
         isPath ? into : undefined,
       )
       observer.event('backupRestored', { name, reached: formatTime(reachedMs) })

@@ -83,6 +83,9 @@ export const backups: Section = {
   backupTaken: info('{name}: base backup {generation} is complete[ and restores from {since} on]'),
   backupVerified: info('{name}: a restore drill verified the backup[ to {reached}]'),
   backupRestored: info('{name}: the backup was restored[ to {reached}]'),
+  backupConfigMissing: warn(
+    '{name}: the backup lacks {files}, so the restore wrote minimal ones for local connections; put your own configuration back',
+  ),
   backupExpired: info('{name}: base backup {generation} and its log were deleted'),
   backupInterrupted: warn(
     '{name}: the backup has a gap; no time between {after} and {before} can be restored',

@@ -136,4 +136,6 @@ export interface Recovery {
   readonly signal: AbortSignal
   /** A restore calls it with the tables that came back empty because their rows are not logged. */
   onUnlogged?(tables: readonly string[]): void
+  /** A restore calls it with the configuration files that the backup lacked, and that it replaced with minimal ones. */
+  onConfigMissing?(files: readonly string[]): void
 }

@@ -80,6 +80,7 @@ export async function runProgram(
 const requiredPrograms = [
   'postgres',
   'pg_basebackup',
+  'pg_controldata',
   'pg_verifybackup',
   'pg_waldump',
   'pg_dump',

@@ -12,6 +12,7 @@ import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
 import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { comparisonOptions } from './comparison.ts'
+import { readSourceSettings, writeMissingConfig } from './data-folder.ts'
 import type { QueryColumn } from './preflight.ts'
 import {
   findProgramFolder,
@@ -36,7 +37,7 @@ type Owner = Pick<ProgramOptions, 'uid' | 'gid'>
 
 /**
  * Leaves a cleanly shut down data folder at `folder/data`.
- * @param isKept whether the folder must be synced to disk.
+ * @param isKept whether the folder must be synced to disk, and able to start.
  */
 export async function recover(
   recovery: Recovery,
@@ -53,6 +54,7 @@ export async function recover(
   })
   for await (const chunk of recovery.log) await writeWal(join(data, 'pg_wal'), chunk)
   const target = await findRecoveryTarget(programs, data, recovery)
+  const sourceSettings = isKept && (await readSourceSettings(programs, data))
   const [autoConf, savedAutoConf] = [
     join(data, 'postgresql.auto.conf'),
     join(folder, 'altered.conf'),
@@ -96,6 +98,8 @@ export async function recover(
     }
     await server.ended
   })
+  const written = sourceSettings ? await writeMissingConfig(data, sourceSettings) : []
+  if (written.length > 0) recovery.onConfigMissing?.(written)
   if (!existsSync(savedAutoConf)) return
   await removeReplicationSettings(savedAutoConf)
   await rename(savedAutoConf, autoConf)
