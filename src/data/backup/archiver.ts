@@ -32,6 +32,11 @@ const retry = { baseMs: 1_000, capMs: 3_600_000 }
 const checkEveryMs = (logEveryMs: number): number =>
   Math.min(Math.max(12 * logEveryMs, 1_000), 60_000)
 
+/** This is no failure of the backup: a new generation follows, and `backupInterrupted` reports the gap. */
+const hasMoved = (error: unknown): boolean =>
+  error instanceof UnavailableError && error.details?.hasMoved === true
+const endsLog = (error: unknown): boolean => error instanceof CorruptDataError || hasMoved(error)
+
 /** Runs until `stopping` aborts or the log cannot be continued. */
 export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Promise<void> {
   const { node, settings, status, archive, engine } = backup
@@ -62,7 +67,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
       status.onSuccess(step)
       return true
     } catch (error) {
-      if (!signal.aborted) status.onFailure(step, error)
+      if (!signal.aborted && !hasMoved(error)) status.onFailure(step, error)
       return false
     }
   }
@@ -95,8 +100,8 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
       status.onSuccess('log')
     } catch (error) {
       if (shipper !== current) return
-      status.onFailure('log', error)
-      if (error instanceof CorruptDataError) broken.abort(error)
+      if (!hasMoved(error)) status.onFailure('log', error)
+      if (endsLog(error)) broken.abort(error)
     }
   }
 
@@ -122,7 +127,7 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
           await status.watch(shipper.ship())
           if (current === undefined) status.onSuccess('log')
         } catch (error) {
-          if (error instanceof CorruptDataError) throw error
+          if (endsLog(error)) throw error
           status.onFailure('log', error)
         }
       }

@@ -2,7 +2,7 @@
  * A replicated database as the source of a backup. Each call goes to the backup engine of the current primary. A
  * generation belongs to one server, and ends when the primary moves.
  */
-import { CorruptDataError, outcomeOf, UnavailableError } from '../../errors.ts'
+import { outcomeOf, UnavailableError } from '../../errors.ts'
 import type {
   BackupContext,
   BackupEngine,
@@ -37,13 +37,11 @@ export async function replicatedBackup<Tx>(
     (await monitor.waitForRoute(endMs, undefined)).primary
 
   /** Does not wait for a server that has been replaced, because it may be frozen. */
-  function whilePrimary<Result>(
-    server: string,
-    Failure: new (message: string) => Error,
-    work: () => Promise<Result>,
-  ): Promise<Result> {
+  function whilePrimary<Result>(server: string, work: () => Promise<Result>): Promise<Result> {
     const movedError = () =>
-      new Failure(`the primary of "${group.name}" has moved from "${server}"`)
+      new UnavailableError(`the primary of "${group.name}" has moved from "${server}"`, {
+        details: { hasMoved: true },
+      })
     if (monitor.route?.primary !== server) return Promise.reject(movedError())
     return new Promise((resolve, reject) => {
       const unsubscribe = monitor.changes.add(() => reject(movedError()))
@@ -58,17 +56,27 @@ export async function replicatedBackup<Tx>(
     for (const endMs = deadlineMs(); ; await sleep(timers, retryMs)) {
       const server = await findPrimary(endMs)
       try {
-        return await whilePrimary(server, UnavailableError, () => work(engineOf(server), server))
+        return await whilePrimary(server, () => work(engineOf(server), server))
       } catch (error) {
         if (outcomeOf(error) === 'invalid' || clock.monotonicMs() + retryMs >= endMs) throw error
       }
     }
   }
 
+  /** A switchover fences the server before the route moves, so a failure is held back until the group has a primary. */
+  const untilMoved = <Result>(server: string, work: () => Promise<Result>): Promise<Result> =>
+    whilePrimary(server, () =>
+      work().catch(async (error: unknown) => {
+        await requirePrimary().catch(() => {}) // The first failure is the one to report.
+        throw error
+      }),
+    )
+  const requirePrimary = () => onPrimary(async (engine) => engine.requirePrimary?.())
+
   const bind = (follower: LogFollower, server: string): LogFollower => ({
     ...follower,
-    read: () => whilePrimary(server, CorruptDataError, follower.read),
-    confirm: (position) => whilePrimary(server, CorruptDataError, () => follower.confirm(position)),
+    read: () => untilMoved(server, follower.read),
+    confirm: (position) => untilMoved(server, () => follower.confirm(position)),
   })
 
   return {
@@ -77,7 +85,7 @@ export async function replicatedBackup<Tx>(
     drill: offline.drill,
     check: () => onPrimary((engine) => engine.check()),
     identify: () => onPrimary((engine) => engine.identify()),
-    requirePrimary: () => onPrimary(async (engine) => engine.requirePrimary?.()),
+    requirePrimary,
     relationTo: (generation, position) =>
       onPrimary(async (engine) => (await engine.relationTo?.(generation, position)) ?? 'feeds'),
     begin: (generation) =>

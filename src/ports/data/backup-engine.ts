@@ -102,6 +102,7 @@ export interface LogFollower {
   /**
    * Reads the next piece, also on an idle database. Calls must not overlap.
    * @throws {CorruptDataError} a part of the log is lost, so this generation cannot continue.
+   * @throws {UnavailableError} with `details.hasMoved`, if the source now leads to a successor, which needs a new generation.
    */
   read(): Promise<LogPiece>
   /** The archive has the log up to here, so the database may reuse it. */

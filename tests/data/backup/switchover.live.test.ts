@@ -23,6 +23,8 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a backup of replica
 
     const restored = await shop.expectRestored(await shop.nightly.wait())
     expect(restored.rows).toEqual(restored.liveRows)
+    expect(shop.events('backupFailed')).toEqual([])
+    expect(shop.events('backupInterrupted')).toHaveLength(1)
     const altered = `select name from pg_file_settings where sourcefile like '%auto.conf'`
     expect((await restored.pool.query(altered)).rows).toEqual([{ name: 'work_mem' }])
     await restored.pool.query('insert into orders values (0)')

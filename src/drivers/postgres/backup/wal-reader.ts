@@ -3,7 +3,7 @@
  * only when the archive has confirmed, so the log waits on the server while no backup runs.
  */
 import { Buffer } from 'node:buffer'
-import { CorruptDataError } from '../../../errors.ts'
+import { CorruptDataError, UnavailableError } from '../../../errors.ts'
 import { type LogFollower, pieceBytes } from '../../../ports/data/backup-engine.ts'
 import type { PostgresConnection } from '../client.ts'
 import { restoreIdSql } from './lineage.ts'
@@ -40,6 +40,9 @@ const slotStateSql = `select (select system_identifier::text from pg_control_sys
     (restart_lsn - '0/0')::text as kept, (pg_current_wal_flush_lsn() - '0/0')::text as flushed,
     pg_size_bytes(current_setting('wal_segment_size'))::int as "fileBytes"
   from pg_replication_slots where slot_name = $1 and wal_status <> 'lost'`
+
+const successorSql = `select 1 as found from pg_control_system()
+  where system_identifier::text = $1 and left(pg_walfile_name(pg_current_wal_lsn()), 8) collate "C" > $2`
 
 export const serverMs = 'floor(extract(epoch from clock_timestamp()) * 1000)::text'
 
@@ -83,6 +86,12 @@ export async function openWalReader(
   async function readFlushedLsn(): Promise<bigint> {
     const [state] = await query<SlotState>(slotStateSql, [slot])
     if (state && holdsNext(state)) return BigInt(state.flushed)
+    const [successor] = await query(successorSql, [system, timeline])
+    if (successor) {
+      throw new UnavailableError('the source leads to a server on a later timeline', {
+        details: { hasMoved: true },
+      })
+    }
     throw new CorruptDataError(`log archiving cannot continue: the slot ${slot} no longer holds it`)
   }
 
