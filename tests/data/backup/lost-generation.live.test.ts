@@ -42,13 +42,16 @@ it('PI-1: an emptied archive is reported and gets a new generation', async () =>
   await expectReplaced(ledger, running)
 })
 
-it.each(['1-base/1', '1-log/1'])('PI-1: wait() does not vouch without %s', async (name) => {
-  const ledger = await sqliteLedger()
-  const running = await verified(ledger)
-  rmSync(join(running.archive, name))
-  await expectReplaced(ledger, running)
-  expect((await windows(running.nightly))[0]?.until).toBeUndefined()
-})
+it.runIf(isFull).each(['1-base/1', '1-log/1'])(
+  'PI-1: wait() does not vouch without %s',
+  async (name) => {
+    const ledger = await sqliteLedger()
+    const running = await verified(ledger)
+    rmSync(join(running.archive, name))
+    await expectReplaced(ledger, running)
+    expect((await windows(running.nightly))[0]?.until).toBeUndefined()
+  },
+)
 
 it('PI-1: damage that a drill of another process finds ends the generation', async () => {
   const ledger = await sqliteLedger()
@@ -60,17 +63,20 @@ it('PI-1: damage that a drill of another process finds ends the generation', asy
   await expectReplaced(ledger, running)
 })
 
-it('PI-1: a new generation does not adopt the log that was shipped into an emptied archive', async () => {
-  const ledger = await sqliteLedger()
-  const first = await verified(ledger)
-  await first.stop()
-  for (const name of ['index', 'completed', '1-base', '1-log/1'])
-    rmSync(join(first.archive, name), { recursive: true })
-  const { node, seen, events } = defined(ledger, { to: files(first.folder) })
-  await node.start()
-  await seen('backupTaken')
-  expect(events.filter(({ event }) => event === 'backupFailed')).toEqual([])
-})
+it.runIf(isFull)(
+  'PI-1: a new generation does not adopt the log that was shipped into an emptied archive',
+  async () => {
+    const ledger = await sqliteLedger()
+    const first = await verified(ledger)
+    await first.stop()
+    for (const name of ['index', 'completed', '1-base', '1-log/1'])
+      rmSync(join(first.archive, name), { recursive: true })
+    const { node, seen, events } = defined(ledger, { to: files(first.folder) })
+    await node.start()
+    await seen('backupTaken')
+    expect(events.filter(({ event }) => event === 'backupFailed')).toEqual([])
+  },
+)
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'on Postgres', () => {
   it.runIf(isFull)('PI-1: an emptied archive gets a new generation and one slot', async () => {

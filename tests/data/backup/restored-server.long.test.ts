@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { files } from '../../../src/drivers/files/index.ts'
 import { findProgramFolder } from '../../../src/drivers/postgres/backup/programs.ts'
 import { postgres } from '../../../src/drivers/postgres/index.ts'
@@ -28,7 +28,8 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a restored folder',
     await run('cp', ['-a', second, stale])
 
     async function backUp(folder: string, sql = ''): Promise<number> {
-      await using server = await startPostgres(await freePort(), folder)
+      const server = await startPostgres(await freePort(), folder)
+      onTestFinished(() => server.stop())
       const pool = poolOf(server)
       await pool.query(sql)
       const to = files(original.folder)
@@ -39,6 +40,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a restored folder',
         return (await windows(nightly)).length
       } finally {
         await stop()
+        await server.kill() // `stop` would delete the folder.
       }
     }
     expect(await backUp(first, 'select pg_switch_wal()')).toBe(2)
