@@ -206,6 +206,9 @@ function createAggregatePart<State, Event>(
       // A publisher that begins `now` must not miss a command that runs before it has started.
       for (const publisher of publishers.values()) await publisher.register()
     },
+    async check(command) {
+      for (const publisher of publishers.values()) await publisher.requireSendable(command)
+    },
   })
 
   function checkCall(method: string, key: string, callOptions: object, names = waitingNames): void {

@@ -19,7 +19,7 @@ import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { abortedWaitError } from '../../runtime/lifecycle/until-aborted.ts'
 import { createWriteQueue } from '../sessions/write-queue.ts'
 import { eraseKey } from './erasure.ts'
-import type { EventMetadata, EventStore } from './event-store.ts'
+import type { Command, EventMetadata, EventStore } from './event-store.ts'
 import { fold, type Replayer } from './replay.ts'
 
 export type Decided<State> =
@@ -62,6 +62,8 @@ export interface WriterParts<State, Event> {
   readonly calls: RunningCalls
   /** Awaited before each attempt. */
   ready(): Promise<unknown>
+  /** Awaited before a command is appended. It throws to reject it. */
+  check(command: Command): Promise<unknown>
 }
 
 export interface Writer<State, Event> {
@@ -73,7 +75,7 @@ const eventsMax = 1_000
 
 export function createWriter<State, Event>(
   node: HoldfastNode,
-  { store, replay, apply, calls, ready }: WriterParts<State, Event>,
+  { store, replay, apply, calls, ready, check }: WriterParts<State, Event>,
 ): Writer<State, Event> {
   const { runtime, observer } = node
   const subject = `the aggregate "${store.name}"`
@@ -114,6 +116,7 @@ export function createWriter<State, Event>(
     const command = { key, revision, id, events }
     // Apply the decoded events before appending them, because an event that cannot be applied would block its key forever.
     const state = fold(apply, current.state, await store.decode(command))
+    await check(command)
     if (signal?.aborted)
       throw new CancelledError('aborted before the append', { cause: signal.reason })
     progress.mayBeStored = true

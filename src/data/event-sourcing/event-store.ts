@@ -34,6 +34,7 @@ import {
   type Statements,
   statements,
 } from './event-tables.ts'
+import { writtenFormReader } from './written-form.ts'
 
 /** What the caller of `run` has attached to a command, such as the user or a correlation id. */
 export type EventMetadata = Readonly<Record<string, string>>
@@ -86,6 +87,8 @@ export interface EventStore<Event> {
   /** The events in their stored form. */
   parse(command: Omit<Command, 'id'>): readonly StoredValue[]
   decode(command: Omit<Command, 'id'>): Promise<readonly Event[]>
+  /** The events in the form of `writeVersion`, for readers that may still run the previous version. */
+  decodeAsWritten(command: Omit<Command, 'id'>): Promise<readonly unknown[]>
   /** Empty if the command has none, has no events, or was erased. */
   metadataOf(command: Omit<Command, 'id'>): EventMetadata
   /** @returns its `seq`, or `undefined` if the revision or the id is taken. */
@@ -126,6 +129,7 @@ export function createEventStore<Event>(
     ...options,
     isAppendOnly: true,
   })
+  const readAsWritten = writtenFormReader(strictContext, `an event of ${subject}`, options, values)
   const cipherContext = (key: string, revision: number) => ['event', name, key, String(revision)]
   const appended = subscribers()
   let isNotifying = false
@@ -172,6 +176,7 @@ export function createEventStore<Event>(
       return node.encryption.encrypt(text, cipherContext(key, revision))
     },
     decode: (command) => Promise.all(parse(command).map(values.read)),
+    decodeAsWritten: (command) => Promise.all(parse(command).map(readAsWritten)),
     metadataOf: (command) => parse(command)[0]?.metadata ?? {},
     async append({ key, revision, id, events }) {
       const { database, sql } = await open()

@@ -42,7 +42,7 @@ async function* readCommands(
   }
 }
 
-export async function recordedEvents<Event>(
+async function recordedEvents<Event>(
   store: EventStore<Event>,
   command: DatedCommand,
 ): Promise<readonly AggregateEvent<Event>[]> {

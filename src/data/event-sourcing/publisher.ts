@@ -3,7 +3,9 @@
  * checkpoint, which is stored beside the events so that a restore takes both to the same moment.
  */
 import { type ClosedError, outcomeOf } from '../../errors.ts'
-import type { Topic } from '../../messaging/topic/topic.ts'
+import { getTopicInternals, type Topic } from '../../messaging/topic/topic.ts'
+import { requireLength } from '../../ports/arguments.ts'
+import { encryptedBodyBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { textOf } from '../../primitives/join/runner.ts'
 import { type LeaseHolder, leaseHolder } from '../../primitives/lease/lease-holder.ts'
@@ -14,9 +16,9 @@ import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { settledWithin, sleep } from '../../runtime/sleep.ts'
-import type { Cursor, EventStore, PositionedCommand } from './event-store.ts'
+import type { Command, Cursor, EventStore, PositionedCommand } from './event-store.ts'
 import { publisherSchema } from './event-tables.ts'
-import { type AggregateEvent, recordedEvents } from './history.ts'
+import type { AggregateEvent } from './history.ts'
 
 /** What `publish` sends: an event, or the notice that `erase` has removed all earlier events of the key. */
 export type PublishedEvent<Event> = Omit<AggregateEvent<Event>, 'event' | 'at'> & {
@@ -34,17 +36,23 @@ export interface PublishEventsOptions<Event, Payload = PublishedEvent<Event>> {
    * @defaultValue 'now'
    */
   readonly from?: 'now' | 'oldest'
-  /** Gives the payload of a message, or `undefined` to send none. It may run more than once. Default: the argument itself. */
+  /** Gives the payload of a message, or `undefined` to send none. It may run more than once. Default: the argument, with its event in the form of `writeVersion`. */
   readonly map?: ((published: PublishedEvent<Event>) => Payload | undefined) | undefined
 }
 
 export interface Publisher extends Part {
   /** Resolves once the checkpoint exists. Every later command is published. */
   register(): Promise<unknown>
+  /** @throws {InvalidArgumentError} a message would be too large, and would hold up all later ones. */
+  requireSendable(command: Command): Promise<void>
 }
 
 const ttlMs = 10_000
 const sendMax = 1_000
+/** The limit of every `LogStore`. */
+const bodyLengthMax = 262_144
+/** Shorter commands are far below the limits, and are not encoded a second time. */
+const checkedLengthMin = 20_000
 /** Notifications can be lost, and some databases have none. */
 const pollBackoff = { baseMs: 50, capMs: 1_000 }
 
@@ -52,7 +60,7 @@ export function createPublisher<Event>(
   node: HoldfastNode,
   store: EventStore<Event>,
   topic: Topic<unknown>,
-  { from = 'now', map = (published) => published }: PublishEventsOptions<Event, unknown>,
+  { from = 'now', map }: PublishEventsOptions<Event, unknown>,
 ): Publisher {
   const { runtime, observer } = node
   const task = `publisher of aggregate "${store.name}" to topic "${topic.name}"`
@@ -71,18 +79,43 @@ export function createPublisher<Event>(
   /** The command that cannot be published, for the report of its failure. */
   let blocker: { readonly key: string; readonly id: string } | undefined
 
-  async function messagesOf(command: PositionedCommand) {
+  async function payloadsOf(
+    command: Omit<PositionedCommand, 'position'>,
+  ): Promise<readonly unknown[]> {
     const { key, revision, id } = command
     const at = new Date(command.atMs).toISOString()
-    const published: readonly PublishedEvent<Event>[] = command.isErasure
-      ? [{ key, isErasure: true, revision, at, id, metadata: {} }]
-      : (await recordedEvents(store, command)).map((recorded) => ({ key, ...recorded, at }))
+    if (command.isErasure) {
+      const notice = { key, isErasure: true, revision, at, id, metadata: {} } as const
+      return [map === undefined ? notice : await map(notice)]
+    }
+    const facts = { revision, at, id, metadata: store.metadataOf(command) }
+    if (map === undefined)
+      return (await store.decodeAsWritten(command)).map((event) => ({ key, event, ...facts }))
+    const events = await store.decode(command)
+    return Promise.all(events.map(async (event) => map({ key, event, ...facts })))
+  }
+
+  async function requireSendable(command: Command): Promise<void> {
+    // With `map`, the user decides what is sent.
+    if (map !== undefined || command.events.length < checkedLengthMin) return
+    const { log, payloads } = getTopicInternals('the topic', topic)
+    const subject = `the message for topic "${topic.name}" with an event of aggregate "${store.name}"`
+    const atMs = runtime.clock.wallMs()
+    for (const payload of await payloadsOf({ ...command, atMs, isErasure: false })) {
+      const { text } = await payloads.encode(payload)
+      requireLength(subject, text, bodyLengthMax)
+      if (log.node.encryption.isOn) requireEncryptable(subject, text, encryptedBodyBytesMax)
+    }
+  }
+
+  async function messagesOf(command: PositionedCommand) {
+    const { key, id } = command
     // Not the position, which a restore gives to another command.
     const digest = runtime.cryptography.hmac(
       new Uint8Array(32),
       JSON.stringify([store.path, key, id]),
     )
-    return (await Promise.all(published.map(async (each) => map(each))))
+    return (await payloadsOf(command))
       .map((payload, index) => ({ payload, key, id: `${digest.slice(0, 32)}-${index}` }))
       .filter(({ payload }) => payload !== undefined)
   }
@@ -146,6 +179,7 @@ export function createPublisher<Event>(
     ...running,
     signal: stopping,
     register: checkpoint.register,
+    requireSendable,
     async start() {
       await checkpoint.register()
       leases ??= leaseHolder(runtime, await node.port('leases'), { ttlMs, observer })

@@ -142,6 +142,40 @@ test('CQ-5: with writeVersion, the previous version reads what the next one writ
   expect(() => aggregate(node, 'b', { ...sum, writeVersion: 2 })).toThrow('writeVersion')
 })
 
+test('CQ-5: publish sends the form of writeVersion, and gives map the present one', async ({
+  node,
+  another,
+  pass,
+}) => {
+  const upgrade = [(n: unknown) => Number(n) * 10, (n: unknown) => Number(n) * 100]
+  const third = { ...sum, version: 3, upgrade }
+  const writers = [sum, { ...sum, version: 2, upgrade: upgrade.slice(0, 1) }, third]
+  for (const [index, options] of writers.entries()) {
+    await using writer = another()
+    await aggregate(writer, 'a', options).run('ann', () => [[1, 20, 3_000][index] as number])
+  }
+  async function published(name: string, options: object, map?: unknown) {
+    const got: unknown[] = []
+    await using own = another()
+    const target = topic<PublishedEvent<number>>(own, name)
+    target.group('g').consume(({ event }) => void got.push(event))
+    const accounts = aggregate(own, 'a', { ...third, writeVersion: 2, ...options })
+    accounts.publish(target, { from: 'oldest', map } as never)
+    await own.start()
+    await pass(2_000)
+    return got
+  }
+  await node.start()
+  const downgrade = (n: number) => n / 100
+  expect(await published('converted', { downgrade })).toEqual([10, 20, 30])
+  expect(await published('as-stored', {})).toEqual([10, 20, 3_000])
+  expect(await published('mapped', { downgrade }, (all: object) => all)).toEqual([
+    1_000, 2_000, 3_000,
+  ])
+  const direct = { 1: (n: number) => n * 1_000, 2: upgrade[1] }
+  expect(await published('unknown-form', { upgrade: direct })).toEqual([])
+})
+
 test('CQ-5: no snapshot of 0.5 or of another version of the events is used', async ({
   node,
   another,
@@ -337,4 +371,18 @@ test('CQ-2: a publisher names the command that stops it, and goes on after the r
   expect(events).toContainEqual(expect.objectContaining({ event: 'backgroundRecovered' }))
   expect(() => accounts.publish({} as never)).toThrow('expected a topic')
   expect(() => accounts.publish(amounts, { from: 'then' } as never)).toThrow("'now' or 'oldest'")
+})
+
+test('run rejects an event that fits the store, but not a message of its publisher', async ({
+  node,
+  ask,
+}) => {
+  const notes = aggregate(node, 'a', { initial: 0, apply: (count, _: string) => count + 1 })
+  notes.publish(topic(node, 'noted'))
+  await notes.run('ann', () => ['x'.repeat(261_000)])
+  await expect(notes.run('ann', () => ['x'.repeat(262_100)])).rejects.toMatchObject({
+    outcome: 'invalid',
+    message: expect.stringContaining('the message for topic "noted"'),
+  })
+  expect(ask('SELECT seq FROM holdfast_event')).toHaveLength(1)
 })
