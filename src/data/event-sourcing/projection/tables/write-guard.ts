@@ -5,9 +5,9 @@
  */
 import { InvalidArgumentError } from '../../../../errors.ts'
 import type { TransactionPart } from '../../../../ports/transaction.ts'
-import { sqlCode } from '../../../../runtime/text/sql-lexer.ts'
 import { statementChecks } from '../../../../runtime/text/statement-checks.ts'
 import { type ModelDefinition, sql } from '../checkpoint-table.ts'
+import { mysqlWrites } from './mysql-writes.ts'
 
 function violationMessage({ tables }: ModelDefinition, table: string): string {
   if (table.startsWith('holdfast_'))
@@ -34,7 +34,7 @@ export function* guardOtherTables(
 ): TransactionPart<TransactionPart<void>> {
   const isOther = (name: string): boolean =>
     !built.includes(name) && !/^holdfast_(projection|fence)/.test(name)
-  if (model.dialect === 'mysql') return guardStatements(model, tx, built, isOther)
+  if (model.dialect === 'mysql') return guardStatements(model, tx, isOther)
   if (model.dialect === 'postgres') {
     // The counts can include earlier transactions of the connection.
     const written = sql(`SELECT * FROM (${writtenOnPostgres}) AS tables WHERE writes <> '0'`)
@@ -62,24 +62,26 @@ export function* guardOtherTables(
   })()
 }
 
-const mysqlWrite =
-  /^\s*(insert|replace|update|delete|call(?=\s+holdfast_))\s+(?:(?:low_priority|high_priority|delayed|quick|ignore|into|from)\s+)*(?:[^\s.(]+\.)?`?([^\s`(,]+)/i
-
-/** MySQL does not tell which tables a transaction has written, so this reads the statements that pass the driver. */
+/** MySQL does not tell an ordinary user which tables a transaction has written, so this reads the statements that pass the driver. */
 function guardStatements(
   model: ModelDefinition,
   tx: object,
-  built: readonly string[],
   isOther: (name: string) => boolean,
 ): TransactionPart<void> {
   statementChecks.set(tx, (text) => {
-    const code = sqlCode(text, 'mysql', 'name').replace(/^\s*SET STATEMENT .*? FOR /, '')
-    const [, verb = '', table] = mysqlWrite.exec(code) ?? []
-    if (table === undefined || !isOther(table)) return
-    // In a join, the first name need not be the table that changes.
-    const isJoin = /^(update|delete)$/i.test(verb) && built.some((name) => code.includes(name))
-    if (isJoin && !Object.hasOwn(model.tables, table)) return
-    throw new InvalidArgumentError(violationMessage(model, table))
+    for (const write of mysqlWrites(text)) {
+      if (write.kind === 'unknown') {
+        throw new InvalidArgumentError(
+          `apply ran ${write.verb} during a rebuild, which may write any table; expected SELECT, INSERT, REPLACE, UPDATE or DELETE`,
+        )
+      }
+      if (!isOther(write.table)) continue
+      throw new InvalidArgumentError(
+        write.kind === 'certain'
+          ? violationMessage(model, write.table)
+          : `apply assigned to ${write.column} during a rebuild, which may be a column of ${write.table}; expected its table's name or alias before it`,
+      )
+    }
   })
   // biome-ignore lint/correctness/useYield: it needs no statement
   return (function* (): TransactionPart<void> {
