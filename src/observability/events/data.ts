@@ -27,6 +27,15 @@ export const eventSourcing: Section = {
   projectionErasureIgnored: warn(
     '{projection}: {key} of {aggregate} was erased, but the projection has no erase option; its rows remain until a rebuild',
   ),
+  projectionErasureIncomplete: warn(
+    '{projection}: {key} of {aggregate} was erased, but its rows may remain in {tables}, which the projection no longer writes; drop those tables',
+  ),
+  projectionTablesRetired: warn(
+    '{projection} no longer writes {tables}; those tables keep their rows and get no erasures, so drop them unless you need them',
+  ),
+  projectionRebuildAbandoned: warn(
+    '{projection}: no process continues the rebuild in version {version}, so {tables} was dropped; the next rebuild begins anew',
+  ),
   projectionRebuildProgressed: info(
     '{projection}: the rebuild in version {version} is at {percent} %',
   ),

@@ -2,7 +2,7 @@
  * Applies commands to a copy, and deals with one that fails: it is identified, and then blocks the copy or parks its key.
  */
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
+import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import type { Subscribers } from '../../../runtime/notifier.ts'
@@ -70,7 +70,7 @@ export async function readSettled(
 
 /**
  * After crashes it applies one command at a time, so that the one that kills the process is identified.
- * @returns the new checkpoint, or `undefined` if another process has moved it.
+ * @returns the new checkpoint, or `undefined` if another process has moved it. It can be short of the last command.
  */
 export async function applyPage(
   projector: Projector,
@@ -90,8 +90,22 @@ export async function applyPage(
   return copy
 }
 
+/** The commands that a copy has yet to pass. */
+export function remaining(
+  { cursors }: Checkpoint,
+  source: Source,
+  commands: readonly PositionedCommand[],
+): readonly PositionedCommand[] {
+  const reached = cursors.get(source.name)?.position ?? 0
+  return commands.filter(({ position }) => position > reached)
+}
+
+/** The event is sound, and a newer process can apply it. */
+export const isTooNew = (error: unknown): boolean =>
+  isHoldfastError(error) && error.code === 'format-too-new'
+
 /** Whether the commands themselves may be the cause. */
-const mayBePoison = ({ stopped }: Projector, error: unknown): boolean =>
+export const mayBePoison = ({ stopped }: Projector, error: unknown): boolean =>
   !isBusy(error) && !stopped.aborted && outcomeOf(error) !== 'unknown'
 
 /** Halves a batch that fails, so that all commands before a poison event are applied and the event is named. */
@@ -109,15 +123,17 @@ async function applyUpToFailure(
   try {
     const moved = await projector.model.apply(copy, source, commands)
     if (moved?.role !== 'live') return moved
-    observer.count('projectionCommands', labels, commands.length)
+    const passed = commands.length - remaining(moved, source, commands).length
+    observer.count('projectionCommands', labels, passed)
     projector.progress.notify(moved)
     return moved
   } catch (error) {
     if (!mayBePoison(projector, error)) throw error
     if (commands.length === 1) return parkOrBlock(projector, copy, source, first, error)
-    const half = commands.length >> 1
-    const moved = await applyUpToFailure(projector, copy, source, commands.slice(0, half))
-    return moved && applyUpToFailure(projector, moved, source, commands.slice(half))
+    const half = commands.slice(0, commands.length >> 1)
+    const moved = await applyUpToFailure(projector, copy, source, half)
+    if (moved === undefined || remaining(moved, source, half).length > 0) return moved
+    return applyUpToFailure(projector, moved, source, commands.slice(half.length))
   }
 }
 
@@ -133,6 +149,7 @@ async function parkOrBlock(
   const fields = recordFailure(projector, copy, source, command, error)
   let moved: Checkpoint | undefined
   try {
+    if (isTooNew(error)) throw error
     const isAutomatic = projector.parksFailures && copy.role === 'live'
     if (!isAutomatic && !findParked(await model.parked(), 'live', fields)) throw error
     moved = await model.apply(copy, source, [command], true)
@@ -185,6 +202,7 @@ export async function catchUpKey(
       if (!mayBePoison(projector, error) || first === undefined) throw error
       limit = commands.length >> 1
       if (limit > 0) continue
+      if (isTooNew(error)) throw error
       const fields = recordFailure(projector, row, source, first, error)
       node.observer.event(role === 'live' ? 'projectionKeyParked' : 'projectionBlocked', fields)
       throw error

@@ -34,6 +34,7 @@ import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { subscribers } from '../../../runtime/notifier.ts'
 import { settledWithin } from '../../../runtime/sleep.ts'
 import { type Aggregate, getEventStore } from '../aggregate.ts'
+import { dropAbandonedRebuilds } from './abandoned-rebuilds.ts'
 import { catchUpKey, type Projector, readSettled } from './applier.ts'
 import type { Source } from './batches.ts'
 import type { Checkpoint } from './checkpoint-table.ts'
@@ -240,7 +241,7 @@ function createProjectionPart<Tx>(
     signal: stopped,
     async start() {
       for (const source of sources) await source.open()
-      await model.checkpoints()
+      const { next } = await model.checkpoints()
       const store = await node.port('leases')
       leases ??= leaseHolder(runtime, store, { ttlMs, observer })
       if (stopped.aborted || following !== undefined) return
@@ -259,7 +260,12 @@ function createProjectionPart<Tx>(
         ...loop,
         name: presenceLease(projector, version),
         retryMsMax: 1_000,
-        work: (isHeld) => watchLag(projector, isHeld),
+        async work(isHeld) {
+          await Promise.all([
+            watchLag(projector, isHeld),
+            dropAbandonedRebuilds(projector, { leases: store, isHeld }, next),
+          ])
+        },
         onError() {}, // only the lease store can fail here, and the other loop reports that
       })
     },

@@ -8,10 +8,18 @@ import type { LeaseStore } from '../../../ports/lease-store.ts'
 import { exponentialMs } from '../../../runtime/backoff.ts'
 import { notifier } from '../../../runtime/notifier.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import { applyPage, catchUpKey, type Projector, readSettled, streamId } from './applier.ts'
+import {
+  applyPage,
+  catchUpKey,
+  isTooNew,
+  type Projector,
+  readSettled,
+  remaining,
+  streamId,
+} from './applier.ts'
 import { type Checkpoint, type Checkpoints, origin } from './checkpoint-table.ts'
 import type { GuardedWork } from './crash-guard.ts'
-import { createRebuild, type Rebuild } from './rebuild.ts'
+import { createRebuild, type Rebuild, reportRetired } from './rebuild.ts'
 import { isBusy } from './transactions.ts'
 
 /** Change notifications can be lost, and some databases have none. */
@@ -27,6 +35,16 @@ export const workLease = (name: string, version: number): string => `projection/
 /** One process of each running version holds it. Unlike the lease for the work, it is not released after a failure. */
 export const presenceLease = ({ model }: Projector, version: number): string =>
   `projection-version/${model.storedName()}/${version}`
+
+export async function isRunning(
+  projector: Projector,
+  leases: Tenure['leases'],
+  version: number,
+): Promise<boolean> {
+  // A process of 0.5 holds only the second.
+  const names = [presenceLease(projector, version), workLease(projector.name, version)]
+  return (await Promise.all(names.map((lease) => leases.read(lease)))).flat().length > 0
+}
 
 export interface Tenure {
   readonly leases: Pick<LeaseStore, 'read'>
@@ -68,7 +86,8 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
         const page = await health.watch(source.read(live.cursors.get(source.name) ?? origin))
         live = await applyPage(projector, live, source, page.commands, guarded)
         if (page.commands.length > 0) emptyPolls = 1
-        isIdle &&= page.isLast && live !== undefined
+        isIdle &&=
+          page.isLast && live !== undefined && remaining(live, source, page.commands).length === 0
         if (live === undefined) break
       }
       if (live?.hasGaps) await retryParked(live)
@@ -96,13 +115,6 @@ function createTakeover(
   let absentSinceMs: number | undefined
   let hasWarned = false
 
-  async function isRunning(other: number): Promise<boolean> {
-    // A process of 0.5 holds only the second.
-    const names = [presenceLease(projector, other), workLease(name, other)]
-    const holders = await health.watch(Promise.all(names.map((lease) => leases.read(lease))))
-    return holders.flat().length > 0
-  }
-
   async function mustYield({ live, next }: Checkpoints): Promise<boolean> {
     const higher = [live.version, next?.version ?? 0].filter((other) => other > version)
     if (higher.length > 0 && !hasWarned) {
@@ -111,7 +123,8 @@ function createTakeover(
       hasWarned = true
     }
     if (higher.length === 0) return false
-    const isPresent = (await Promise.all(higher.map(isRunning))).includes(true)
+    const checks = higher.map((other) => isRunning(projector, leases, other))
+    const isPresent = (await health.watch(Promise.all(checks))).includes(true)
     absentSinceMs = isPresent ? undefined : (absentSinceMs ?? clock.monotonicMs())
     return absentSinceMs === undefined || clock.monotonicMs() - absentSinceMs < absenceMinMs
   }
@@ -129,10 +142,12 @@ function createTakeover(
       try {
         result = await rebuild.step(guarded)
       } catch (error) {
-        if (isBusy(error)) return rebuild.delayMs(error)
+        // A blocked rebuild keeps the lease, because each other process would begin it anew.
+        if (isBusy(error) || (model.signature.isBlocked() && !isTooNew(error)))
+          return rebuild.delayMs(error)
         throw error
       }
-    } else await model.adopt(found.live)
+    } else reportRetired(projector, await model.adopt(found.live))
     if (result === 'behind') return 0
     rebuild = undefined
     absentSinceMs = undefined
@@ -163,7 +178,9 @@ function createParkedRetries(projector: Projector): (live: Checkpoint) => Promis
       const hasTime = clock.monotonicMs() - startMs < parkedBackoff.baseMs
       if (backoff.dueMs > startMs || !hasTime) continue
       // A failure of an event has been reported, and the projector meets any other itself.
-      await catchUpKey(projector, row).catch(() => {})
+      await catchUpKey(projector, row).catch((error: unknown) => {
+        if (isTooNew(error)) throw error
+      })
       backoffs.set(streamId(row), after(backoff.attempts + 1))
     }
     checkedMs = clock.monotonicMs()

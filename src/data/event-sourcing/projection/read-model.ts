@@ -24,6 +24,7 @@ import {
   writeCrashMark,
 } from './checkpoint-table.ts'
 import type { CrashMarks } from './crash-guard.ts'
+import { createOwnSignature, type OwnSignature } from './own-signature.ts'
 import {
   findParked,
   newParkedRow,
@@ -38,6 +39,7 @@ import {
 } from './parked-keys.ts'
 import { adopt, type CopyTables, lockSettled, parseCheckpoints } from './tables/copies.ts'
 import { mysqlCopies } from './tables/mysql-copies.ts'
+import { readSignature } from './tables/signature.ts'
 import { findOtherOwners, resolveCheckpointPath, type TableOwner } from './tables/table-owners.ts'
 import { transactionalCopies } from './tables/transactional-copies.ts'
 import { createTransactions } from './transactions.ts'
@@ -53,12 +55,16 @@ export interface ReadModelOptions<Tx> extends ModelDefinition, Callbacks<Tx> {
 /** Call `checkpoints` first, which opens it. */
 export interface ReadModel extends Batches, Required<Omit<CopyTables, 'createLive'>> {
   readonly crashMarks: CrashMarks
+  readonly signature: OwnSignature
+  /** Changes while a process works on the next copy. */
+  heartbeats(): Promise<number>
   /** The name of its checkpoint, which outlasts a rename. */
   storedName(): string
   checkpoints(): Promise<Checkpoints>
   dormantCursors(): Promise<Checkpoint['cursors']>
   isOwn(copy: Checkpoint): boolean
-  adopt(live: Checkpoint): Promise<void>
+  /** @returns the retired tables. */
+  adopt(live: Checkpoint): Promise<readonly string[]>
   unpause(live: Checkpoint): Promise<unknown>
   parked(): Promise<readonly ParkedRow[]>
   park(stream: StreamName): Promise<void>
@@ -102,7 +108,10 @@ export function createReadModel<Tx>(
   return {
     ...createBatches(node, name, model, transactions),
     beginRebuild: copies.beginRebuild,
+    abandon: copies.abandon,
     swap: copies.swap,
+    signature: createOwnSignature(node.runtime, model, transactions),
+    heartbeats: async () => (await run(() => readSignature(model))).heartbeats,
     recover: async () => copies.recover?.(),
     crashMarks: {
       async read() {

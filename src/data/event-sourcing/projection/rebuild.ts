@@ -9,8 +9,16 @@ import type { RunningCalls } from '../../../runtime/lifecycle/calls/running-call
 import { type Outage, trackOutage } from '../../../runtime/lifecycle/outage.ts'
 import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { Cursor } from '../event-store.ts'
-import { applyPage, catchUpKey, type Projector, readSettled } from './applier.ts'
+import type { Cursor, PositionedCommand } from '../event-store.ts'
+import {
+  applyPage,
+  catchUpKey,
+  isTooNew,
+  mayBePoison,
+  type Projector,
+  readSettled,
+  remaining,
+} from './applier.ts'
 import { type Checkpoint, type Cursors, origin } from './checkpoint-table.ts'
 import type { GuardedWork } from './crash-guard.ts'
 import { findResumed } from './parked-keys.ts'
@@ -27,6 +35,7 @@ export interface Rebuild {
 }
 
 const retries = { baseMs: 100, capMs: 5_000 }
+const blockedRetries = { baseMs: 100, capMs: 30_000 }
 /** `rebuild()` gives up after this many consecutive failures, not counting waits for locks. */
 const failuresMax = 8
 const reportEveryMs = 30_000
@@ -47,6 +56,11 @@ export function rebuildProgress(
 const endOfHistory = (live: Checkpoint, dormant: Cursors, aggregate: string): number =>
   (live.cursors.get(aggregate) ?? dormant.get(aggregate) ?? origin).position
 
+export function reportRetired({ node, name }: Projector, tables: readonly string[]): void {
+  if (tables.length === 0) return
+  node.observer.event('projectionTablesRetired', { projection: name, tables: tables.join(', ') })
+}
+
 export function createRebuild(projector: Projector, caller?: AbortSignal): Rebuild {
   const { node, name, version, sources, model, stopped } = projector
   const { observer, runtime } = node
@@ -66,7 +80,17 @@ export function createRebuild(projector: Projector, caller?: AbortSignal): Rebui
     const heads = new Map<string, Cursor>()
     for (const source of sources)
       if (!live.cursors.has(source.name)) heads.set(source.name, await source.head())
-    return model.beginRebuild(heads, discarded)
+    return model.beginRebuild({ heads, signature: model.signature.text(), discarded })
+  }
+
+  /** Records the failure of an event in the signature. */
+  function applying<Result>(generation: number, work: Promise<Result>): Promise<Result> {
+    return work.catch(async (error: unknown) => {
+      // If this fails too, the cause is an outage, and the caller reports the first error.
+      if (mayBePoison(projector, error) && !isTooNew(error))
+        await model.signature.block(generation).catch(() => {})
+      throw error
+    })
   }
 
   async function step(guarded?: GuardedWork): ReturnType<Rebuild['step']> {
@@ -76,6 +100,7 @@ export function createRebuild(projector: Projector, caller?: AbortSignal): Rebui
     maySwap = false
     if (live.generation >= generation && model.isOwn(live)) return 'swapped'
     if (next?.generation !== generation) return 'replaced'
+    await model.signature.renew(next)
     if (runtime.clock.monotonicMs() - reportedMs >= reportEveryMs) {
       reportedMs = runtime.clock.monotonicMs()
       const fields = { projection: name, version, ...rebuildProgress(live, next, dormant) }
@@ -92,23 +117,29 @@ export function createRebuild(projector: Projector, caller?: AbortSignal): Rebui
         start = await begin(generation)
         return 'behind'
       }
-      const commands = page.commands.filter(({ position }) => position <= end)
+      const commands: readonly PositionedCommand[] = page.commands.filter(
+        ({ position }) => position <= end,
+      )
       // The store ends earlier than the live copy only after a restore.
       isComplete &&= page.isLast || (page.commands.at(-1)?.position ?? end) >= end
       caller?.throwIfAborted()
-      next = await applyPage(projector, next, source, commands, guarded)
+      next = await applying(generation, applyPage(projector, next, source, commands, guarded))
       if (next === undefined) return 'behind'
+      isComplete &&= remaining(next, source, commands).length === 0
     }
     if (!isComplete) return 'behind'
-    for (const row of findResumed(await model.parked())) await catchUpKey(projector, row)
+    for (const row of findResumed(await model.parked()))
+      await applying(generation, catchUpKey(projector, row))
     caller?.throwIfAborted()
     maySwap = true
-    const dropped = await model.swap(live, next).catch(async (error: unknown) => {
+    const swapped = await model.swap(live, next).catch(async (error: unknown) => {
       // If this fails too, the pause expires.
       if (live.phase === 'paused') await model.unpause(live).catch(() => {})
       throw error
     })
-    if (dropped === undefined) return 'behind'
+    if (swapped === undefined) return 'behind'
+    const { dropped, retired } = swapped
+    reportRetired(projector, retired)
     if (dropped.length > 0)
       observer.event('projectionObjectsDropped', { projection: name, objects: dropped.join(', ') })
     return 'swapped'
@@ -120,13 +151,18 @@ export function createRebuild(projector: Projector, caller?: AbortSignal): Rebui
       if (result === 'behind' && maySwap) return result
       failures = 0
       delays.recovered()
-      if (result === 'swapped') observer.event('projectionRebuilt', { projection: name, version })
+      if (result !== 'swapped') return result
+      model.signature.reset()
+      observer.event('projectionRebuilt', { projection: name, version })
       return result
     },
     maySwap: () => maySwap,
     delayMs(error) {
       failures += 1
-      const retryMs = exponentialMs(retries, failures)
+      const retryMs = exponentialMs(
+        model.signature.isBlocked() && !isBusy(error) ? blockedRetries : retries,
+        failures,
+      )
       delays.failed(error, { retryMs })
       return retryMs
     },
@@ -163,7 +199,10 @@ export async function rebuildNow(
       if (result === undefined) continue
       if (result === 'swapped') break
       unknownOutcome = undefined
-      if (result === 'replaced') throw new CancelledError(`another rebuild of "${name}" took over`)
+      if (result === 'replaced')
+        throw new CancelledError(
+          `another rebuild of "${name}" took over, or this one was dropped after it stood still`,
+        )
       failures = 0
     }
   } catch (error) {

@@ -22,7 +22,8 @@ import { type Rows, sql } from './checkpoint-table.ts'
 export type Steps<Result> = Generator<unknown, Result, unknown>
 
 export interface Transactions<Tx> {
-  transact<Result>(work: (tx: Tx) => Steps<Result>): Promise<Result>
+  /** @param work can call `extend` to restart the time limit of the transaction. */
+  transact<Result>(work: (tx: Tx, extend: () => void) => Steps<Result>): Promise<Result>
   joined<Result>(tx: Tx, part: TransactionPart<Result>): Steps<Result>
   /** Runs one part in a transaction of its own. */
   run<Result>(part: () => TransactionPart<Result>): Promise<Result>
@@ -67,16 +68,23 @@ export function createTransactions<Tx>(
     return result
   }
 
-  async function transact<Result>(work: (tx: Tx) => Steps<Result>): Promise<Result> {
+  async function transact<Result>(
+    work: (tx: Tx, extend: () => void) => Steps<Result>,
+  ): Promise<Result> {
     aborted.throwIfAborted()
     const ended = new AbortController()
     const end = (): void => ended.abort()
-    const timer = timers.schedule(transactionMaxMs, end, { background: true })
+    const startTimer = () => timers.schedule(transactionMaxMs, end, { background: true })
+    let timer = startTimer()
+    function extend(): void {
+      timer.cancel()
+      timer = startTimer()
+    }
     aborted.addEventListener('abort', end)
     try {
       const options = { isolation: 'read committed', signal: ended.signal } as const
       return await into.transaction((tx) => {
-        const steps = withIdleTimeout(tx, work)
+        const steps = withIdleTimeout(tx, () => work(tx, extend))
         return runSteps(steps, steps.next())
       }, options)
     } catch (cause) {
@@ -102,8 +110,8 @@ export function createTransactions<Tx>(
 
 /** A lock timeout or a deadlock. */
 const lockCodes = /^(55P03|40P01|1205|1213|SQLITE_(BUSY|LOCKED).*)$/
-/** A mistake in a statement, or an object that depends on a table. */
-const mistakeCodes = /^((42|2B)...|1050|1054|1064|1142|1146|3730|3750)$/
+/** A mistake in a statement, an index that does not fit its column, or an object that depends on a table. */
+const mistakeCodes = /^((42|2B)...|1050|1054|1064|1071|1089|1142|1146|1170|1283|3152|3730|3750)$/
 
 /** Errors of the client and of `apply` come before the commit. */
 export function throwTranslated(cause: unknown): never {

@@ -157,6 +157,52 @@ export const cases = {
     expect(await ask(leftovers)).toEqual([])
   },
 
+  async 'CQ-3: corrected code begins a blocked rebuild anew'(shop) {
+    const old = await shop.start()
+    for (const key of ['ann', 'bob']) await old.show(key)
+    const apply = (tx, label, _key, tables) => {
+      failsOn('bob 1')(label)
+      return shop.run(tx, `INSERT INTO ${tables[shop.line]} (label) VALUES ('wrong')`)
+    }
+    const broken = await shop.start({ version: 2, apply })
+    await shop.until(() => shop.named('projectionBlocked').length > 0)
+    await broken.node.stop()
+    await shop.start({ version: 2 })
+    await shop.until(() => shop.named('projectionRebuilt').length > 0)
+    await shop.expectExact()
+  },
+
+  async 'CQ-3: the live version drops the tables of a rebuild that was rolled back'(shop) {
+    const old = await shop.start()
+    for (const key of ['ann', 'bob']) await old.show(key)
+    await old.node.stop()
+    const next = await shop.start({ version: 2, before: failsOn('bob 1') })
+    await shop.until(() => shop.named('projectionBlocked').length > 0)
+    await next.node.stop()
+    expect(await shop.rebuildTables()).toEqual([`${shop.line}_rebuild2`])
+    const restored = await shop.start()
+    await shop.until(() => shop.named('projectionRebuildAbandoned').length > 0)
+    expect(await shop.rebuildTables()).toEqual([])
+    await restored.lines.rebuild()
+    await shop.expectExact()
+  },
+
+  async 'CQ-2: a table that has left tables is named at the swap and at each erasure'(shop) {
+    const create = (name) => `CREATE TABLE ${name} ${shop.columns}`
+    const extra = `${shop.line}_extra`
+    const old = await shop.start({ tables: { [shop.line]: create, [extra]: create } })
+    for (const key of ['ann', 'bob']) await old.show(key)
+    await old.node.stop()
+    const { orders, lines, show } = await shop.start({ version: 2 })
+    await shop.until(() => shop.named('projectionRebuilt').length > 0)
+    await lines.wait((await orders.erase('ann')).position)
+    await shop.ask(`DROP TABLE ${extra}`)
+    await orders.erase('bob')
+    await show('cy')
+    expect(shop.named('projectionTablesRetired')).toMatchObject([{ tables: extra }])
+    expect(shop.named('projectionErasureIncomplete')).toMatchObject([{ tables: extra, key: 'ann' }])
+  },
+
   async 'CQ-3: a rebuild that writes the live table is refused'(shop) {
     const insert = `INSERT INTO ${shop.line} (label) VALUES (?)`
     const apply = (tx, label, _key, _tables, { isRebuild }) =>
@@ -169,6 +215,32 @@ export const cases = {
 }
 
 export const serverCases = {
+  async 'CQ-3: an inherited index that does not fit a changed column is named'(shop) {
+    const { line, columns, database } = shop
+    const old = await shop.start()
+    await old.show('ann')
+    await shop.ask(`CREATE INDEX ${line}_by_hand ON ${line} (owner, version)`)
+    const type = database.dialect === 'postgres' ? 'JSON' : 'TEXT'
+    const create = (name) =>
+      `CREATE TABLE ${name} ${columns.replace('owner VARCHAR(100)', `owner ${type}`)}`
+    const { lines } = shop.define({ version: 2, tables: { [line]: create } })
+    await expect(lines.rebuild()).rejects.toThrow(`the index ${line}_by_hand of ${line}`)
+  },
+  async 'CQ-2: a slow batch moves the checkpoint only past what it has applied'(shop) {
+    const { node, lines, place, show } = shop.define({
+      sources: ['order', 'payment'],
+      async apply(tx, label, _key, tables) {
+        if (label === 'ann 1') await shop.pause(2_100)
+        await shop.run(tx, `INSERT INTO ${tables[shop.line]} (label) VALUES (?)`, label)
+      },
+    })
+    for (const key of ['ann', 'bob']) await place(key)
+    await node.start()
+    await show('cy')
+    await lines.rebuild()
+    expect(await shop.labels()).toEqual(shop.placed.toSorted())
+  },
+
   async 'CQ-3: the swap waits behind a report, while the old tables stay up to date'(shop) {
     const { lines, show } = await shop.start()
     await show('ann')

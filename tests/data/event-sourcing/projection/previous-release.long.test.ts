@@ -50,6 +50,25 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'projections beside 
       await next.show('ann')
       await shop.expectExact()
     },
+    async 'after a rollback to 0.5, a script restores the former version and nothing is sent twice'(
+      shop,
+    ) {
+      const first = await startRelease(shop)
+      await shop.define().show('ann')
+      await first.node.stop()
+      const next = await shop.start({ version: 2 })
+      await next.show('bob')
+      await next.node.stop()
+      const old = await startRelease(shop)
+      await shop.until(() => old.events.includes('projectionVersionDiffered'))
+      const script = shop.define()
+      await script.place('cy')
+      await script.lines.rebuild()
+      await script.node.stop()
+      await shop.define().show('di')
+      expect(await shop.hasVersion(1)).toBe(true)
+      await shop.expectExact()
+    },
     async '0.5 applies nothing while a parked key has waiting events'(shop) {
       const own = await shop.start()
       await own.lines.park('ann')

@@ -1,20 +1,14 @@
-/** The cases in which the server takes part. The long tests run all of them, also on MariaDB. */
+/** The cases in which the server takes part. The long tests run all of them, also on MySQL and MariaDB. */
 import { describe } from 'vitest'
-import { mysql } from '../../../../src/drivers/mysql/index.ts'
-import {
-  engineSuiteWith,
-  mysqlServer,
-  postgresServer,
-} from '../../../../src/testing/engines/index.ts'
+import { engineSuiteWith, postgresServer } from '../../../../src/testing/engines/index.ts'
 import { cases, serverCases } from './cases.ts'
 import { onServer } from './on-server.ts'
-import { mysqlPool, postgresPool } from './pools.ts'
+import { postgresPool } from './pools.ts'
 
 const suite = engineSuiteWith(describe, { controlled: true })
-const short = Object.entries(cases).filter(([name]) =>
-  /rollback|unique|parked key waits/.test(name),
+const short = Object.entries({ ...cases, ...serverCases }).filter(([name]) =>
+  /rollback|unique|parked key waits|swap waits/.test(name),
 )
-const chosen = { ...Object.fromEntries(short), ...serverCases }
+const chosen = Object.fromEntries(short)
 
 suite('postgres', 'projections on Postgres', () => onServer(postgresServer, postgresPool, chosen))
-suite('mysql', 'projections on MySQL', () => onServer(mysqlServer, mysqlPool(mysql), chosen))

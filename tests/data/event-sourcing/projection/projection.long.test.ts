@@ -28,6 +28,24 @@ const onMysql = {
     await node.stop()
     await orm.destroy()
   },
+  async 'CQ-3: a rebuild may read another table in a join, but not assign to it'(shop) {
+    const stock = `${shop.line}_stock`
+    await shop.ask(
+      `CREATE TABLE ${stock} (quantity INT, id INT PRIMARY KEY) SELECT 9 quantity, 1 id`,
+    )
+    let assignment = 'l.version = s.quantity'
+    const { lines, show } = await shop.start({
+      async apply(tx, label, _key, tables) {
+        await tx.query(`INSERT INTO ${tables[shop.line]} (label) VALUES (?)`, [label])
+        await tx.query(`UPDATE ${tables[shop.line]} l JOIN ${stock} s SET ${assignment}`)
+      },
+    })
+    await show('ann')
+    await lines.rebuild()
+    assignment = 's.quantity = s.quantity - 1'
+    await expect(lines.rebuild()).rejects.toThrow(`apply wrote ${stock}`)
+    expect(await shop.ask(`SELECT quantity FROM ${stock}`)).toEqual([{ quantity: 9 }])
+  },
   async 'CQ-3: a table that exists already is not taken over'(shop) {
     await shop.ask(`CREATE TABLE ${shop.line} ${shop.columns}`)
     await expect(shop.start()).rejects.toThrow('which already exists')

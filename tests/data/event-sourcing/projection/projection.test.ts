@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { gaplessSequence } from '../../../../src/coordination/index.ts'
 import { aggregate, projection } from '../../../../src/data/index.ts'
 import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
+import { StoreBusyError } from '../../../../src/errors.ts'
 import { job } from '../../../../src/jobs/index.ts'
 import { outbox, queue } from '../../../../src/messaging/index.ts'
 import { sleep } from '../../../../src/runtime/sleep.ts'
@@ -16,18 +17,29 @@ function test(name, body) {
     const database = sqlite(connection)
     const nodes = []
     const sections = new Map()
-    function newNode({ observe = [] } = {}) {
+    function newNode({ observe = [], ...options } = {}) {
       const snapshot = (section, read) => {
         sections.set(section, read)
         return () => {}
       }
-      nodes.push(another({ database, observe: [...observe, { snapshot }] }))
+      nodes.push(another({ ...options, database, observe: [...observe, { snapshot }] }))
       return nodes.at(-1)
     }
     const ask = async (text) => connection.prepare(text).all()
     const pause = (ms) => sleep(node.runtime.timers, ms)
     const status = () => sections.get('projections/lines')()
-    await body(shop({ database, connection, ask, pause, line: 'line', newNode, status }))
+    await body(
+      shop({
+        database,
+        connection,
+        ask,
+        pause,
+        line: 'line',
+        newNode,
+        status,
+        runtime: node.runtime,
+      }),
+    )
     await Promise.all(nodes.map((own) => own.stop()))
   })
   it(name, run)
@@ -176,4 +188,145 @@ test('CQ-3: a checkpoint of 0.5 is matched with its aggregate', async (shop) => 
   await next.lines.wait(position)
   expect(await shop.labels()).toEqual(shop.placed.toSorted())
   expect(await shop.sent()).toEqual(['ann 1', 'ann 2'])
+})
+
+/** Options for a process by whose clock each event takes ten seconds. `batchSizes` counts the events of each transaction. */
+function slowShop(shop, onEvent, batchSizes = [0]) {
+  const { clock } = shop.runtime
+  let spentMs = 0
+  const monotonicMs = () => clock.monotonicMs() + spentMs
+  function transaction(...args) {
+    batchSizes.push(0)
+    return shop.database.transaction(...args)
+  }
+  return {
+    runtime: { ...shop.runtime, clock: { ...clock, monotonicMs } },
+    ttlMs: 3_600_000,
+    into: { ...shop.database, transaction },
+    before(label) {
+      onEvent(label)
+      spentMs += 10_000
+      batchSizes[batchSizes.length - 1] += 1
+    },
+  }
+}
+
+/** Leaves a rebuild in version 2 that has applied `ann 1` but not `bob 1`. */
+async function interruptRebuild(shop) {
+  const old = await shop.start()
+  for (const key of ['ann', 'bob']) await old.show(key)
+  const stop = new AbortController()
+  const slow = slowShop(shop, () => stop.abort())
+  const { lines } = shop.define({ version: 2, ...slow })
+  await expect(lines.rebuild({ signal: stop.signal })).rejects.toThrow()
+  await shop.pause(100)
+  expect(await shop.ask('SELECT label FROM line_rebuild2')).toEqual([{ label: 'ann 1' }])
+  return old
+}
+
+/** @returns the labels that a new process of version 2 applies until its swap. */
+async function finishRebuild(shop, options = {}) {
+  const seen = []
+  await shop.start({ version: 2, before: (label) => seen.push(label), ...options })
+  await shop.until(() => shop.hasVersion(2))
+  await shop.expectExact()
+  return seen
+}
+
+test('CQ-3: a rebuild that a restart has interrupted resumes', async (shop) => {
+  await interruptRebuild(shop)
+  await shop.pause(45_000)
+  expect(await finishRebuild(shop)).toEqual(['bob 1'])
+})
+
+test('CQ-3: a rebuild begins anew if the text of tables differs', async (shop) => {
+  await interruptRebuild(shop)
+  const tables = { line: (name) => `CREATE TABLE ${name} ${shop.columns} WITHOUT ROWID` }
+  expect(await finishRebuild(shop, { tables })).toEqual(['ann 1', 'bob 1'])
+})
+
+test('CQ-3: a rebuild is abandoned a minute after its version has gone', async (shop) => {
+  await interruptRebuild(shop)
+  await shop.pause(75_000)
+  expect(await shop.rebuildTables()).toEqual([])
+  expect(await finishRebuild(shop)).toEqual(['ann 1', 'bob 1'])
+})
+
+test('CQ-3: processes do not take turns at beginning a blocked rebuild anew', async (shop) => {
+  const old = await shop.start()
+  for (const key of ['ann', 'bob']) await old.show(key)
+  for (const _ of [1, 2]) await shop.start({ version: 2, before: failsOn('bob 1') })
+  await shop.pause(200_000)
+  expect(await shop.rebuildTables()).toEqual(['line_rebuild2'])
+})
+
+test('CQ-3: a rebuild that has got past its failure resumes in another process', async (shop) => {
+  const old = await shop.start()
+  for (const key of ['ann', 'bob', 'cy', 'di']) await old.show(key)
+  let fails = failsOn('ann 1')
+  const slow = slowShop(shop, (label) => {
+    fails(label)
+    if (label === 'cy 1') void first.node.stop()
+  })
+  const first = await shop.start({ version: 2, ...slow })
+  await shop.until(() => shop.named('projectionBlocked').length > 0)
+  fails = failsOn()
+  await shop.pause(5_000)
+  expect(await finishRebuild(shop)).not.toContain('ann 1')
+})
+
+test('CQ-3: a rebuild() that waits for its swap is not abandoned', async (shop) => {
+  const old = await shop.start()
+  await old.show('ann')
+  let isLocked = true
+  const busy = () => {
+    if (isLocked) throw new StoreBusyError('locked')
+  }
+  const rebuild = shop.define({ version: 2, before: busy }).lines.rebuild()
+  await shop.pause(200_000)
+  isLocked = false
+  await rebuild
+  expect(shop.named('projectionRebuildAbandoned')).toEqual([])
+})
+
+test('CQ-2: slow events are committed in short batches: live, in a rebuild and in resume', async (shop) => {
+  const batchSizes = [0]
+  const slow = slowShop(shop, (label) => fails(label), batchSizes)
+  let fails = failsOn('bob 2')
+  const own = shop.define(slow)
+  await own.lines.park('cy')
+  for (const key of ['ann', 'cy', 'bob', 'cy', 'bob', 'cy', 'ann', 'ann']) await own.place(key)
+  await own.node.start()
+  await shop.until(() => shop.named('projectionBlocked').length > 0)
+  expect(await shop.labels()).toEqual(['ann 1', 'bob 1'])
+  fails = failsOn()
+  await own.show('ann')
+  await own.lines.rebuild()
+  expect(await own.lines.parked()).toMatchObject([{ key: 'cy', revision: 1, waiting: 3 }])
+  await own.lines.resume('cy')
+  await shop.expectExact()
+  expect(Math.max(...batchSizes)).toBe(1)
+})
+
+const secondForm = { version: 2, upgrade: [(label) => label] }
+
+test('CQ-5: an old process gives way at an event of a newer version, and parks nothing', async (shop) => {
+  const old = await shop.start({ onFailure: 'park' })
+  await old.show('ann')
+  const next = await shop.start({ onFailure: 'park', form: secondForm })
+  await next.show('bob')
+  expect(shop.named('projectionKeyParked')).toEqual([])
+})
+
+test('CQ-5: an old process gives way at a newer event of a parked key', async (shop) => {
+  let before = failsOn('ann 1')
+  const old = await shop.start({ onFailure: 'park', before: (label) => before(label) })
+  await old.place('ann')
+  await old.show('bob')
+  const next = await shop.start({ onFailure: 'park', form: secondForm })
+  const position = await next.place('ann')
+  await old.show('bob')
+  before = failsOn()
+  await next.lines.wait(position)
+  await shop.expectExact()
 })

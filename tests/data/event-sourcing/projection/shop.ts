@@ -20,10 +20,12 @@ export function shop(stage) {
   const columns = '(label VARCHAR(100) PRIMARY KEY, owner VARCHAR(100), version INT)'
   let log: ReturnType<typeof auditLog>
 
-  /** @param options those of the projection, and `before(label, context)`, which may throw. */
-  function define({ version = 1, before, sources = ['order'], ...options } = {}) {
-    const node = stage.newNode({ observe })
-    const [orders, payments] = ['order', 'payment'].map((name) => aggregate(node, name, counter))
+  /** @param options those of the projection, `before(label, context)`, which may throw, the aggregates' `form` and the node's `runtime`. */
+  function define({ version = 1, before, form, runtime, sources = ['order'], ...options } = {}) {
+    const node = stage.newNode({ observe, ...(runtime && { runtime }) })
+    const [orders, payments] = ['order', 'payment'].map((name) =>
+      aggregate(node, name, { ...counter, ...form }),
+    )
     const receipts = auditLog(node, 'receipts')
     const from = sources.map((name) => (name === 'order' ? orders : payments))
     const lines = projection(node, 'lines', {
@@ -80,6 +82,15 @@ export function shop(stage) {
     expect(await labels()).toEqual(expected.toSorted())
     expect((await sent()).sort()).toEqual(expected.toSorted())
   }
+  const listTables = {
+    sqlite: 'SELECT name FROM sqlite_master',
+    postgres: 'SELECT tablename AS name FROM pg_tables',
+    mysql: 'SELECT table_name AS name FROM information_schema.tables',
+  }[database.dialect]
+  const rebuildTables = async () =>
+    (await ask(listTables))
+      .map(({ name }) => String(name))
+      .filter((name) => name.startsWith(`${line}_rebuild`))
   const named = (name) => events.filter((event) => event.name === name)
   return {
     ...stage,
@@ -91,6 +102,7 @@ export function shop(stage) {
     hasVersion,
     expectExact,
     named,
+    rebuildTables,
     placed,
     run,
     columns,

@@ -134,9 +134,10 @@ export const kinds = {
       }
     },
   },
+  // The rebuild is blocked, so the next process begins it anew.
   'projections in the rebuild for a new version': {
     needs,
-    expected: ['ann 1 in version 2 write', 'ann 2 in version 2 read'],
+    expected: ['ann 1 in version 2 read', 'ann 2 in version 2 read'],
     define({ newNode, own, mode }) {
       const events = new Set()
       function define(version) {

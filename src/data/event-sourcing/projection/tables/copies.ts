@@ -27,7 +27,8 @@ import {
   withoutRebuildSuffix,
 } from '../checkpoint-table.ts'
 import { findParked, findResumed, readParked, writeParked } from '../parked-keys.ts'
-import { recordFormerTables, requireOwnTables } from './table-owners.ts'
+import { readSignature, writeSignature } from './signature.ts'
+import { findRetiredTables, recordFormerTables, requireOwnTables } from './table-owners.ts'
 
 export interface RebuildStart {
   readonly generation: number
@@ -35,17 +36,30 @@ export interface RebuildStart {
   readonly dormant: Cursors
 }
 
+export interface RebuildRequest {
+  /** Of the aggregates that the live copy does not read. */
+  readonly heads: Cursors
+  readonly signature: string
+  /** A generation that must not be continued. */
+  readonly discarded: number | undefined
+}
+
+export interface SwapResult {
+  /** The objects that the new tables lack. */
+  readonly dropped: readonly string[]
+  /** The tables that remain although they have left `tables`. */
+  readonly retired: readonly string[]
+}
+
 export interface CopyTables {
   /** Does nothing if the live copy exists. */
   createLive(): Promise<void>
-  /**
-   * Begins a rebuild, or joins one of the same version.
-   * @param heads of the aggregates that the live copy does not read.
-   * @param discarded a generation that must not be continued.
-   */
-  beginRebuild(heads: Cursors, discarded: number | undefined): Promise<RebuildStart>
-  /** @returns the objects that were dropped, or `undefined` if a copy has moved since it was read. */
-  swap(live: Checkpoint, next: Checkpoint): Promise<readonly string[] | undefined>
+  /** Begins a rebuild, or joins one of the same version and signature. */
+  beginRebuild(request: RebuildRequest): Promise<RebuildStart>
+  /** Drops the next copy. @returns `false` if it has moved since it was read. */
+  abandon(next: Checkpoint): Promise<boolean>
+  /** @returns `undefined` if a copy has moved since it was read. */
+  swap(live: Checkpoint, next: Checkpoint): Promise<SwapResult | undefined>
   /** Completes or cancels a swap that was interrupted. */
   recover?(): Promise<void>
 }
@@ -97,8 +111,7 @@ export function splitScript(model: ModelDefinition, text: string): readonly stri
 /** @returns `isNew` if the caller must create the copy of this generation, in place of `leftover`. */
 export function* planRebuild(
   model: ModelDefinition,
-  heads: Cursors,
-  discarded: number | undefined,
+  { heads, signature, discarded }: RebuildRequest,
 ): TransactionPart<
   RebuildStart & { live: Checkpoint; leftover: Checkpoint | undefined; isNew: boolean }
 > {
@@ -106,11 +119,42 @@ export function* planRebuild(
   yield* requireOwnTables(model, live)
   yield* insertCursors(model, dormant, heads)
   const start = { live, dormant: yield* readDormantCursors(model) }
-  if (next !== undefined && isOwn(model, next) && next.generation !== discarded)
-    return { ...start, generation: next.generation, leftover: undefined, isNew: false }
-  if (next !== undefined) yield deleteRow(model.path, 'next')
-  const generation = Math.max(live.generation, next?.generation ?? 0) + 1
+  const stored = yield* readSignature(model)
+  if (next !== undefined && isOwn(model, next) && next.generation !== discarded) {
+    // 0.5 signs nothing.
+    const isUnsigned = stored.generation !== next.generation || stored.signature === ''
+    if (isUnsigned) yield* writeSignature(model, next.generation, signature)
+    if (isUnsigned || stored.signature === signature)
+      return { ...start, generation: next.generation, leftover: undefined, isNew: false }
+  }
+  if (next !== undefined) yield* forgetNext(model, next)
+  const generation = Math.max(live.generation, next?.generation ?? 0, stored.generation) + 1
+  yield* writeSignature(model, generation, signature)
   return { ...start, generation, leftover: next, isNew: true }
+}
+
+function* forgetNext({ path }: ModelDefinition, { generation }: Checkpoint): TransactionPart<void> {
+  yield deleteRow(path, 'next')
+  for (const table of ['source', 'parked']) {
+    const text = `DELETE FROM holdfast_projection_${table} WHERE projection = ? AND generation = ?`
+    yield sql(text, path, generation)
+  }
+}
+
+const isSame = (one: Checkpoint | undefined, other: Checkpoint): boolean =>
+  one?.generation === other.generation && one.position === other.position
+
+/** @returns whether the caller must drop the tables of `next`. */
+export function* planAbandonment(
+  model: ModelDefinition,
+  next: Checkpoint,
+): TransactionPart<boolean> {
+  yield* lockSettled(model)
+  if (!isSame((yield* lockSettled(model, 'next')).next, next)) return false
+  yield* forgetNext(model, next)
+  const stored = yield* readSignature(model)
+  yield* writeSignature(model, Math.max(next.generation, stored.generation), '')
+  return true
 }
 
 /**
@@ -124,8 +168,6 @@ export function* lockForSwap(
 ): TransactionPart<Checkpoint | undefined> {
   yield* lockSettled(model)
   const now = yield* lockSettled(model, 'next')
-  const isSame = (one: Checkpoint | undefined, other: Checkpoint): boolean =>
-    one?.generation === other.generation && one.position === other.position
   if (!isSame(now.next, next) || findResumed(yield* readParked(model)).length > 0) return undefined
   if (!isSame(now.live, live)) {
     yield* changePhase(model, now.live, 'active', 'paused')
@@ -182,10 +224,13 @@ export function* promote(
   yield* writeParked(model, { role: 'live', generation }, [], parked)
 }
 
-/** A projection without `tables` has nothing to rebuild, so its version continues from the checkpoint. */
-export function* adopt(model: ModelDefinition, live: Checkpoint): TransactionPart<void> {
+/** A projection without `tables` has nothing to rebuild, so its version continues from the checkpoint. @returns the retired tables. */
+export function* adopt(
+  model: ModelDefinition,
+  live: Checkpoint,
+): TransactionPart<readonly string[]> {
   const now = yield* lockSettled(model)
-  if (now.live.generation !== live.generation) return
+  if (now.live.generation !== live.generation) return []
   // The caller knows which aggregate a checkpoint of 0.5 belongs to.
   const named = [...live.cursors.keys()].map((name) => [name, now.live] as const)
   const cursors: Cursors = now.live.cursors.size > 0 ? now.live.cursors : new Map(named)
@@ -196,4 +241,5 @@ export function* adopt(model: ModelDefinition, live: Checkpoint): TransactionPar
     new Map(model.aggregates.map((name) => [name, known.get(name) ?? origin])),
   )
   yield* promote(model, { ...now.live, cursors }, next, true)
+  return yield* findRetiredTables(model, live.tables)
 }

@@ -33,6 +33,7 @@ import {
   type CopyTables,
   lockForSwap,
   parseCheckpoints,
+  planAbandonment,
   planRebuild,
   promote,
   splitScript,
@@ -40,7 +41,8 @@ import {
   statementsOf,
 } from './copies.ts'
 import { planMysqlInheritance } from './mysql-objects.ts'
-import { tableExists } from './table-owners.ts'
+import { namingIndex } from './table-objects.ts'
+import { findRetiredTables, tableExists } from './table-owners.ts'
 import { withSuffixes } from './unique-names.ts'
 
 type Copy = Pick<Checkpoint, 'role' | 'generation'>
@@ -85,7 +87,11 @@ export function mysqlCopies(
 
   async function inherit(live: Checkpoint, generation: number): Promise<readonly string[]> {
     const { statements, dropped } = await run(() => planMysqlInheritance(model, live, generation))
-    for (const text of statements) await ddlOnce(text)
+    for (const { index, text } of statements)
+      await namingIndex(model, (inheriting) => {
+        inheriting.index = index
+        return ddlOnce(text)
+      })
     return dropped
   }
 
@@ -118,9 +124,9 @@ export function mysqlCopies(
       await finishCreating({ role: 'live', generation: 1 })
       await dropGarbage()
     },
-    async beginRebuild(heads, discarded) {
+    async beginRebuild(request) {
       const plan = await run(function* () {
-        const plan = yield* planRebuild(model, heads, discarded)
+        const plan = yield* planRebuild(model, request)
         if (plan.leftover !== undefined) yield markAsGarbage(model, plan.leftover)
         if (plan.isNew)
           yield* insertCheckpoint(model, { role: 'next', generation: plan.generation }, 'creating')
@@ -131,8 +137,18 @@ export function mysqlCopies(
       await inherit(plan.live, plan.generation)
       return plan
     },
+    async abandon(next) {
+      const isAbandoned = await run(function* () {
+        if (!(yield* planAbandonment(model, next))) return false
+        yield markAsGarbage(model, next)
+        return true
+      })
+      await dropGarbage()
+      return isAbandoned
+    },
     async swap(live, next) {
       const dropped = await inherit(live, next.generation)
+      const retired = await run(() => findRetiredTables(model, live.tables))
       const suffix = Math.floor(random.fraction('projection') * 2 ** 32).toString(16)
       const token = `${next.tables[0]}_t${suffix.padStart(8, '0')}`
       await ddl(`CREATE TABLE \`${token}\` (id INT PRIMARY KEY)`)
@@ -148,7 +164,7 @@ export function mysqlCopies(
       })
       // The next start or rebuild repeats this.
       if (isSwapped) await dropGarbage().catch(() => {})
-      if (isSwapped) return dropped
+      if (isSwapped) return { dropped, retired }
       // Without its token, another process has cancelled the swap.
       if (failure === undefined || messagesOf(failure).includes(token)) return undefined
       throw failure

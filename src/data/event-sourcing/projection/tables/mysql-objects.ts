@@ -19,6 +19,11 @@ interface Shape {
   readonly others: readonly { name: string; definition: string }[]
 }
 
+interface IndexStatement {
+  readonly index: string
+  readonly text: string
+}
+
 const quoted = '(?:`(?:[^`]|``)+`|"(?:[^"]|"")+")'
 const columnLine = new RegExp(`^(${quoted}) `)
 const indexLine = new RegExp(`^((?:[A-Z]+ )?)KEY (${quoted}) (.*)`)
@@ -61,8 +66,8 @@ export function* planMysqlInheritance(
   model: ModelDefinition,
   live: Checkpoint,
   generation: number,
-): TransactionPart<{ statements: readonly string[]; dropped: readonly string[] }> {
-  const statements: string[] = []
+): TransactionPart<{ statements: readonly IndexStatement[]; dropped: readonly string[] }> {
+  const statements: IndexStatement[] = []
   const dropped: string[] = []
   for (const [table, built] of Object.entries(tableNames(model, { role: 'next', generation }))) {
     if (!(yield* tableExists('mysql', table)) || !(yield* tableExists('mysql', built))) continue
@@ -79,7 +84,11 @@ export function* planMysqlInheritance(
         removed.some((column) => definition.includes(column)) ||
         (kind === 'UNIQUE ' && live.version !== model.version)
       if (isLost) dropped.push(`index ${name}`)
-      else statements.push(`ALTER TABLE \`${built}\` ADD ${line}`)
+      else
+        statements.push({
+          index: `${name} of ${table}`,
+          text: `ALTER TABLE \`${built}\` ADD ${line}`,
+        })
     }
     const kept = new Set(next.others.flatMap(({ name, definition }) => [name, definition]))
     for (const { name, definition } of old.others)

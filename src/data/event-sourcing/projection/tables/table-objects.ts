@@ -1,7 +1,8 @@
 /**
  * Copies indexes and grants from the live tables to the rebuilt ones, and reports what cannot be kept. For Postgres and SQLite.
  */
-import { ConfigurationError } from '../../../../errors.ts'
+import { errorText } from '../../../../errors/describe-error.ts'
+import { ConfigurationError, outcomeOf } from '../../../../errors.ts'
 import type { SqlDialect, TransactionPart } from '../../../../ports/transaction.ts'
 import {
   type Checkpoint,
@@ -54,6 +55,28 @@ const catalogue = {
   },
 }
 
+/** The index that is being inherited. A part does not see the failure of its own statement. */
+export interface Inheriting {
+  index?: string | undefined
+}
+
+/** The server's error for an index that does not fit a changed column names only the column or its type. */
+export async function namingIndex<Result>(
+  { path }: ModelDefinition,
+  work: (inheriting: Inheriting) => Promise<Result>,
+): Promise<Result> {
+  const inheriting: Inheriting = {}
+  try {
+    return await work(inheriting)
+  } catch (cause) {
+    if (inheriting.index === undefined || outcomeOf(cause) !== 'invalid') throw cause
+    throw new ConfigurationError(
+      `the projection "${path}" cannot be rebuilt: the new table cannot inherit the index ${inheriting.index}. Drop it from the live table, or create one of that name in tables. The cause: ${errorText(cause)}`,
+      { cause },
+    )
+  }
+}
+
 /**
  * Gives the next copy what the live one has beyond it. Safe to repeat. A new version does not inherit unique indexes,
  * because they decide what `apply` stores.
@@ -63,6 +86,7 @@ export function* inheritObjects(
   model: ModelDefinition,
   live: Checkpoint,
   generation: number,
+  inheriting: Inheriting,
 ): TransactionPart<readonly string[]> {
   const { columns, triggers } = catalogue[model.dialect === 'postgres' ? 'postgres' : 'sqlite']
   const dropped: string[] = []
@@ -83,7 +107,9 @@ export function* inheritObjects(
         continue
       }
       const create = `CREATE ${index.isUnique ? 'UNIQUE ' : ''}INDEX ${quoteName(withRebuildSuffix(name, generation))}`
+      inheriting.index = `${name} of ${table}`
       yield sql(`${create} ON "${built}" ${index.definition}`)
+      inheriting.index = undefined
     }
     const keptTriggers = (yield* queryNames(triggers, built)).map(withoutRebuildSuffix)
     for (const name of (yield* queryNames(triggers, table)).map(withoutRebuildSuffix)) {

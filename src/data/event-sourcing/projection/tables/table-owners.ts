@@ -82,6 +82,25 @@ export function* recordFormerTables(
   yield insertNote(model.dialect, { name, role, tables })
 }
 
+/**
+ * The tables that have left `tables` and still exist, unless another projection has taken them.
+ * @param leaving the tables of a live copy that is about to be replaced.
+ */
+export function* findRetiredTables(
+  model: ModelDefinition,
+  leaving: readonly string[] = [],
+): TransactionPart<readonly string[]> {
+  const former = new Set([...(yield* readFormerTables(model)), ...leaving])
+  for (const name of Object.keys(model.tables)) former.delete(name)
+  if (former.size === 0) return []
+  const others = `SELECT * FROM holdfast_projection WHERE role = 'live' AND projection <> ?`
+  const taken = (yield sql(others, model.path)).rows.flatMap(tablesOf)
+  const retired: string[] = []
+  for (const name of former)
+    if (!taken.includes(name) && (yield* tableExists(model.dialect, name))) retired.push(name)
+  return retired
+}
+
 const existenceQueries: Readonly<Record<SqlDialect, string>> = {
   postgres: 'SELECT 1 WHERE to_regclass(?) IS NOT NULL',
   sqlite: 'SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE',

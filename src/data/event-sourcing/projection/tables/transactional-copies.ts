@@ -12,29 +12,50 @@ import {
   tableNames,
 } from '../checkpoint-table.ts'
 import type { Transactions } from '../transactions.ts'
-import { type CopyTables, lockForSwap, planRebuild, promote, statementsOf } from './copies.ts'
-import { inheritObjects } from './table-objects.ts'
+import {
+  type CopyTables,
+  lockForSwap,
+  planAbandonment,
+  planRebuild,
+  promote,
+  type SwapResult,
+  statementsOf,
+} from './copies.ts'
+import { type Inheriting, inheritObjects, namingIndex } from './table-objects.ts'
+import { findRetiredTables } from './table-owners.ts'
 import { createBesideLive, restoreNames } from './unique-names.ts'
+
+const shortLockWait = `SET LOCAL lock_timeout = '500ms'`
 
 export function transactionalCopies(
   model: ModelDefinition,
   { run }: Pick<Transactions<unknown>, 'run'>,
 ): CopyTables {
+  const runInheriting = <Result>(part: (inheriting: Inheriting) => TransactionPart<Result>) =>
+    namingIndex(model, (inheriting) => run(() => part(inheriting)))
   return {
     createLive: () => run(() => createLive(model)),
-    beginRebuild: (heads, discarded) =>
-      run(function* () {
-        const plan = yield* planRebuild(model, heads, discarded)
+    beginRebuild: (request) =>
+      runInheriting(function* (inheriting) {
+        const plan = yield* planRebuild(model, request)
         const copy = { role: 'next', generation: plan.generation } as const
         if (plan.isNew) {
           yield* drop(plan.leftover?.tables ?? [])
           yield* insertCheckpoint(model, copy, 'active')
           yield* createBesideLive(model, copy.generation)
         }
-        yield* inheritObjects(model, plan.live, copy.generation)
+        yield* inheritObjects(model, plan.live, copy.generation, inheriting)
         return plan
       }),
-    swap: (live, next) => run(() => swap(model, live, next)),
+    abandon: (next) =>
+      run(function* () {
+        if (!(yield* planAbandonment(model, next))) return false
+        // The live copy is locked while the DROP waits for a reader.
+        if (model.dialect === 'postgres') yield sql(shortLockWait)
+        yield* drop(next.tables)
+        return true
+      }),
+    swap: (live, next) => runInheriting((inheriting) => swap(model, live, next, inheriting)),
   }
 }
 
@@ -58,15 +79,16 @@ function* swap(
   model: ModelDefinition,
   live: Checkpoint,
   next: Checkpoint,
-): TransactionPart<readonly string[] | undefined> {
+  inheriting: Inheriting,
+): TransactionPart<SwapResult | undefined> {
   if ((yield* lockForSwap(model, live, next)) === undefined) return undefined
-  const dropped = yield* inheritObjects(model, live, next.generation)
+  const dropped = yield* inheritObjects(model, live, next.generation, inheriting)
   // New readers queue behind a DROP that waits for an old one, so it must not wait long.
-  if (model.dialect === 'postgres') yield sql(`SET LOCAL lock_timeout = '500ms'`)
+  if (model.dialect === 'postgres') yield sql(shortLockWait)
   yield* drop(Object.keys(model.tables))
   for (const [name, built] of Object.entries(tableNames(model, next)))
     yield sql(`ALTER TABLE "${built}" RENAME TO "${name}"`)
   yield* restoreNames(model, next.generation)
   yield* promote(model, live, next)
-  return dropped
+  return { dropped, retired: yield* findRetiredTables(model) }
 }
