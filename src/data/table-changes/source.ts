@@ -7,6 +7,8 @@ import type { TableReader } from './table-reader.ts'
 export const changeSource: unique symbol = Symbol.for('holdfast.changeSource')
 
 export interface ChangeSource {
+  /** Differs for another name, table or key. */
+  readonly feedId: string
   /** Whether the user gets keys as lists. */
   readonly hasListKey: boolean
   /** Installs the triggers if necessary. Every commit after it has resolved reaches the follower. */

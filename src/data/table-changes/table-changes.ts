@@ -80,6 +80,7 @@ function createTableChanges<Key>(
     return table
   })
   const source: ChangeSource = {
+    feedId: feed.id,
     hasListKey: typeof options.key !== 'string',
     follow: async (follower) => startFollower(await open(), follower),
     reader: async () => createTableReader(await open()),

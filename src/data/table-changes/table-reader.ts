@@ -23,8 +23,11 @@ export interface TableReader {
    * read with the higher number has seen every commit that preceded it, whatever the clocks say.
    */
   nextVersion(min: number): Promise<number>
-  /** @returns `undefined` if the follower has never started. */
-  positionOf(follower: string): Promise<FollowerPosition | undefined>
+  /**
+   * @param feedId default: that of this table.
+   * @returns `undefined` if the follower has never started.
+   */
+  positionOf(follower: string, feedId?: string): Promise<FollowerPosition | undefined>
   /** Counts the changes that are in no batch yet, up to 10_000. */
   countWaiting(): Promise<number>
   /** @returns a function that tells whether the follower has applied all that was committed before this call. */
@@ -57,14 +60,17 @@ export function createTableReader({ queries, feed }: FollowedTable): TableReader
     return nextVersion(min)
   }
 
-  async function positionOf(follower: string): Promise<FollowerPosition | undefined> {
+  async function positionOf(
+    follower: string,
+    feedId = feed.id,
+  ): Promise<FollowerPosition | undefined> {
     const [row] = await read(
       `SELECT batch, holder, at, ${time} AS clock, (SELECT at FROM holdfast_change_log AS pending
         WHERE pending.feed = ? AND pending.batch > holdfast_change_follower.batch ORDER BY pending.batch LIMIT 1) AS since
       FROM ${followerRow}`,
       ago(0),
-      feed.id,
-      feed.id,
+      feedId,
+      feedId,
       follower,
     )
     if (row === undefined) return undefined

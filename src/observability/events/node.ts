@@ -128,7 +128,7 @@ export const node: Section = {
     '{index}: generation {generation} is ready, after reading {documents} documents',
   ),
   searchRebuildRefused: error(
-    '{index}: none of {rows} rows could be indexed in generation {generation}, so the previous one is still searched; correct load or fields',
+    '{index}: generation {generation} lacks {rows} of {total} documents because their rows could not be indexed, so the previous one is still searched; correct load or fields',
   ),
   searchGenerationDropped: info('{index}: generation {generation} was dropped'),
   searchGenerationKept: warn(
@@ -141,7 +141,10 @@ export const node: Section = {
     '{index}: the document {id} does not fit generation {generation}[: {error}]; it is found only by its other fields until you write it again',
   ),
   searchRowRejected: error(
-    '{index}: the row {id} cannot be indexed[: {error}]; it is not found until it is corrected',
+    '{index}: the row {id} cannot be indexed[: {error}]; its document is missing or outdated until the row or the code is corrected',
+  ),
+  searchIdsUnexpected: warn(
+    '{index}: load returned {rows} ids that were not asked for, such as "{id}", and they are ignored; expected ids such as "{asked}"',
   ),
   searchLoadFailed: warn(
     '{index}: load failed for {rows} rows, such as {id}[: {error}]; their documents may be outdated until a retry succeeds',

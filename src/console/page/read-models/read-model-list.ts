@@ -99,6 +99,7 @@ const indexes: Kind<SearchIndexStatus> = {
       lagMs: worst('lagMs'),
       waitingChanges: worst('waitingChanges'),
       failedRows: worst('failedRows'),
+      rejectedRows: worst('rejectedRows'),
     }
     return { ...newest, source }
   },
@@ -138,7 +139,7 @@ export const selectProjections = memoizeByView((view) => select(view, projection
 
 const rowEvents = ['searchRowRejected', 'searchDocumentIncomplete', 'searchLoadFailed']
 
-/** An index keeps no list of the rows that it has rejected, so these are the processes' latest reports. */
+/** The status only counts the rows that an index has rejected, so these are the processes' latest reports. */
 export function selectRowFailures(view: ConsoleView): (RecentEvent & { instance: string })[] {
   return readSections<readonly RecentEvent[]>(view, 'events')
     .flatMap(({ instance, part }) => part.map((event) => ({ ...event, instance })))

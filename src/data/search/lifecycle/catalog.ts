@@ -51,6 +51,8 @@ export interface Catalog {
   announce(view: View): Promise<void>
   setPhase(generation: Generation, phase: Phase): Promise<void>
   shardsOf(generation: Generation): IndexShards
+  /** A list of ids beside a generation, by its stored name. */
+  listOf(name: string): Registers
 }
 
 /** No call uses an older view. A retired generation is dropped only after this time. */
@@ -63,6 +65,7 @@ export function createCatalog(context: IndexContext): Catalog {
   const { clock, timers } = node.runtime
   const registers = createRegisters(context, stateName(name))
   const { shardsOf, closeExcept } = createOpenShards(context)
+  const lists = new Map<string, Registers>()
   let latest: View | undefined
   let reading: { readonly atMs: number; readonly view: Promise<View> } | undefined
   const turns = { begun: 0, ended: 0 }
@@ -137,6 +140,11 @@ export function createCatalog(context: IndexContext): Catalog {
     announce,
     setPhase,
     shardsOf,
+    listOf(listName) {
+      const list = lists.get(listName) ?? createRegisters(context, listName)
+      lists.set(listName, list)
+      return list
+    },
   }
 }
 

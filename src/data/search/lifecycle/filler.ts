@@ -14,8 +14,8 @@ import { type Generation, registerId, toRecord } from './generations.ts'
 export interface Progress<Cursor = unknown> {
   /** What this pass copies. When it changes, another pass is due. */
   readonly input: string
-  /** `sweep` removes the documents that the input no longer has. */
-  readonly step: 'copy' | 'sweep' | 'done'
+  /** `sweep` removes the documents that the input no longer has. After `refused`, too many are missing for the switch. */
+  readonly step: 'copy' | 'sweep' | 'refused' | 'done'
   /** The documents or rows that have been read. */
   readonly count: number
   readonly cursor?: Cursor
@@ -53,7 +53,7 @@ export function startFiller(context: IndexContext, catalog: Catalog, fill: FillS
 
   async function save(own: Generation, progress: Progress): Promise<void> {
     holder ??= random.id('search-filler')
-    const isOver = progress.step === 'done' || stopping.aborted
+    const isOver = progress.step === 'done' || progress.step === 'refused' || stopping.aborted
     const held = { ...progress, holder: isOver ? undefined : holder }
     await catalog.registers.replace(registerId('fill', own), held)
   }

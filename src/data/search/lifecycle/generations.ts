@@ -42,6 +42,10 @@ export const storedName = (index: string, { number, attempt }: Generation): stri
 export const retriesName = (index: string, { number, attempt }: Generation): string =>
   `${index}@${number}.${attempt}@retries`
 
+/** Holds the ids of the rows that do not fit. */
+export const rejectsName = (index: string, { number, attempt }: Generation): string =>
+  `${index}@${number}.${attempt}@rejects`
+
 export const registerId = (kind: RegisterKind, { number, attempt }: Generation): string =>
   `${kind}/${number}.${attempt}`
 

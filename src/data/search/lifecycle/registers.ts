@@ -19,10 +19,21 @@ export interface Register {
 export interface Registers {
   /** Yields those that are not deleted, in pages. */
   pages(): AsyncIterable<readonly Register[]>
+  /** Returns those of the ids that have a value. */
+  filter(ids: readonly string[]): Promise<readonly string[]>
+  /** Counts those that are not deleted. */
+  count(): Promise<number>
   /** Has no effect if the stored version is higher. */
   write(register: Register): Promise<void>
   /** Replaces the value, and changes the version. */
   replace(id: string, value: unknown): Promise<void>
+}
+
+export async function countDocuments({ sets }: IndexShards): Promise<number> {
+  const counts = await Promise.all(
+    sets.map((set) => set.read(async (shard) => shard.statistics?.(['any']))),
+  )
+  return counts.reduce((sum, count) => sum + (count?.documents ?? 0), 0)
 }
 
 /** Stored. */
@@ -49,6 +60,7 @@ export function createRegisters(context: IndexContext, index: string): Registers
   }
 
   async function exists(): Promise<boolean> {
+    if (opened !== undefined) return true
     const answers = askEngines()
     if ((await Promise.any(answers).catch(() => answers[0])) !== undefined) return true
     if (engineCount === 1) return false
@@ -84,7 +96,7 @@ export function createRegisters(context: IndexContext, index: string): Registers
 
   return {
     async *pages() {
-      if (opened === undefined && !(await exists())) return
+      if (!(await exists())) return
       let page = await use((shards) => shards.scan(undefined, pageLength))
       for (;;) {
         const { documents, next } = page
@@ -95,6 +107,11 @@ export function createRegisters(context: IndexContext, index: string): Registers
         page = await use((shards) => shards.scan(next, pageLength))
       }
     },
+    async filter(ids) {
+      if (ids.length === 0 || !(await exists())) return []
+      return [...(await use((shards) => shards.fetch(ids))).keys()]
+    },
+    count: async () => ((await exists()) ? use(countDocuments) : 0),
     write: async (register) => void (await apply(register)),
     replace: (id, value) => applyInOrder(nextOrder(), (version) => apply({ id, version, value })),
   }

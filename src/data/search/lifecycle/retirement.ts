@@ -15,6 +15,7 @@ import {
   isSharedWithOldReleases,
   registerId,
   registerKinds,
+  rejectsName,
   retriesName,
   stateName,
   storedName,
@@ -92,6 +93,7 @@ async function dropStored(context: IndexContext, generation: Generation): Promis
   const { store, name, source } = context
   await store.drop?.(storedName(name, generation))
   await store.drop?.(retriesName(name, generation))
+  await store.drop?.(rejectsName(name, generation))
   await (await source?.changes.reader())?.forget(followerLabel(name, generation))
 }
 

@@ -6,10 +6,12 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { Catalog, View } from './catalog.ts'
 import type { IndexContext } from './context.ts'
 import { progressOf } from './filler.ts'
-import { type Generation, isSharedWithOldReleases } from './generations.ts'
+import { isSharedWithOldReleases } from './generations.ts'
+import { countDocuments } from './registers.ts'
 import { followerName } from './table/followers.ts'
+import { rejectedRowsOf } from './table/rejected-rows.ts'
+import { feedOf, isFilled } from './table/resets.ts'
 import { countFailedRows } from './table/retries.ts'
-import { isFilled } from './table/table-fill.ts'
 
 /** Also the snapshot section `searchIndexes/NAME`. */
 export interface SearchIndexStatus {
@@ -29,6 +31,8 @@ export interface SearchIndexStatus {
     readonly done: number
     /** The documents in the serving generation, as an estimate of the end. Absent if there are fewer than `done`. */
     readonly estimatedTotal?: number
+    /** Present if the rebuild has ended, but too many rows could not be indexed for it to be searched. */
+    readonly isRefused?: true
   }
   /** Present with `source`. */
   readonly source?: {
@@ -38,6 +42,8 @@ export interface SearchIndexStatus {
     readonly waitingChanges: number
     /** The rows whose `load` has failed, and is being retried. Their documents may be outdated. */
     readonly failedRows: number
+    /** The rows that do not fit `fields` or `schema`. Their documents are missing or outdated. */
+    readonly rejectedRows: number
   }
 }
 
@@ -47,16 +53,10 @@ function isComplete({ source, generation }: IndexContext, view: View): boolean {
   const { own, serving, isReader } = view
   if (isReader)
     return serving?.phase === 'ready' && serving.number >= generation && isFilled(view, serving)
-  return own?.phase === 'ready' && (source === undefined || isFilled(view, own))
-}
-
-async function countDocuments(catalog: Catalog, generation: Generation): Promise<number> {
-  const counts = await Promise.all(
-    catalog
-      .shardsOf(generation)
-      .sets.map((set) => set.read(async (shard) => shard.statistics?.(['any']))),
+  if (own?.phase !== 'ready') return false
+  return (
+    source === undefined || (feedOf(view, own) === source.changes.feedId && isFilled(view, own))
   )
-  return counts.reduce((sum, count) => sum + (count?.documents ?? 0), 0)
 }
 
 export async function readStatus(
@@ -71,8 +71,12 @@ export async function readStatus(
     const filled = view.live.find(({ number }) => number === context.generation)
     const progress = filled && progressOf(view, filled)
     const done = filled?.phase === 'ready' && progress?.step === 'done' ? 0 : (progress?.count ?? 0)
-    const estimatedTotal = await countDocuments(catalog, serving)
-    return { done, ...(estimatedTotal > done && { estimatedTotal }) }
+    const estimatedTotal = await countDocuments(catalog.shardsOf(serving))
+    return {
+      done,
+      ...(estimatedTotal > done && { estimatedTotal }),
+      ...(progress?.step === 'refused' && { isRefused: true }),
+    }
   }
 
   async function readSource(): Promise<Pick<SearchIndexStatus, 'source'>> {
@@ -81,7 +85,8 @@ export async function readStatus(
     const position = await reader.positionOf(followerName(context.name, own))
     const waitingChanges = await reader.countWaiting()
     const failedRows = countFailedRows(view, own)
-    return { source: { lagMs: position?.lagMs ?? 0, waitingChanges, failedRows } }
+    const rejectedRows = await rejectedRowsOf(context, catalog, own).count()
+    return { source: { lagMs: position?.lagMs ?? 0, waitingChanges, failedRows, rejectedRows } }
   }
 
   return {

@@ -54,14 +54,22 @@ function shopOf(world, runtime) {
   }
 
   /** Loads only the columns that are fields, as the `load` of that deploy would. */
-  async function follow(options, { afterRead = async (_ids) => {}, ...settings } = {}) {
+  async function follow(
+    options,
+    {
+      afterRead = async (_ids) => {},
+      key = 'id',
+      entryOf = (id, row) => [id, row],
+      ...settings
+    } = {},
+  ) {
     const own = define(settings)
-    const changes = tableChanges(own.node, 'products', { table: 'products', key: 'id' })
-    const select = `SELECT id, ${Object.keys(options.fields)} FROM products WHERE id IN (SELECT value FROM json_each(?))`
+    const changes = tableChanges(own.node, 'products', { table: 'products', key })
+    const select = `SELECT ${key} AS id, ${Object.keys(options.fields)} FROM products WHERE ${key} IN (SELECT value FROM json_each(?))`
     async function load(ids) {
       const rows = db.prepare(select).all(JSON.stringify(ids))
       await afterRead(ids)
-      return new Map(rows.map(({ id, ...row }) => [id, row]))
+      return new Map(rows.map(({ id, ...row }) => entryOf(id, row)))
     }
     const index = searchIndex(own.node, 'products', { ...options, source: { changes, load } })
     await own.node.start()

@@ -57,6 +57,10 @@ it(
     expect([(await next.index.status()).serving, (await next.index.find('kelp')).total]).toEqual([
       1, 1,
     ])
+    // The new `load` lacks this field.
+    expect(await documentsOf(next.index, { where: { price: 1 } })).toEqual({
+      1: { name: 'kelp', brand: 'b1', price: 1 },
+    })
     await next.kill()
     const { index } = await follow(first)
     await index.ready()
@@ -98,7 +102,7 @@ it(
 )
 
 it(
-  'an invalid row is removed and a failing one is retried, also after a restart, and neither stops the others',
+  'an invalid row is counted and a failing one is retried, also after a restart, and neither stops the others',
   inShop(async ({ db, insert, follow, table, pass, named }) => {
     insert(40)
     let isBroken = false
@@ -114,7 +118,7 @@ it(
     await pass(3_000)
     expect((await index.status()).source.lagMs).toBeGreaterThan(2_000)
     await index.ready()
-    const { 1: _, ...valid } = table(first)
+    const valid = { ...table(first), 1: before[1] }
     expect(await documentsOf(index)).toEqual({ ...valid, 2: before[2], 3: before[3] })
     expect(named('searchRowRejected')).toMatchObject([{ index: 'products', id: '1' }])
     expect(named('searchLoadFailed')[0]).toMatchObject({ id: '2', rows: 2 })
@@ -128,6 +132,7 @@ it(
       lagMs: 0,
       waitingChanges: 0,
       failedRows: 0,
+      rejectedRows: 1,
     })
   }),
 )
@@ -150,7 +155,7 @@ it(
       1,
     ])
     isBroken = false
-    await pass(25_000)
+    await pass(27_000)
     expect(await documentsOf(index)).toEqual(table(second))
   }),
 )

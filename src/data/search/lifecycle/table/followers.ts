@@ -4,19 +4,21 @@
  * Each generation has its own cursor, and is followed by the processes of its own definition, because `load` differs between deploys.
  * If those are gone while the generation is still searched, this process stands in. It leaves their cursor alone, so they load the same
  * rows again after a rollback.
+ *
+ * If deploys follow different tables or keys at one generation, the one that started last refills it, and the other skips its changes.
  */
 import { anySignal } from '../../../../runtime/lifecycle/shared-signal.ts'
 import { sleep } from '../../../../runtime/sleep.ts'
 import type { Batch } from '../../../table-changes/change-log.ts'
 import type { Follower } from '../../../table-changes/follower.ts'
-import type { View } from '../catalog.ts'
+import { type View, writeViewAgeMaxMs } from '../catalog.ts'
 import { startLoop } from '../context.ts'
 import { type Generation, isSharedWithOldReleases, registerId } from '../generations.ts'
 import { followerLabel } from '../retirement.ts'
+import { feedOf } from './resets.ts'
 import type { Retries } from './retries.ts'
 import { loadRows, nextVersion, type TableContext } from './row-loader.ts'
 import { idOfKey } from './source-option.ts'
-import { lastResetOf } from './table-fill.ts'
 
 /** A load that takes longer is left to the retries, so that it does not hold up later changes. */
 const loadTimeoutMs = { group: 5_000, single: 10_000 }
@@ -34,6 +36,7 @@ export const followerName = (index: string, generation: Generation): string =>
 export function createFollowers(context: TableContext, retries: Retries, onReset: () => void) {
   const { node, name: index, source, catalog } = context
   const { timers } = node.runtime
+  const { feedId } = source.changes
   const running = new Map<string, AbortController>()
 
   const idsOf = ({ changes }: Batch): string[] =>
@@ -45,14 +48,26 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     return following
   }
 
-  async function requestFill(own: Generation): Promise<void> {
-    await catalog.registers.replace(registerId('reset', own), true)
+  async function requestFill(own: Generation, feed = feedId): Promise<void> {
+    await catalog.registers.replace(registerId('reset', own), feed)
     await catalog.read(0)
     onReset()
   }
 
+  /** @returns the feed from which the generation is filled, unless it is that of this process. */
+  async function otherFeedOf(generation: Generation): Promise<string | undefined> {
+    const feed = feedOf(await catalog.read(writeViewAgeMaxMs), generation)
+    return feed === feedId ? undefined : feed
+  }
+
+  async function isFollowedFrom(feed: string, generation: Generation): Promise<boolean> {
+    const reader = await source.changes.reader()
+    return (await reader.positionOf(followerName(index, generation), feed))?.isClaimed ?? false
+  }
+
   async function followOwn(own: Generation, name: string, stopping: AbortSignal): Promise<void> {
     async function apply(batch: Batch): Promise<void> {
+      if (await otherFeedOf(own)) return
       const position = await (await source.changes.reader()).positionOf(name)
       node.observer.measure('searchLagMs', position?.lagMs ?? 0, { index })
       if (batch.changes.some(({ kind }) => kind === 'reset')) await requestFill(own)
@@ -62,17 +77,32 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
         timeoutMs: loadTimeoutMs,
         givesUp: true,
       }
-      await retries.add(own, (await loadRows(context, request)).failed)
+      await retries.add(own, (await retries.load(request)).failed)
+      // The fill of the other feed may have passed these documents.
+      const other = await otherFeedOf(own)
+      if (other) await requestFill(own, other)
     }
     const following = await follow({ name, start: 'reset', stopping, apply })
     let pauseMs = retryMs.min
+    let hasStarted = false
+    let hasReloaded = false
     startLoop(context, { task: 'the retries', signal: stopping, isLongRunning: true }, async () => {
       await following.firstPoll
+      if (!hasStarted && (await otherFeedOf(own))) await requestFill(own)
+      hasStarted = true
+      hasReloaded &&= following.isHolder()
       if (!following.isHolder()) return retryMs.min
       const view = await catalog.read(retryMs.min)
-      // The cursor has outlived a dropped index of this name.
-      if (!lastResetOf(view, own) && !lastResetOf(await catalog.read(0), own))
-        await requestFill(own)
+      if (feedOf(view, own) !== feedId) {
+        // Without a feed, the cursor has outlived a dropped index of this name.
+        const feed = feedOf(await catalog.read(0), own)
+        if (feed === undefined || (feed !== feedId && !(await isFollowedFrom(feed, own))))
+          await requestFill(own)
+        return retryMs.min
+      }
+      // The previous holder may have had another `load`.
+      if (!hasReloaded) await retries.reloadRejected(own)
+      hasReloaded = true
       const remaining = await retries.run(view, own)
       pauseMs = remaining === 0 ? retryMs.min : Math.min(2 * pauseMs, retryMs.max)
       return pauseMs
@@ -84,7 +114,16 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     name: string,
     stopping: AbortSignal,
   ): Promise<void> {
+    let isReported = false
     async function apply(batch: Batch): Promise<void> {
+      // Its documents may have other ids than these rows.
+      const other = await otherFeedOf(generation)
+      if (other) {
+        if (isReported || (await isFollowedFrom(other, generation))) return
+        isReported = true
+        node.observer.event('searchGenerationUnfollowed', { index, generation: generation.number })
+        return
+      }
       const reader = await source.changes.reader()
       for (;;) {
         // Taken first, so that a follower which starts after the check replaces these documents.

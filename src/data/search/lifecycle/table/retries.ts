@@ -3,13 +3,18 @@
  */
 import type { View } from '../catalog.ts'
 import { type Generation, registerId, retriesName } from '../generations.ts'
-import { createRegisters, type Registers } from '../registers.ts'
-import { loadRows, type TableContext } from './row-loader.ts'
+import type { Registers } from '../registers.ts'
+import { recordRejected, rejectedRowsOf } from './rejected-rows.ts'
+import { type LoadRequest, type LoadResult, loadRows, type TableContext } from './row-loader.ts'
 
 export interface Retries {
+  /** Loads rows, and stores which of them are rejected. The caller adds those that have failed. */
+  load(request: LoadRequest): Promise<LoadResult>
   add(generation: Generation, ids: readonly string[]): Promise<void>
   /** Loads each row once. @returns how many have failed again. */
   run(view: View, generation: Generation): Promise<number>
+  /** Loads each rejected row once. */
+  reloadRejected(generation: Generation): Promise<void>
 }
 
 /** Stored: the result of the last run, and the version of the register `failed` before it. */
@@ -30,20 +35,31 @@ export function countFailedRows({ registers }: View, generation: Generation): nu
 
 export function createRetries(context: TableContext): Retries {
   const { catalog, stopping } = context
-  const opened = new Map<string, Registers>()
+  const pendingOf = (generation: Generation): Registers =>
+    catalog.listOf(retriesName(context.name, generation))
 
-  function pendingOf(generation: Generation): Registers {
-    const name = retriesName(context.name, generation)
-    const pending = opened.get(name) ?? createRegisters(context, name)
-    opened.set(name, pending)
-    return pending
+  async function load(request: LoadRequest): Promise<LoadResult> {
+    const result = await loadRows(context, request)
+    await recordRejected(rejectedRowsOf(context, catalog, request.generation), result)
+    return result
+  }
+
+  async function add(generation: Generation, ids: readonly string[]): Promise<void> {
+    if (ids.length === 0) return
+    await Promise.all(ids.map((id) => pendingOf(generation).replace(id, true)))
+    await catalog.registers.replace(registerId('failed', generation), true)
   }
 
   return {
-    async add(generation, ids) {
-      if (ids.length === 0) return
-      await Promise.all(ids.map((id) => pendingOf(generation).replace(id, true)))
-      await catalog.registers.replace(registerId('failed', generation), true)
+    load,
+    add,
+    async reloadRejected(generation) {
+      for await (const page of rejectedRowsOf(context, catalog, generation).pages()) {
+        stopping.throwIfAborted()
+        const ids = page.map(({ id }) => id)
+        const { failed } = await load({ generation, ids, timeoutMs: patientLoadMs, givesUp: true })
+        await add(generation, failed)
+      }
     },
     async run(view, generation) {
       if (countFailedRows(view, generation) === 0) return 0
@@ -53,7 +69,7 @@ export function createRetries(context: TableContext): Retries {
         stopping.throwIfAborted()
         const ids = page.map(({ id }) => id)
         const request = { generation, ids, timeoutMs: patientLoadMs, givesUp: false }
-        const { failed } = await loadRows(context, request)
+        const { failed } = await load(request)
         remaining += failed.length
         // An id that has failed again meanwhile has a higher version, and stays.
         const done = page.filter(({ id }) => !failed.includes(id))

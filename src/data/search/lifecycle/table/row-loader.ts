@@ -5,18 +5,16 @@
  * loses to the one that this commit causes, however late it arrives and whichever process has made it.
  */
 import { errorFields } from '../../../../errors/describe-error.ts'
-import { DeadlineExceededError, InvalidArgumentError, outcomeOf } from '../../../../errors.ts'
-import { shownValue } from '../../../../ports/arguments.ts'
-import { withoutContext } from '../../../../runtime/lifecycle/continuation.ts'
-import { onAbort } from '../../../../runtime/lifecycle/shared-signal.ts'
-import { untilAborted } from '../../../../runtime/lifecycle/until-aborted.ts'
-import { scheduleTimeout } from '../../../../runtime/sleep.ts'
+import { outcomeOf } from '../../../../errors.ts'
+import type { StoredDocument } from '../../../../ports/search/search-store.ts'
 import { toDocumentId } from '../../documents.ts'
 import type { Catalog } from '../catalog.ts'
 import { encodeDocument, lenientContent, strictContent, tombstone } from '../contents.ts'
 import type { IndexContext } from '../context.ts'
 import type { Generation } from '../generations.ts'
 import { clockVersion } from '../versions.ts'
+import { callLoad, type LoadedRows } from './load-call.ts'
+import { carryOverFields } from './removed-fields.ts'
 import type { TableSource } from './source-option.ts'
 
 export interface TableContext extends IndexContext {
@@ -36,11 +34,14 @@ export interface LoadRequest {
 }
 
 export interface LoadResult {
-  indexedCount: number
-  /** Rows that are invalid. Their documents were removed. */
-  rejectedCount: number
+  /** The ids whose documents were replaced or removed. */
+  readonly written: Set<string>
+  /** The ids whose rows are invalid. Their documents are unchanged, so that a faulty `load` cannot empty the index. */
+  readonly rejected: string[]
   /** The ids whose load has failed. Their documents are unchanged. */
   readonly failed: string[]
+  /** Counts the rows whose key is no valid id, or that `load` has returned under another id. */
+  misnamedCount: number
   error?: unknown
 }
 
@@ -61,96 +62,72 @@ const chunksOf = (ids: readonly string[], length: number): (readonly string[])[]
     ids.slice(at * length, (at + 1) * length),
   )
 
-async function callLoad(
-  { node, name, source, calls, stopping, signal }: TableContext,
-  ids: readonly string[],
-  timeoutMs: number,
-): Promise<ReadonlyMap<string, unknown>> {
-  const { timers } = node.runtime
-  const subject = `load() of the search index "${name}"`
-  const ended = new AbortController()
-  const unlisten = onAbort(signal, () => ended.abort(signal.reason))
-  const timer = scheduleTimeout(timers, timeoutMs, () => {
-    // A shutdown waits for as long as its `drainMs` says.
-    if (stopping.aborted) return
-    ended.abort(
-      new DeadlineExceededError('not-applied', `${subject} did not end within ${timeoutMs} ms`),
-    )
-  })
-  const load = async () => source.load([...ids], { signal: ended.signal })
-  let loaded: unknown
-  try {
-    signal.throwIfAborted()
-    loaded = await withoutContext(timers, () => calls.run(() => untilAborted(load(), ended.signal)))
-  } catch (error) {
-    throw ended.signal.reason ?? error
-  } finally {
-    unlisten()
-    timer.cancel()
-  }
-  if (!(loaded instanceof Map)) {
-    throw new InvalidArgumentError(
-      `${subject} returned ${shownValue(loaded)}; expected a Map from id to document`,
-    )
-  }
-  const documents = new Map<string, unknown>()
-  for (const [id, document] of loaded) {
-    // Otherwise every row would look deleted.
-    if (!['string', 'number', 'bigint'].includes(typeof id))
-      throw new InvalidArgumentError(
-        `${subject} returned the id ${shownValue(id)}; expected text or an integer`,
-      )
-    documents.set(String(id), document)
-  }
-  return documents
-}
-
 /** Rejects only if the index or the counter has failed. */
 export async function loadRows(context: TableContext, request: LoadRequest): Promise<LoadResult> {
   const { node, name: index, catalog } = context
   const { generation, timeoutMs } = request
   const shards = catalog.shardsOf(generation)
-  const result: LoadResult = { indexedCount: 0, rejectedCount: 0, failed: [] }
+  const result: LoadResult = { written: new Set(), rejected: [], failed: [], misnamedCount: 0 }
+  let indexedCount = 0
+  let eventCount = 0
 
-  function reject(id: string, error: unknown): void {
+  function report(id: string, error: unknown): void {
     node.observer.count('searchRows', { index, result: 'rejected' })
-    if (++result.rejectedCount > eventsMax) return
+    if (++eventCount > eventsMax) return
     node.observer.event('searchRowRejected', { index, id: id.slice(0, 200), ...errorFields(error) })
+  }
+
+  function reject(id: string, error: unknown): undefined {
+    report(id, error)
+    result.rejected.push(id)
+  }
+
+  function reportUnasked(ids: readonly string[], { rows, unasked }: LoadedRows): void {
+    const missing = ids.filter((id) => !rows.has(id))
+    result.misnamedCount += Math.min(missing.length, unasked.length)
+    if (unasked.length === 0 || ++eventCount > eventsMax) return
+    const examples = { id: unasked[0]?.slice(0, 200), asked: missing[0] ?? ids[0] }
+    node.observer.event('searchIdsUnexpected', { index, rows: unasked.length, ...examples })
   }
 
   function isValidId(id: string): boolean {
     try {
       return toDocumentId(index, id) === id
     } catch (error) {
-      reject(id, error)
+      report(id, error)
+      result.misnamedCount += 1
       return false
     }
   }
 
-  async function contentOf(id: string, row: unknown) {
+  async function contentOf(id: string, row: unknown, previous: StoredDocument | undefined) {
     const encoded = await encodeDocument(context, id, row)
-    return generation.number === context.generation
-      ? strictContent(generation.layout, encoded)
-      : lenientContent(context, generation, id, encoded)
+    if (generation.number === context.generation) return strictContent(generation.layout, encoded)
+    const completed = carryOverFields(context.layout, generation.layout, encoded, previous)
+    return lenientContent(context, generation, id, completed)
   }
 
   /** @returns the stored version, if it is higher. */
-  async function write(id: string, row: unknown, version: number): Promise<number | undefined> {
+  async function write(
+    id: string,
+    row: unknown,
+    previous: StoredDocument | undefined,
+    version: number,
+  ): Promise<number | undefined> {
     const content =
       row === undefined || row === null
-        ? undefined
-        : await contentOf(id, row).catch((error: unknown) => reject(id, error))
-    if (content) {
-      try {
-        const { newer } = await shards.apply({ id, version, ...content })
-        result.indexedCount += 1
-        return newer
-      } catch (error) {
-        if (outcomeOf(error) !== 'invalid') throw error
-        reject(id, error)
-      }
+        ? tombstone
+        : await contentOf(id, row, previous).catch((error: unknown) => reject(id, error))
+    if (content === undefined) return undefined
+    try {
+      const { newer } = await shards.apply({ id, version, ...content })
+      result.written.add(id)
+      if (content !== tombstone) indexedCount += 1
+      return newer
+    } catch (error) {
+      if (content === tombstone || outcomeOf(error) !== 'invalid') throw error
+      return reject(id, error)
     }
-    return (await shards.apply({ id, version, ...tombstone })).newer
   }
 
   /** @returns whether the load has succeeded. */
@@ -159,7 +136,7 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
     version: number,
     isLast = false,
   ): Promise<boolean> {
-    const rows = await callLoad(
+    const loaded = await callLoad(
       context,
       ids,
       ids.length > 1 ? timeoutMs.group : timeoutMs.single,
@@ -168,8 +145,12 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
       if (context.stopping.aborted) throw error
       result.error = error
     })
-    if (!rows) return false
-    const newer = await Promise.all(ids.map((id) => write(id, rows.get(id), version)))
+    if (!loaded) return false
+    reportUnasked(ids, loaded)
+    const previous = generation.number === context.generation ? undefined : await shards.fetch(ids)
+    const newer = await Promise.all(
+      ids.map((id) => write(id, loaded.rows.get(id), previous?.get(id), version)),
+    )
     const outrun = ids.filter((_, at) => newer[at] !== undefined)
     if (outrun.length === 0 || isLast) return true
     // The higher version may be no later load, but from a clock, or from before a restore of the database.
@@ -181,7 +162,7 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
   if (valid.length === 0) return result
   const version = request.version ?? (await nextVersion(context))
   await isolateFailures(valid, request.givesUp, (ids) => attempt(ids, version), result.failed)
-  node.observer.count('searchRows', { index, result: 'indexed' }, result.indexedCount)
+  node.observer.count('searchRows', { index, result: 'indexed' }, indexedCount)
   if (result.failed.length === 0) return result
   node.observer.count('searchRows', { index, result: 'failed' }, result.failed.length)
   const fields = { index, id: result.failed[0], rows: result.failed.length }

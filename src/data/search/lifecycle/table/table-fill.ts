@@ -5,17 +5,21 @@
 import { sleep } from '../../../../runtime/sleep.ts'
 import type { KeyCursor } from '../../../table-changes/keys.ts'
 import type { ScanCursor } from '../../index-shards.ts'
-import type { View } from '../catalog.ts'
-import { type FillStep, type Progress, progressOf } from '../filler.ts'
-import { type Generation, registerId } from '../generations.ts'
+import { writeViewAgeMaxMs } from '../catalog.ts'
+import type { FillStep, Progress } from '../filler.ts'
+import type { Generation } from '../generations.ts'
+import { countDocuments } from '../registers.ts'
+import { forgetRejected, rejectedRowsOf } from './rejected-rows.ts'
+import { feedOf, isFilled, lastResetOf } from './resets.ts'
 import { patientLoadMs, type Retries } from './retries.ts'
-import { loadLengthMax, loadRows, nextVersion, type TableContext } from './row-loader.ts'
+import { loadLengthMax, nextVersion, type TableContext } from './row-loader.ts'
 import { idOfKey } from './source-option.ts'
 
 interface TableCursor {
+  readonly feed: string
   /** Every load of this pass has a higher version. */
   readonly since: number
-  readonly indexedCount: number
+  /** The rows that were not indexed because of an error. */
   readonly badCount: number
   readonly keys?: KeyCursor | undefined
   readonly scan?: ScanCursor | undefined
@@ -23,23 +27,20 @@ interface TableCursor {
 
 type TableProgress = Progress<TableCursor> & { readonly cursor: TableCursor }
 
-const emptyRebuildPauseMs = 30_000
-
-/** Changes with each reset. `undefined` before the first. */
-export const lastResetOf = (view: View, generation: Generation): string | undefined =>
-  view.registers.get(registerId('reset', generation))?.version.toString()
-
-export function isFilled(view: View, generation: Generation): boolean {
-  const progress = progressOf(view, generation)
-  return progress?.step === 'done' && progress.input === lastResetOf(view, generation)
-}
+/** A rebuild is refused if bad rows have cost it more than this share of the serving generation's documents. */
+const lostShareMax = 0.1
+const refusedCheckMs = 30_000
 
 export function createTableFill(context: TableContext, retries: Retries): FillStep {
   const { node, name: index, source, catalog, stopping } = context
+  const { clock, timers } = node.runtime
+  const feed = source.changes.feedId
+  let hasBegun = false
+  let checkDueMs = 0
 
   async function load(generation: Generation, ids: readonly string[]) {
     const request = { generation, ids, timeoutMs: patientLoadMs, givesUp: false }
-    const result = await loadRows(context, request)
+    const result = await retries.load(request)
     // An outage must not pass for a table of bad rows.
     if (result.failed.length === loadLengthMax) throw result.error
     await retries.add(generation, result.failed)
@@ -50,15 +51,14 @@ export function createTableFill(context: TableContext, retries: Retries): FillSt
     const { cursor } = progress
     const { keys, next } = await (await source.changes.reader()).keys(cursor.keys, loadLengthMax)
     const ids = keys.map((key) => idOfKey(source, key))
-    const { indexedCount, rejectedCount, failed } = await load(own, ids)
+    const { rejected, failed, misnamedCount } = await load(own, ids)
     return {
       ...progress,
       step: next ? 'copy' : 'sweep',
       count: progress.count + keys.length,
       cursor: {
-        since: cursor.since,
-        indexedCount: cursor.indexedCount + indexedCount,
-        badCount: cursor.badCount + rejectedCount + failed.length,
+        ...cursor,
+        badCount: cursor.badCount + rejected.length + failed.length + misnamedCount,
         keys: next,
       },
     }
@@ -76,28 +76,46 @@ export function createTableFill(context: TableContext, retries: Retries): FillSt
     )
     // The switch should not come just before rows that an outage has delayed.
     if (!next && own.phase === 'filling') await retries.run(await catalog.read(0), own)
-    return { ...progress, step: next ? 'sweep' : 'done', cursor: { ...cursor, scan: next } }
+    const step = next ? 'sweep' : (await isRefused(own, cursor)) ? 'refused' : 'done'
+    return { ...progress, step, cursor: { ...cursor, scan: next } }
   }
 
-  async function begin(input: string): Promise<TableProgress> {
-    const cursor = { since: await nextVersion(context), indexedCount: 0, badCount: 0 }
+  async function begin(own: Generation, last: TableCursor | undefined): Promise<TableProgress> {
+    // After this time, a process of the previous feed that still writes also requests another fill.
+    if (last?.feed !== undefined && last.feed !== feed)
+      await sleep(timers, 1.1 * writeViewAgeMaxMs, { signal: stopping, background: true })
+    const input = lastResetOf(await catalog.read(0), own) ?? ''
+    await forgetRejected(rejectedRowsOf(context, catalog, own))
+    const cursor = { feed, since: await nextVersion(context), badCount: 0 }
+    hasBegun = true
     return { input, step: 'copy', count: 0, cursor }
   }
 
+  /** A faulty `load` must not replace a working generation with one that lacks many of its documents. */
+  async function isRefused(own: Generation, { badCount }: TableCursor): Promise<boolean> {
+    if (badCount === 0 || own.phase === 'ready') return false
+    const { serving = own } = await catalog.read(0)
+    const total = await countDocuments(catalog.shardsOf(serving))
+    const rows = Math.min(badCount, total - (await countDocuments(catalog.shardsOf(own))))
+    checkDueMs = clock.monotonicMs() + refusedCheckMs
+    if (rows <= lostShareMax * total) return false
+    if (hasBegun)
+      node.observer.event('searchRebuildRefused', { index, generation: own.number, rows, total })
+    return true
+  }
+
   return async (view, own, stored) => {
-    const reset = lastResetOf(view, own)
-    if (reset === undefined || isFilled(view, own)) return undefined
-    // A pass is finished before the next begins, so frequent resets do not starve it.
-    const isRunning =
-      stored?.step !== 'done' && (stored as TableProgress)?.cursor?.since !== undefined
-    if (!isRunning) return begin(reset)
+    if (feedOf(view, own) !== feed || isFilled(view, own)) return undefined
     const progress = stored as TableProgress
+    const cursor = stored?.cursor as TableCursor | undefined
+    if (cursor?.feed !== feed || progress.step === 'done') return begin(own, cursor)
+    // A pass is finished before the next begins, so frequent resets do not starve it.
     if (progress.step === 'copy') return copyPage(own, progress)
-    const { indexedCount, badCount } = progress.cursor
-    if (view.serving === own || indexedCount > 0 || badCount === 0) return sweepPage(own, progress)
-    // A broken `load` must not replace a working generation with an empty one.
-    node.observer.event('searchRebuildRefused', { index, generation: own.number, rows: badCount })
-    await sleep(node.runtime.timers, emptyRebuildPauseMs, { signal: stopping, background: true })
-    return begin(reset)
+    if (progress.step === 'sweep') return sweepPage(own, progress)
+    // This process may have a corrected `load`.
+    if (!hasBegun || progress.input !== lastResetOf(view, own)) return begin(own, cursor)
+    // Changes and retries may have brought the missing rows.
+    if (clock.monotonicMs() < checkDueMs || (await isRefused(own, cursor))) return undefined
+    return { ...progress, step: 'done' }
   }
 }
