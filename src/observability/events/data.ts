@@ -34,7 +34,7 @@ export const eventSourcing: Section = {
     '{projection} no longer writes {tables}; those tables keep their rows and get no erasures, so drop them unless you need them',
   ),
   projectionRebuildAbandoned: warn(
-    '{projection}: no process continues the rebuild in version {version}, so {tables} was dropped; the next rebuild begins anew',
+    '{projection}: no process continues the rebuild in version {version}, so {tables} was dropped; the next rebuild starts from the beginning',
   ),
   projectionRebuildProgressed: info(
     '{projection}: the rebuild in version {version} is at {percent} %',
