@@ -5,8 +5,8 @@
 import { CorruptDataError, outcomeOf, UnavailableError } from '../../errors.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { sleep } from '../../runtime/sleep.ts'
-import type { OpenBackup } from './open-backup.ts'
 import {
+  type ArchiveContext,
   archiveInUseError,
   isLogSource,
   type NewestGeneration,
@@ -14,6 +14,13 @@ import {
   refuseFormerPrimary,
   requireOwner,
 } from './ownership.ts'
+import type { BackupStatus } from './status.ts'
+
+interface Archived extends ArchiveContext {
+  readonly status: BackupStatus
+  latestMs(): Promise<number>
+  markDamaged(generation: number): Promise<unknown>
+}
 
 /**
  * @param quietMs for a drill: fails if the log has not grown for this long, or its generation is damaged.
@@ -22,7 +29,7 @@ import {
  * @throws {UnavailableError} if the source is not the primary.
  */
 export function waitUntilArchived(
-  backup: OpenBackup,
+  backup: Archived,
   signal: AbortSignal,
   quietMs: number = Infinity,
 ): Promise<number> {
@@ -31,10 +38,7 @@ export function waitUntilArchived(
 }
 
 /** @returns what is wrong with the generation, after marking it for the archiver. */
-async function findDamage(
-  backup: OpenBackup,
-  newest: NewestGeneration,
-): Promise<Error | undefined> {
+async function findDamage(backup: Archived, newest: NewestGeneration): Promise<Error | undefined> {
   try {
     await backup.archive.requireIntact(newest, newest.end?.pieces ?? 0)
     return undefined
@@ -45,7 +49,7 @@ async function findDamage(
   }
 }
 
-async function poll(backup: OpenBackup, signal: AbortSignal, quietMs: number): Promise<number> {
+async function poll(backup: Archived, signal: AbortSignal, quietMs: number): Promise<number> {
   const { node, settings, status, engine, archive } = backup
   const { clock, timers } = node.runtime
   // The database's clock may be ahead, so a round that is already archived must not count.
