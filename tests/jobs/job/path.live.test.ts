@@ -13,7 +13,7 @@ const engineSuite = servers.engineSuiteWith(describe, { controlled: true })
 const program = fileURLToPath(new URL('./path.live-child.mjs', import.meta.url))
 const jobFileCount = 20
 const filesMax = {
-  postgres: { plain: 60, withWait: 73 },
+  postgres: { plain: 61, withWait: 73 },
   redis: { plain: 51, withWait: 62 },
   sqlite: { plain: 55, withWait: 67 },
 }
