@@ -51,11 +51,11 @@ engineSuiteWith(describe, { controlled: true })(
     afterAll(() => server?.stop())
 
     /** The index in a process that has just started. */
-    function opened(name: string, login = `writer:${password}`) {
+    function opened(name: string, login = `writer:${password}`, shards = 1) {
       const search = opensearch(`http://${login}@${server.host}:${server.port}`)
       const node = holdfast({ namespace: 'shop', search, observe: [] })
       onTestFinished(() => node.stop())
-      return searchIndex(node, name, { fields: { name: 'text', size: 'keyword' } })
+      return searchIndex(node, name, { shards, fields: { name: 'text', size: 'keyword' } })
     }
     const soap = { name: 'kelp soap', size: 'large' }
     const found = async (index: ReturnType<typeof opened>) =>
@@ -102,10 +102,16 @@ engineSuiteWith(describe, { controlled: true })(
           'limited',
           actions.filter((other) => other !== action),
         )
-        const heard = await everything(opened(`without${number}`, `limited:${password}`)).catch(
-          (error: unknown) => error,
+        // Only a search of several shards fetches its documents separately.
+        const index = opened(`without${number}`, `limited:${password}`, 2)
+        const heard = await everything(index).catch((error: unknown) => error)
+        const name = action.replace('*', '')
+        // A drop has several steps.
+        expect(heard).toMatchObject(
+          name === 'indices:admin/delete'
+            ? failure('outcome-unknown', 'unknown', name)
+            : failure('configuration', 'invalid', name),
         )
-        expect(heard).toMatchObject(failure('configuration', 'invalid', action.replace('*', '')))
       },
     )
 
