@@ -1,5 +1,6 @@
 /** What the probes of this folder share. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createPool } from 'mysql2/promise'
@@ -25,7 +26,8 @@ export function databaseOf({ scene, url }: Pick<Setup, 'scene' | 'url'>) {
 export const folderOf = (scene: Scene): string =>
   scene.once('folder', () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-contract-'))
-    scene.defer(() => rmSync(folder, { recursive: true, force: true }))
+    // After a stop without drain time, a backup's last upload is still being written.
+    scene.defer(() => rm(folder, { recursive: true, force: true, maxRetries: 5 }))
     return folder
   })
 
