@@ -51,11 +51,11 @@ engineSuiteWith(describe, { controlled: true })(
     afterAll(() => server?.stop())
 
     /** The index in a process that has just started. */
-    function opened(name: string, login = `writer:${password}`, shards = 1) {
+    function opened(name: string, login = `writer:${password}`) {
       const search = opensearch(`http://${login}@${server.host}:${server.port}`)
       const node = holdfast({ namespace: 'shop', search, observe: [] })
       onTestFinished(() => node.stop())
-      return searchIndex(node, name, { shards, fields: { name: 'text', size: 'keyword' } })
+      return searchIndex(node, name, { fields: { name: 'text', size: 'keyword' } })
     }
     const soap = { name: 'kelp soap', size: 'large' }
     const found = async (index: ReturnType<typeof opened>) =>
@@ -64,6 +64,11 @@ engineSuiteWith(describe, { controlled: true })(
         .sort()
     async function everything(index: ReturnType<typeof opened>): Promise<string[]> {
       await Promise.all([index.set('1', soap), index.set('2', soap)])
+      // A later page of a relaxed search fetches its documents separately.
+      await index.set('3', { ...soap, name: 'kelp' })
+      const relaxed = { match: 'best', limit: 1, timeoutMs: 60_000 } as const
+      const { next } = await index.find('kelp soap', relaxed)
+      await index.find('kelp soap', { ...relaxed, after: next })
       await index.delete('2')
       const ids = await found(index)
       await index.drop()
@@ -102,8 +107,7 @@ engineSuiteWith(describe, { controlled: true })(
           'limited',
           actions.filter((other) => other !== action),
         )
-        // Only a search of several shards fetches its documents separately.
-        const index = opened(`without${number}`, `limited:${password}`, 2)
+        const index = opened(`without${number}`, `limited:${password}`)
         const heard = await everything(index).catch((error: unknown) => error)
         const name = action.replace('*', '')
         // A drop has several steps.
