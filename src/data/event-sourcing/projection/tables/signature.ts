@@ -2,7 +2,7 @@
  * The signature of a rebuild says whose rows the next copy holds. A process continues only a copy with its own signature.
  *
  * That is a digest of the statements in `tables`, so a restarted process continues. A process whose rebuild is blocked adds a
- * random id until it gets past that point: whoever comes next may have corrected `apply` under the same version.
+ * random id until it gets past that point: the next process may have a corrected `apply` under the same version.
  *
  * The row outlasts its copy, so no generation is used twice. Its `position` counts heartbeats.
  */
