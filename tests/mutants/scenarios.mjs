@@ -78,7 +78,7 @@ export const scenarios = {
   raftTwoWiped: operations('two are wiped'),
   raftMoved: operations('all move'),
   raftReplaced: operations('a dead member is replaced'),
-  handOver: test('tests/compat/deploys/rolling-deploy.sim.test.ts', 'a single process hands over'),
+  handOver: test('tests/deploys/rolling-deploy.sim.test.ts', 'a single process hands over'),
   keyspaceCases: test('tests/protocols/keyspace/keyspace.test.ts', ''),
   ids: scenario('tests/coordination/ids/ids.sim.test.ts', 'no id comes twice'),
   sagaBranches: scenario('tests/transactions/saga/saga.sim.test.ts', 'with parallel branches'),

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
-import { builtRelease, newStore, project, releases } from '../../golden/stores.mjs'
+import { builtRelease, newStore, project, releases } from '../golden/stores.mjs'
 
 let release: string
 beforeAll(() => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, it, onTestFinished } from 'vitest'
-import { builtRelease, project, releases } from '../../golden/stores.mjs'
+import { builtRelease, project, releases } from '../golden/stores.mjs'
 import { features } from './features.mjs'
 import { rollingDeploy } from './rolling-deploy.mjs'
 
