@@ -1,7 +1,8 @@
 /**
- * Turns a file of released SQL into a module, so that the package reads no file at run time and can be bundled.
+ * Turns a file of SQL into a module, so that the package reads no file at run time and can be bundled.
  * CONTRIBUTING.md has the format.
  */
+import { nameRoutines } from './sql-routines.mjs'
 
 /** Drops a byte order mark and the `-- |` comments, and splits at the lines that hold only `;`. Every other character is kept. */
 export function parseSql(path, source) {
@@ -31,8 +32,17 @@ export function parseSql(path, source) {
 const templateOf = (text) =>
   `\`${text.replace(/[\\`]|\$(?=\{)/g, '\\$&').replaceAll('\r', '\\r')}\``
 
+function routinesModule(path, source) {
+  const routines = nameRoutines(path, parseSql(path, source)).map(
+    ({ kind, sourceName, name, statement }) =>
+      `{ kind: "${kind}", sourceName: "${sourceName}", name: "${name}", statement: ${templateOf(statement)} }`,
+  )
+  return `export const routines = [${routines.join(',\n')}];\n`
+}
+
 /** `src/runtime/migrations/sql-files.d.ts` declares the exports. */
 export function sqlModule(path, source) {
+  if (/(^|\/)routines\/[^/]+$/.test(path)) return routinesModule(path, source)
   const templates = parseSql(path, source).map(templateOf)
   return templates.length === 1
     ? `export const script = ${templates[0]};\nexport const statements = [script];\n`

@@ -19,10 +19,12 @@ const hash = (value) =>
   createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
 
 const digestsOf = (schema, dialect) =>
-  migrationNames(schema, dialect).map((name) => {
-    const content = schema.migrations.find((one) => one.name === name) ?? schema.baseline
-    return `${name} ${hash(content[dialect])}`
-  })
+  migrationNames(schema, dialect)
+    .filter((name) => name !== 'routines')
+    .map((name) => {
+      const content = schema.migrations.find((one) => one.name === name) ?? schema.baseline
+      return `${name} ${hash(content[dialect])}`
+    })
 
 /** By schema, its migrations in order as `name digest`. */
 function current(): Record<string, string[]> {
@@ -67,7 +69,7 @@ test.each(dialects)('no migration on %s replaces a routine, drops or renames', (
   expect(routines.filter((name, index) => routines.indexOf(name) !== index)).toEqual([])
   for (const { migrations } of schemasOf(dialect)) {
     const names = migrations.map(({ name }) => name)
-    expect(new Set([...names, 'baseline']).size).toBe(names.length + 1)
+    expect(new Set([...names, 'baseline', 'routines']).size).toBe(names.length + 2)
     for (const migration of migrations) {
       expect(migration.name).toMatch(/^[a-z0-9-]{1,100}$/)
       // A public function cannot get a new name, and release 0.2 does not reinstall this one.

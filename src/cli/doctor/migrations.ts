@@ -3,11 +3,12 @@
  */
 import { joinedSchemas } from '../../migrations/catalogue.ts'
 import { detectStoreSchemas } from '../../migrations/migrate.ts'
-import { baseline } from '../../runtime/migrations/migrator.ts'
+import { baseline, routinesStep } from '../../runtime/migrations/migrator.ts'
 import {
   allExistSql,
   findCreatedObjects,
   laterMigrations,
+  routinesOf,
 } from '../../runtime/migrations/sql-schema.ts'
 import { sqlTarget } from '../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -25,7 +26,8 @@ export async function checkMigrations(
   for (const schema of [...(await detectStoreSchemas(database)), ...Object.values(joinedSchemas)]) {
     const target = sqlTarget({ runtime }, database, schema)
     const migrations = laterMigrations(schema, dialect)
-    const names = migrations.length > 0 ? await target.pending() : []
+    const canBeOutdated = migrations.length > 0 || routinesOf(schema, dialect).length > 0
+    const names = canBeOutdated ? await target.pending() : []
     if (names.includes(baseline)) continue
     command = target.command
     for (const { name, isOptional, mysql } of migrations) {
@@ -35,6 +37,10 @@ export async function checkMigrations(
       } else if (dialect === 'mysql' && !(await areVisible(database, mysql))) {
         hidden.push(`${schema.name}/${name}`)
       }
+    }
+    if (names.includes(routinesStep)) {
+      pending.push(`${schema.name}/${routinesStep}`)
+      isNeeded = true
     }
   }
 

@@ -15,6 +15,8 @@ export interface MigrationTarget {
   readonly schema: string
   /** The shell command that applies them, for error messages. */
   readonly command: string
+  /** What else the user must know if the routines are pending. It ends the error message. */
+  readonly routinesHint?: string | undefined
   /** Names of the migrations that are not applied, in order. Only reads. */
   pending(): Promise<readonly string[]>
   /** Must be safe to repeat after an interruption at any point, and while another process does the same. */
@@ -35,6 +37,9 @@ export const defaultWaitMs = 30_000
 /** The name of the migration that creates a schema as it was first released. */
 export const baseline = 'baseline'
 
+/** The name of the last step of an SQL schema, which installs the current routines. */
+export const routinesStep = 'routines'
+
 /** At least 125 ms, so that queries that queued behind a lock request run before the next one. */
 const backoff = { baseMs: 250, capMs: 4_000, jitter: 'equal' } as const
 
@@ -54,12 +59,16 @@ export async function runMigrations(
   if (pending.length > 0 && !isAllowed) {
     throw new ConfigurationError(
       `the store lacks ${pending.map((name) => `${target.schema}/${name}`).join(', ')}, and the driver has ` +
-        `\`migrate: false\`; run "${target.command}"`,
+        `\`migrate: false\`; run "${target.command}"${hintFor(target, pending)}`,
       { details: { schema: target.schema, pending } },
     )
   }
   for (const name of pending) await applyOne(target, name, context)
   return pending
+}
+
+function hintFor({ routinesHint }: MigrationTarget, pending: readonly string[]): string {
+  return routinesHint && pending.includes(routinesStep) ? `. ${routinesHint}` : ''
 }
 
 /** Whether `runMigrations` has refused to create a schema, of which the store has nothing yet. */
@@ -90,7 +99,7 @@ async function applyOne(
       if (!isRetryable) {
         throw new ConfigurationError(
           `migration ${migration} is pending and could not be applied; run "${target.command}" as a user who may ` +
-            `change the schema, or add --print to get the SQL. The cause: ${error}`,
+            `change the schema, or add --print to get the SQL${hintFor(target, [name])}. The cause: ${error}`,
           options,
         )
       }

@@ -1,11 +1,12 @@
 /**
- * SQL schemas: a group of tables and routines as it was first released (the baseline), and its later migrations.
+ * SQL schemas: a group of tables as it was first released (the baseline), its later migrations, and its current routines.
  *
- * A baseline is recognised by its objects, because release 0.2 and users' own migration tools create them without any
- * record. Later migrations are recorded in `holdfast_migration`, which 0.2 does not read.
+ * The baseline and the routines are recognised by their objects in the catalog. Later migrations are recorded in
+ * `holdfast_migration`.
  */
 /// <reference path="./sql-files.d.ts" />
-import { baseline } from './migrator.ts'
+import { baseline, routinesStep } from './migrator.ts'
+import type { Routine } from './sql-routines.ts'
 
 export type Dialect = 'postgres' | 'mysql' | 'sqlite'
 export type Rows = readonly Readonly<Record<string, unknown>>[]
@@ -18,6 +19,8 @@ export interface SqlSchema {
   readonly baseline: Readonly<Partial<Record<Dialect, readonly string[]>>>
   /** Append only. */
   readonly migrations: readonly SqlMigration[]
+  /** Installed in this order, after the migrations. */
+  readonly routines?: Readonly<Partial<Record<Dialect, readonly Routine[]>>>
   /** Runs before anything else is read or changed. Throws if this release must not use the store. */
   check?(run: RunSql): Promise<void>
 }
@@ -31,6 +34,11 @@ export interface SqlMigration {
   readonly name: string
   /** The schema works without it, so `ensureSchema` leaves it to `holdfast migrate` and to the feature that gains from it. */
   readonly isOptional?: boolean
+  /**
+   * Up to release 0.6 it also created routines, and a row with its name says that those exist. This code creates only its
+   * tables, and so records `NAME-tables`. Either row counts as applied.
+   */
+  readonly hadRoutines?: boolean
   /** The existing table that its statements lock on Postgres. An autovacuum of that table is cancelled first. */
   readonly altersTable?: string
   /** Statements, which run in one transaction; or an index on an existing table, which is built without blocking writes. */
@@ -55,8 +63,16 @@ export const createLedgerSql = (dialect: Dialect): string => `CREATE TABLE IF NO
   PRIMARY KEY (schema_name, name)
 )${dialect === 'mysql' ? ' ENGINE=InnoDB' : ''}`
 
-export const recordMigrationSql = (dialect: Dialect, schema: SqlSchema, name: string): string =>
-  `INSERT INTO ${ledger} (schema_name, name) VALUES ('${schema.name}', '${name}') ${
+/** The names under which the ledger may list the migration. This code writes the first. */
+export const recordedNames = ({ name, hadRoutines }: SqlMigration): readonly string[] =>
+  hadRoutines ? [`${name}-tables`, name] : [name]
+
+export const recordMigrationSql = (
+  dialect: Dialect,
+  schema: SqlSchema,
+  migration: SqlMigration,
+): string =>
+  `INSERT INTO ${ledger} (schema_name, name) VALUES ('${schema.name}', '${recordedNames(migration)[0]}') ${
     dialect === 'mysql' ? 'ON DUPLICATE KEY UPDATE name = name' : 'ON CONFLICT DO NOTHING'
   }`
 
@@ -67,10 +83,15 @@ export const resetMigrationsSql = (schema: SqlSchema): string =>
 export const laterMigrations = (schema: SqlSchema, dialect: Dialect): readonly SqlMigration[] =>
   schema.migrations.filter((migration) => migration[dialect] !== undefined)
 
-/** All migrations of the schema in this dialect, in order. */
+export const routinesOf = (schema: SqlSchema, dialect: Dialect): readonly Routine[] =>
+  schema.routines?.[dialect] ?? []
+
+/** All steps that create the schema in this dialect, in order. */
 export function migrationNames(schema: SqlSchema, dialect: Dialect): readonly string[] {
-  const later = laterMigrations(schema, dialect).map(({ name }) => name)
-  return schema.baseline[dialect]?.length ? [baseline, ...later] : later
+  const names = laterMigrations(schema, dialect).map(({ name }) => name)
+  if (schema.baseline[dialect]?.length) names.unshift(baseline)
+  if (routinesOf(schema, dialect).length > 0) names.push(routinesStep)
+  return names
 }
 
 export interface SqlObject {

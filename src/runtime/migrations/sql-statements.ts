@@ -2,7 +2,7 @@
  * The statements of one SQL migration. A driver runs exactly what `holdfast migrate --print` prints.
  */
 import { inSchema } from '../text/sql-schema-names.ts'
-import { baseline } from './migrator.ts'
+import { baseline, routinesStep } from './migrator.ts'
 import {
   allExistSql,
   createLedgerSql,
@@ -13,12 +13,15 @@ import {
   ledgerExistsSql,
   migrationNames,
   type OnlineIndex,
+  recordedNames,
   recordMigrationSql,
   resetMigrationsSql,
+  routinesOf,
+  type SqlMigration,
   type SqlSchema,
 } from './sql-schema.ts'
 
-/** "hold" in ASCII. Release 0.2 takes the same advisory lock. */
+/** "hold" in ASCII. Every release takes the same advisory lock. */
 export const postgresMigrationLock = 0x68_6f_6c_64
 
 /** Queries queue behind DDL that waits for a table lock, so it waits briefly and is retried. */
@@ -36,19 +39,35 @@ export function migrationStatements(
   dialect: Dialect,
   name: string,
 ): readonly string[] {
-  if (dialect === 'postgres') {
-    return name === baseline ? [postgresBaseline(schema)] : postgresMigration(schema, name)
-  }
-  const source =
-    name === baseline
-      ? schema.baseline[dialect]
-      : schema.migrations.find((migration) => migration.name === name)?.[dialect]
-  const statements = (source ?? []).map((statement) => statement.trim())
-  if (name !== baseline) {
-    return [createLedgerSql(dialect), ...statements, recordMigrationSql(dialect, schema, name)]
-  }
+  if (name === baseline) return baselineStatements(schema, dialect)
+  if (name === routinesStep) return routineStatements(schema, dialect)
+  const migration = schema.migrations.find((other) => other.name === name) ?? { name }
+  if (dialect === 'postgres') return postgresMigration(schema, migration)
+  return [
+    createLedgerSql(dialect),
+    ...trimAll(migration[dialect]),
+    recordMigrationSql(dialect, schema, migration),
+  ]
+}
+
+const trimAll = (statements: readonly string[] = []): readonly string[] =>
+  statements.map((statement) => statement.trim())
+
+function baselineStatements(schema: SqlSchema, dialect: Dialect): readonly string[] {
+  if (dialect === 'postgres') return [postgresBaseline(schema)]
+  const statements = trimAll(schema.baseline[dialect])
   if (laterMigrations(schema, dialect).length === 0) return statements
   return [createLedgerSql(dialect), resetMigrationsSql(schema), ...statements]
+}
+
+function routineStatements(schema: SqlSchema, dialect: Dialect): readonly string[] {
+  const routines = routinesOf(schema, dialect)
+  if (dialect !== 'postgres') return routines.map(({ statement }) => statement)
+  // Postgres has no `IF NOT EXISTS` for a function, and only its owner may replace it.
+  const missingOnly = routines.map(
+    (routine) => `IF NOT ${allExistSql(dialect, [routine])} THEN\n${routine.statement};\nEND IF;`,
+  )
+  return [lockedBlock(missingOnly.join('\n'))]
 }
 
 /** Creates the schema in a database that lacks it. */
@@ -97,15 +116,17 @@ LOCK TABLE ${table} IN SHARE UPDATE EXCLUSIVE MODE;
 SET LOCAL lock_timeout = '${postgresLockTimeout}';
 `
 
-function postgresMigration(schema: SqlSchema, name: string): readonly string[] {
-  const migration = schema.migrations.find((other) => other.name === name)
-  const change = migration?.postgres ?? []
-  const lock = migration?.altersTable ? cancelAutovacuum(migration.altersTable) : ''
+function postgresMigration(schema: SqlSchema, migration: SqlMigration): readonly string[] {
+  const change = migration.postgres ?? []
+  const lock = migration.altersTable ? cancelAutovacuum(migration.altersTable) : ''
+  const isRecorded = recordedNames(migration)
+    .map((name) => `name = '${name}'`)
+    .join(' OR ')
   const runOnce = (body: string): string =>
     lockedBlock(`${createLedgerSql('postgres')};
-IF EXISTS (SELECT FROM ${ledger} WHERE schema_name = '${schema.name}' AND name = '${name}') THEN RETURN; END IF;
+IF EXISTS (SELECT FROM ${ledger} WHERE schema_name = '${schema.name}' AND (${isRecorded})) THEN RETURN; END IF;
 ${body}
-${recordMigrationSql('postgres', schema, name)};`)
+${recordMigrationSql('postgres', schema, migration)};`)
   if (!('index' in change)) return [runOnce(lock + joinStatements(change))]
   return [
     lockedBlock(dropIfInvalid(change)),

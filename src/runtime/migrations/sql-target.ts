@@ -16,21 +16,24 @@ import {
 import { settledWithin } from '../sleep.ts'
 import { inSchema } from '../text/sql-schema-names.ts'
 import {
-  baseline,
   defaultWaitMs,
   type MigrationContext,
   type MigrationTarget,
+  routinesStep,
   runMigrations,
 } from './migrator.ts'
 import {
   allExistSql,
   type Dialect,
   findCreatedObjects,
+  laterMigrations,
   ledger,
   ledgerExistsSql,
   migrationNames,
   type Rows,
   type RunSql,
+  recordedNames,
+  routinesOf,
   type SqlSchema,
 } from './sql-schema.ts'
 import { migrationStatements, mysqlSession, qualifyStatements } from './sql-statements.ts'
@@ -74,6 +77,9 @@ export async function hasTable(database: MigratedDatabase, name: string): Promis
   return (await database.run({ text, values: [] })).rows.length > 0
 }
 
+/** The catalog hides a procedure from an account that may not execute it, so it looks missing even after a migration. */
+const mysqlGrantHint = 'An account with privileges on single objects also needs --grant USER@HOST'
+
 export function sqlTarget(
   context: MigrationContext,
   database: MigratedDatabase,
@@ -95,6 +101,7 @@ export function sqlTarget(
   return {
     schema: schema.name,
     command: `npx holdfast migrate ${dialect === 'sqlite' ? 'sqlite:FILE' : 'URL'}${database.schema ? ` --schema ${database.schema}` : ''}`,
+    routinesHint: dialect === 'mysql' ? mysqlGrantHint : undefined,
     pending: () => findPending(run, dialect, schema),
     apply(name) {
       if (dialect !== 'mysql' || database.session === undefined) return runAll(run, name)
@@ -112,15 +119,27 @@ async function findPending(
   schema: SqlSchema,
 ): Promise<readonly string[]> {
   await schema.check?.(run)
-  const holds = async (condition: string): Promise<boolean> =>
-    (await run(`SELECT 1 AS yes FROM (SELECT 1 AS one) AS one WHERE ${condition}`)).length > 0
-  const names = migrationNames(schema, dialect)
-  const objects = findCreatedObjects(schema.baseline[dialect])
-  if (objects.length > 0 && !(await holds(allExistSql(dialect, objects)))) return names
-  const later = names.filter((name) => name !== baseline)
-  if (later.length === 0 || !(await holds(ledgerExistsSql(dialect)))) return later
-  const applied = await run(`SELECT name FROM ${ledger} WHERE schema_name = '${schema.name}'`)
-  return later.filter((name) => !applied.some((row) => row.name === name))
+  const conditions = {
+    has_baseline: allExistSql(dialect, findCreatedObjects(schema.baseline[dialect])),
+    has_ledger: ledgerExistsSql(dialect),
+    has_routines: allExistSql(dialect, routinesOf(schema, dialect)),
+  }
+  const columns = Object.entries(conditions).map(
+    ([column, condition]) => `CASE WHEN ${condition} THEN 1 ELSE 0 END AS ${column}`,
+  )
+  const [found] = await run(`SELECT ${columns.join(', ')}`)
+  if (!Number(found?.has_baseline)) return migrationNames(schema, dialect)
+
+  const later = laterMigrations(schema, dialect)
+  const rows =
+    later.length > 0 && Number(found?.has_ledger)
+      ? await run(`SELECT name FROM ${ledger} WHERE schema_name = '${schema.name}'`)
+      : []
+  const recorded = new Set(rows.map((row) => row.name))
+  const pending = later
+    .filter((migration) => !recordedNames(migration).some((name) => recorded.has(name)))
+    .map(({ name }) => name)
+  return Number(found?.has_routines) ? pending : [...pending, routinesStep]
 }
 
 /** The server releases the lock when the connection ends, so a killed process does not keep it. */

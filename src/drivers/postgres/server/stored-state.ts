@@ -6,6 +6,8 @@ import {
   findCreatedObjects,
   laterMigrations,
   ledger,
+  recordedNames,
+  routinesOf,
   type SqlSchema,
 } from '../../../runtime/migrations/sql-schema.ts'
 import { scopeOf } from '../../shared/names.ts'
@@ -74,8 +76,9 @@ export async function readStoredState(
           kind === 'trigger' ||
           (kind === 'function' ? functions : tables).has(name),
       ) &&
-      laterMigrations(schema, 'postgres').every(({ name }) =>
-        applied.has(`${schema.name}/${name}`),
+      routinesOf(schema, 'postgres').every(({ name }) => functions.has(name)) &&
+      laterMigrations(schema, 'postgres').every((migration) =>
+        recordedNames(migration).some((name) => applied.has(`${schema.name}/${name}`)),
       ),
   }
 }
