@@ -25,7 +25,7 @@ const simulations = [
   'tests/{data/cache/interleavings,node/hostile-input,services/rollout/canary-analysis}.test.ts',
   'tests/testing/engine-models/*.test.ts',
   'tests/jobs/schedules/{deploys,overlap}.test.ts',
-  'tests/{compat,console,deploys,drivers/{cluster,kafka},jobs/guarantees,protocol-hosts,testing/simulator}/**/*.test.ts',
+  'tests/{console,deploys,drivers/{cluster,kafka},jobs/guarantees,protocol-hosts,testing/simulator}/**/*.test.ts',
   'tests/services/{balancing,dns,hashing,service}/**/*.test.ts',
   'tests/{api/compiler-messages,failures/*-callbacks,package/loaded-modules}.test.ts',
 ]
@@ -88,7 +88,6 @@ const config: ViteUserConfig = defineConfig({
         ),
       },
       { find: /^holdfast$/, replacement: source('index.ts') },
-      { find: /^holdfast\/errors$/, replacement: source('errors.ts') },
       {
         find: /^holdfast\/(express|fastify|hono|nestjs|stores)$/,
         replacement: source('adapters/$1/index.ts'),

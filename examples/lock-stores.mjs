@@ -1,27 +1,28 @@
 /** Locks by store: the server that granted a lock fails. Does a second process get the same lock? (simulated) */
+import { lock } from 'holdfast/coordination'
 import { cluster, clusterMember } from 'holdfast/drivers/cluster'
 import { sleep } from 'holdfast/runtime'
-import { etcdEngine, inVirtualTime, redisEngine, zookeeperEngine } from 'holdfast/testing'
+import { inVirtualTime } from 'holdfast/testing'
 
-// Each returns a driver, and the fault. Redis, etcd and ZooKeeper are the simulator's models of those servers.
+function loseMachine(world, durability) {
+  const driver = world.embedded({ durability })
+  function fail() {
+    const machine = world.machine(driver.machines[0])
+    machine.crash()
+    machine.restart()
+  }
+  return [driver, fail]
+}
+
+// Each returns a driver, and the fault.
 const stores = {
-  'Database row (SQLite behind a network), restarted'(world) {
-    const driver = world.embedded()
-    return [driver, () => driver.restart()]
-  },
-  'Redis (model), failover to a lagging replica'(world) {
-    const driver = redisEngine(world, { lagMs: 1_000 })
-    return [driver, () => driver.primary().kill()]
-  },
-  'ZooKeeper (model), leader killed'(world) {
-    const driver = zookeeperEngine(world)
-    return [driver, () => driver.leader().kill()]
-  },
-  'etcd (model), leader changed'(world) {
-    const driver = etcdEngine(world)
-    return [driver, () => driver.changeLeader()]
-  },
-  'Chubby-style service (three Raft members), each killed in turn'(world, { timers }) {
+  'A database that syncs before it answers, power cut': (world) => loseMachine(world, 'full'),
+  'A store that answers first (as Redis does before it replicates), power cut': (world) =>
+    loseMachine(world, 'relaxed'),
+  'Three Raft members (a quorum, as in etcd, ZooKeeper and Chubby), each killed in turn'(
+    world,
+    { timers },
+  ) {
     const peers = { a: 'a:4100', b: 'b:4100', c: 'c:4100' }
     const secret = 'a secret that only this example uses'
     const members = Object.entries(peers).map(([id, listen]) =>
@@ -46,9 +47,8 @@ for (const [store, start] of Object.entries(stores)) {
     const [leases, fail] = start(world, runtime)
     await sleep(runtime.timers, 5_000) // the servers start
     const open = (process) => world.node(runtime, { process, leases, observe: [] })
-    const nodes = await Promise.all(['A', 'B'].map(open))
-    // The models serve only this older form. On real servers, write `lock(node, 'invoice', { ttlMs }).tryAcquire('42')`.
-    const tryLock = (node) => node.tryLock('invoice/42', { ttlMs: 60_000, waitMs: 0 })
+    const nodes = ['A', 'B'].map(open)
+    const tryLock = (node) => lock(node, 'invoice', { ttlMs: 60_000 }).tryAcquire('42')
 
     const first = await tryLock(nodes[0])
     await fail()

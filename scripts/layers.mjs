@@ -95,7 +95,6 @@ export const areas = {
       ...foundation,
       'resilience',
       'protocol-hosts',
-      'compat/data',
       'observability/metrics',
       'runtime/nodejs/tls',
       'runtime/nodejs/package-files',
@@ -126,7 +125,7 @@ export const areas = {
           ...(name === 'data' ? ['drivers/shared/cache'] : []),
           // Spark's executors start a program of the package, and `pool()` loads its client synchronously.
           ...(name === 'compute' || name === 'sharding' ? ['runtime/nodejs/package-files'] : []),
-          ...(name === 'jobs' ? ['drivers/shared/batcher', 'compat/workflows'] : []),
+          ...(name === 'jobs' ? ['drivers/shared/batcher'] : []),
           // The output of an input schema is stored in the lossless encoding.
           ...(name === 'transactions' || name === 'jobs' ? ['codecs'] : []),
         ],
@@ -221,24 +220,13 @@ export const areas = {
     layer: 'engines',
     imports: ['errors', 'runtime', 'runtime/nodejs', 'testing/simulator'],
   },
-  'compat/data': {
-    about: 'the data of 0.1',
-    layer: 'engines',
-    imports: [...foundation, 'protocol-hosts', 'drivers'],
-  },
-  'compat/workflows': {
-    about: 'the rules of older runs',
-    layer: 'features',
-    imports: ['jobs:types'],
-  },
-  compat: { about: 'the API of 0.1', layer: 'tools', imports: ['*'] },
   testing: { about: 'scenarios, conformance', layer: 'tools', imports: ['*'] },
   lab: { about: 'protocols in a browser', layer: 'tools', imports: ['*'] },
   cli: { about: 'commands', layer: 'tools', imports: ['*'] },
 }
 
 /** Besides `testing` itself and tests, only these may import it. */
-export const importTesting = ['cli', 'lab', 'compat']
+export const importTesting = ['cli', 'lab']
 
 /** Folders that run in a browser, bundled with the packages that they import. */
 export const pageFolders = ['src/console/page/', 'src/lab/page/']
@@ -262,7 +250,6 @@ export const machineFolders = [
 ]
 /** Single files of the same kind: they meet a test runner, a browser or one module of Node. */
 export const machineFiles = [
-  'src/compat/features/console.ts',
   'src/coordination/lock/token-holder.ts',
   'src/data/backup/object-format.ts',
   'src/runtime/lifecycle/async-context.ts',
@@ -283,7 +270,7 @@ export const pureFolders = ['src/protocols/', 'src/verification/']
 
 /** Packages that a folder depends on. */
 export const packagesOf = {
-  'src/compat/data/': /^@noble\/hashes\//,
+  'src/drivers/shared/format-1/': /^@noble\/hashes\//,
   'src/drivers/shared/transfer/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
@@ -372,24 +359,6 @@ export const entryPoints = [
   'testing/simulator/node',
   'transactions',
   'verification',
-  // Import paths of 0.1: `holdfast/kernels` is `src/compat/paths/kernels/index.ts`.
-  'compat/paths/compat',
-  'compat/paths/console/server',
-  'compat/paths/drivers/embedded',
-  'compat/paths/errors',
-  'compat/paths/hosts/log',
-  'compat/paths/hosts/paxos',
-  'compat/paths/hosts/raft',
-  'compat/paths/hosts/seal',
-  'compat/paths/kernels',
-  'compat/paths/protocols/sessions',
-  'compat/paths/runtime/node',
-  'compat/paths/services/balancing',
-  'compat/paths/services/discovery',
-  'compat/paths/services/rpc',
-  'compat/paths/simulation',
-  'compat/paths/simulation/node',
-  'compat/paths/verification/isolation',
 ]
 
 /** The area of a file below `src`. */

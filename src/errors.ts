@@ -192,8 +192,7 @@ export function refuse(reason: string, details: Readonly<Record<string, unknown>
 
 /** Tests whether a value is a refusal, also one from another process or another copy of the package. */
 export function isRefusal(value: unknown): value is Refusal {
-  // `saga-refused` is the code of the deprecated `refuse` of `holdfast/transactions`.
-  return isHoldfastError(value) && (value.code === 'refused' || value.code === 'saga-refused')
+  return isHoldfastError(value) && value.code === 'refused'
 }
 
 // ── unknown: it may have happened ──────────────────────────────────────────────────────────────────

@@ -1,6 +1,3 @@
-export { holdfast } from './compat/node/holdfast.ts'
-export type { ClientOptions, HoldfastNode, HoldfastOptions } from './compat/node/types.ts'
-export type { BoundSaga } from './compat/restored/saga/bound-saga.ts'
 export { dynamicRules } from './dynamic-rules/dynamic-rules.ts'
 export type {
   DynamicRules,
@@ -17,8 +14,14 @@ export type {
 export { HoldfastError } from './errors/application-errors.ts'
 export type { Outcome, Refusal } from './errors.ts'
 export { isHoldfastError, isRefusal, outcomeOf, refuse } from './errors.ts'
-export type { ReencryptOptions, RotatedKind, RotationReport, Tls } from './node/index.ts'
-export { reencrypt } from './node/index.ts'
+export type {
+  HoldfastOptions,
+  ReencryptOptions,
+  RotatedKind,
+  RotationReport,
+  Tls,
+} from './node/index.ts'
+export { holdfast, reencrypt } from './node/index.ts'
 export type { Driver, Port, PortDrivers, Stores } from './ports/driver.ts'
 export type {
   BeginOptions,
@@ -31,6 +34,7 @@ export type {
 } from './ports/durable.ts'
 export type {
   Events,
+  HoldfastNode,
   Observed,
   Page,
   Part,

@@ -24,7 +24,6 @@ import {
   programs,
   replaceFolder,
   scenarioRegistry,
-  typeEntryFiles,
 } from './package/layout.mjs'
 import { sourceRoots, transpile } from './transpile.mjs'
 
@@ -65,7 +64,7 @@ const forward = (extension) => (path) => [
   chunkName(path) + extension,
   `export * from "../${path}";\n`,
 ]
-const forwardedTypes = typeEntryFiles.map(forward('.d.ts'))
+const forwardedTypes = entryFiles.map(forward('.d.ts'))
 
 /** In a quick build, each entry point of `dist/esm` only re-exports the single modules. */
 function forwardEntries() {

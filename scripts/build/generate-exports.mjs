@@ -11,10 +11,9 @@ import { chunkName, entries } from './package/layout.mjs'
  * Whatever can load an ES module through `require` gets one, so that a process has a single copy: Node since 20.19 and
  * 22.12 (`module-sync`), bundlers (`module`), Bun and Deno. `dist/cjs` is for the rest, above all Jest.
  */
-function target({ file, fileOf01 }) {
+function target({ file }) {
   const [esm, cjs] = ['esm', 'cjs'].map((folder) => `./dist/${folder}/${chunkName(file)}`)
   return {
-    ...(fileOf01 && { 'holdfast-0.1': { types: `./dist/esm/${chunkName(fileOf01)}.d.ts` } }),
     require: {
       types: `${cjs}.d.ts`,
       ...Object.fromEntries(

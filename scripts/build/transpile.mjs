@@ -20,7 +20,6 @@ const options = {
 /** Each folder of sources, with its place in the build. `holdfast simulate` runs the scenarios in a clone. */
 export const sourceRoots = {
   src: 'dist',
-  legacy: 'dist/legacy',
   'tests/scenarios': 'dist/testing/scenarios',
 }
 

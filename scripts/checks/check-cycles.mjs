@@ -4,7 +4,7 @@
  */
 import { finish, importsOf, sourceFiles } from '../sources.mjs'
 
-const files = sourceFiles('src', 'legacy', 'tests/scenarios')
+const files = sourceFiles('src', 'tests/scenarios')
 const importsBy = new Map(files.map((path) => [path, importsOf(path).map(({ target }) => target)]))
 const order = new Map()
 const stack = []

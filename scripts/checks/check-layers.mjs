@@ -27,17 +27,15 @@ function problemsOf(path) {
   if (area === undefined) return [`${path}: this area has no row in scripts/layers.mjs`]
   return importsOf(path).flatMap((found) => {
     const where = `${path}:${found.line}`
-    return /^(src|legacy)\//.test(found.target)
+    return found.target.startsWith('src/')
       ? inside(path, where, area, found)
       : outside(path, where, found.target)
   })
 }
 
 function inside(path, where, area, { target, typeOnly }) {
-  const targetArea = target.startsWith('legacy/') ? 'compat' : areaOf(target)
+  const targetArea = areaOf(target)
   if (targetArea === area) return sameArea(path, where, target)
-  // An entry point also exports the deprecated API.
-  if (targetArea === 'compat' && path.endsWith('/index.ts')) return []
   const { imports } = areas[area]
   const mayTest = area.startsWith('testing') || importTesting.includes(area)
   if (targetArea?.startsWith('testing') && !mayTest) {
@@ -99,7 +97,7 @@ const upward = Object.entries(areas).flatMap(([name, { layer, imports }]) =>
 
 const publicOnly = sourceFiles('examples', 'bench').flatMap((path) =>
   importsOf(path)
-    .filter(({ target }) => /^(src|legacy|dist)\//.test(target))
+    .filter(({ target }) => /^(src|dist)\//.test(target))
     .map(
       ({ line, target }) =>
         `${path}:${line}: ${target} is inside; import 'holdfast/…' as a user would`,

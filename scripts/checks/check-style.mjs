@@ -56,8 +56,6 @@ const errorAsText = [
   /\bString\((error|cause|thrown)\)|instanceof Error \? \w+\.message/,
   'errorText() or errorMessage(), which cannot throw and hide credentials',
 ]
-/** Code restored from 0.1 keeps its texts. */
-const describesErrors = (path) => /^src\/(?!compat\/restored\/)/.test(path)
 
 const isFunction = (node) => ts.isFunctionLike(node) && node.body !== undefined
 
@@ -66,7 +64,7 @@ const isComment = (line) => /^\s*(\/\/|\*|\/\*)/.test(line)
 function lineProblems(path) {
   const rules = [...everywhere]
   if (needsRuntime(path)) rules.push(...realTime)
-  if (describesErrors(path)) rules.push(errorAsText)
+  if (path.startsWith('src/')) rules.push(errorAsText)
   if (/^src\/(?!runtime\/)/.test(path)) rules.push([/AbortSignal\.any\(/, 'anySignal()'])
   if (isPure(path)) {
     rules.push([/\basync\b|\bawait\b|new Promise/, 'a pure, synchronous function'])

@@ -15,8 +15,6 @@ import { isLowLevel, publicApi } from './public-api.mjs'
 
 const asked = process.argv.splice(2) // removed, because `sourceFiles` would take them for files
 const isAsked = (path) => asked.length === 0 || asked.some((start) => path.startsWith(start))
-/** The API of 0.1 keeps its words, and scenarios are not shipped. */
-const isExempt = (path) => /^(src\/compat|legacy)\//.test(path)
 
 function pageProblems() {
   const list = ['ls-files', '--cached', '--others', '--exclude-standard', '*.md']
@@ -56,9 +54,7 @@ function messageProblems(path) {
 }
 
 const sourceOf = (node) =>
-  relative(root, node.getSourceFile().fileName)
-    .replace(/^dist\/(.*)\.d\.ts$/, 'src/$1.ts')
-    .replace('src/legacy/', 'legacy/')
+  relative(root, node.getSourceFile().fileName).replace(/^dist\/(.*)\.d\.ts$/, 'src/$1.ts')
 
 /** Of a declaration, its members, and the types that they name. */
 function commentProblems(declaration, { checker, isOurs }, seen) {
@@ -67,7 +63,7 @@ function commentProblems(declaration, { checker, isOurs }, seen) {
   const path = sourceOf(declaration)
   const problems = []
   const visit = (node) => {
-    for (const comment of isAsked(path) && !isExempt(path) ? (node.jsDoc?.slice(-1) ?? []) : []) {
+    for (const comment of isAsked(path) ? (node.jsDoc?.slice(-1) ?? []) : []) {
       const name = node.name?.getText() ?? 'a declaration'
       problems.push(
         ...privateTerms(comment.getText()).map((term) => `${path}: comment of ${name}: ${term}`),
@@ -96,8 +92,7 @@ function needsExample(entry, { name, symbol }) {
 function apiProblems() {
   const api = publicApi(root)
   const seen = new Set()
-  const current = api.entries.filter(({ file }) => !file.includes('/compat/paths/'))
-  return current.flatMap(({ path: entry, exported }) =>
+  return api.entries.flatMap(({ path: entry, exported }) =>
     exported.flatMap((one) => {
       const { name, symbol, isValue } = one
       if (!api.isOurs(symbol)) return []
@@ -105,14 +100,10 @@ function apiProblems() {
       const path = sourceOf(symbol.declarations[0])
       if (!isValue || !isAsked(path)) return problems
       const tags = symbol.getJsDocTags(api.checker).map((tag) => tag.name)
-      if (
-        symbol.getDocumentationComment(api.checker).length === 0 &&
-        !tags.includes('deprecated')
-      ) {
+      if (symbol.getDocumentationComment(api.checker).length === 0) {
         problems.push(`${path}: ${name} needs a doc comment that says what it is for`)
       }
-      const isOnlyOld = symbol.declarations.every((node) => ts.getJSDocDeprecatedTag(node))
-      if (needsExample(entry, one) && !tags.includes('example') && !isOnlyOld) {
+      if (needsExample(entry, one) && !tags.includes('example')) {
         problems.push(`${path}: ${name} needs an @example`)
       }
       return problems
@@ -121,7 +112,7 @@ function apiProblems() {
 }
 
 const production = sourceFiles('src', 'examples/shop').filter(
-  (path) => isAsked(path) && !isTest(path) && !isExempt(path),
+  (path) => isAsked(path) && !isTest(path),
 )
 finish('wording', [
   ...new Set([...pageProblems(), ...production.flatMap(messageProblems), ...apiProblems()]),

@@ -4,24 +4,21 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
-import { chunkName, typeEntryFiles } from '../build/package/layout.mjs'
+import { chunkName, entryFiles } from '../build/package/layout.mjs'
 
 /** A checkout also has one declaration file for each module, whose path names its source. */
 function unbundled(folder, types) {
-  const file = typeEntryFiles.find((path) => types === `./dist/esm/${chunkName(path)}.d.ts`)
+  const file = entryFiles.find((path) => types === `./dist/esm/${chunkName(path)}.d.ts`)
   const single = file && join(folder, 'dist', file.replace(/js$/, 'd.ts'))
   return single && existsSync(single) ? single : join(folder, types)
 }
 
-function entryPoints(folder, condition) {
+function entryPoints(folder) {
   const { exports } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   const typesOf = (target) => target.types ?? typesOf(target.import ?? target.default)
   return Object.entries(exports)
     .filter(([, target]) => typeof target === 'object')
-    .map(([path, target]) => [
-      `holdfast${path.slice(1)}`,
-      unbundled(folder, typesOf(target[condition] ?? target)),
-    ])
+    .map(([path, target]) => [`holdfast${path.slice(1)}`, unbundled(folder, typesOf(target))])
 }
 
 /** For authors of drivers, protocols and checkers. */
@@ -31,8 +28,8 @@ export const isLowLevel = (path) =>
   )
 
 /** @returns `entries` of `{ path, file, exported }`, where `exported` has `{ name, symbol, isValue }`. */
-export function publicApi(folder, condition) {
-  const points = entryPoints(folder, condition)
+export function publicApi(folder) {
+  const points = entryPoints(folder)
   const program = ts.createProgram(
     points.map(([, file]) => file),
     { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ESNext, strict: true, types: [] },

@@ -12,13 +12,10 @@ import { readMetrics } from './reference/metrics.mjs'
 import { homesOf, referencePages } from './reference/pages.mjs'
 import { fillTables } from './reference/tables.mjs'
 
-// The import paths of 0.1 are in `docs/migration/from-0.1.md`.
-const current = entries
-  .filter(({ file }) => !file.startsWith('compat/'))
-  .map(({ subpath, file }) => ({
-    path: `holdfast${subpath.slice(1)}`,
-    file: `src/${file.replace(/js$/, 'ts')}`,
-  }))
+const current = entries.map(({ subpath, file }) => ({
+  path: `holdfast${subpath.slice(1)}`,
+  file: `src/${file.replace(/js$/, 'ts')}`,
+}))
 const program = programOf(current.map(({ file }) => join(root, file)))
 const modules = readApi(program, root, current)
 const homes = homesOf(modules)

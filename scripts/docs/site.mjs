@@ -18,8 +18,7 @@ const tool = (...command) => run('npx', '--no-install', ...command)
 /** One small module for each import path, so that the reference has a page of that name. */
 function writeReference() {
   const folder = join(root, 'build/reference')
-  const entryPoints = entries.flatMap(({ subpath: path, file: entryFile }) => {
-    if (entryFile.startsWith('compat/paths/')) return []
+  const entryPoints = entries.map(({ subpath: path, file: entryFile }) => {
     const name = `holdfast${path.slice(1)}`
     const note = isLowLevel(name)
       ? ' * Low-level: for authors of drivers, protocols and checkers.\n'
@@ -30,7 +29,7 @@ function writeReference() {
       file,
       `/**\n${note} * @module ${name.replaceAll('/', '-')}\n */\nexport * from '../../dist/${entryFile}'\n`,
     )
-    return [file]
+    return file
   })
   const compilerOptions = {
     module: 'nodenext',

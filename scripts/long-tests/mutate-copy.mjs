@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-const parts = ['src', 'legacy', 'tests', 'examples', 'scripts', 'package.json', 'tsconfig.json']
+const parts = ['src', 'tests', 'examples', 'scripts', 'package.json', 'tsconfig.json']
 
 export const configName = 'mutants.config.mjs'
 

@@ -2,7 +2,6 @@
 /** The `holdfast` executable dispatches to a command, and turns errors into one line and an exit code. */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
-import { exitCodeFor } from '../compat/features/command-line.ts'
 import { errorMessage } from '../errors/describe-error.ts'
 import { closestWord } from '../errors/suggestion.ts'
 import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
@@ -15,13 +14,18 @@ import { commands, sections } from './commands.ts'
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
 
 try {
+  // The script that sets it would take an unknown result for wrong usage, and the reverse. The plain error exits with 1.
+  if (process.env.HOLDFAST_EXIT_CODES === '0.1') {
+    throw new Error(
+      'HOLDFAST_EXIT_CODES was removed; unset it, and expect the exit code 2 for wrong usage and 3 for an unknown result',
+    )
+  }
   const args = process.argv.slice(2)
-  const code = await run(args[0] === 'help' ? [...args.slice(1), '--help'] : args)
-  process.exitCode = exitCodeFor(code, process.env)
+  process.exitCode = await run(args[0] === 'help' ? [...args.slice(1), '--help'] : args)
 } catch (error) {
   const message = isHoldfastError(error) ? error.message : errorMessage(error)
   process.stderr.write(`holdfast: ${message.replace(/\s*\n\s*/g, ' ')}\n`)
-  process.exit(exitCodeFor(isHoldfastError(error) ? exitCodeOf[error.outcome] : 1, process.env))
+  process.exit(isHoldfastError(error) ? exitCodeOf[error.outcome] : 1)
 }
 
 async function run(args: readonly string[]): Promise<number> {

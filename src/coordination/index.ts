@@ -1,5 +1,3 @@
-export { evictLock, listLocks, lock, lockAll, withLock } from '../compat/features/coordination.ts'
-export type { LockSet } from '../compat/restored/coordination/lock-all.ts'
 export {
   type SqlTransactionOptions,
   type SqlTransactionResult,
@@ -63,7 +61,7 @@ export type { Held } from './lock/held.ts'
 export type { HeldTogether } from './lock/held-together.ts'
 export type { LockState, RightHolder } from './lock/inspection.ts'
 export type { LockKey } from './lock/key-path.ts'
-export type { Lock } from './lock/lock.ts'
+export { type Lock, lock } from './lock/lock.ts'
 export type { LockOptions } from './lock/options.ts'
 export type { Permit, PermitOptions, Rights, WaitMs } from './lock/types.ts'
 export type { LeasedOptions } from './membership/leased.ts'

@@ -1,7 +1,3 @@
-export { queue } from '../compat/features/messaging.ts'
-export type { Consumer, Handle } from '../compat/restored/messaging/consumer.ts'
-export { type DeliveryContext, RejectMessageError } from '../compat/restored/messaging/delivery.ts'
-export type { QueueEnvironment, Sent } from '../compat/restored/messaging/queue.ts'
 export {
   type SqlTransactionOptions,
   type SqlTransactionResult,
@@ -23,6 +19,7 @@ export type {
 } from './queue/handler.ts'
 export type { MessageOptions, RoomOptions } from './queue/message-options.ts'
 export type { Queue, QueueOptions, QueueStats, SendOptions } from './queue/queue.ts'
+export { queue } from './queue/queue.ts'
 export type { MessageToSend } from './queue/sender.ts'
 export type { Group, GroupConsumeOptions, GroupStats } from './topic/group.ts'
 export type { Topic, TopicOptions } from './topic/topic.ts'

@@ -119,7 +119,6 @@ const names = optionNames<HoldfastOptions>(
     elections: 'leases',
     topics: 'logs',
     topic: 'logs',
-    sagas: 'records',
     workflows: 'jobs',
     schedules: 'records',
     limiters: 'rates',
@@ -135,6 +134,15 @@ const names = optionNames<HoldfastOptions>(
     prefix: 'namespace',
   },
 )
+
+/** Ignoring one of these with a warning would leave the stored data behind, or change how long work is held and kept. */
+const removedOptions: Readonly<Record<string, string>> = {
+  path: 'otherwise: sqlite(path)',
+  work: 'queues',
+  observer: 'observe: [observer]',
+  registrationTtlMs: 'ttlMs of serve()',
+  sagas: 'concurrency, ttlMs and retainMs of saga(), and records for their driver',
+}
 
 export const stopNames: OptionNames = optionNames<StopOptions>(
   { drainMs: true },
@@ -154,6 +162,10 @@ export function checkOptions(options: HoldfastOptions): void {
     )
   }
   requireText('namespace', options.namespace, 100)
+  for (const [name, replacement] of Object.entries(removedOptions)) {
+    if (Reflect.get(options, name) === undefined) continue
+    throw new InvalidArgumentError(`holdfast() has no option "${name}"; use ${replacement}`)
+  }
   for (const name of ['process', 'release', 'listen', 'advertise'] as const) {
     const value = options[name]
     if (value !== undefined) requireText(name, value, 200)

@@ -1,17 +1,3 @@
-export type { HoldfastNode } from '../compat/node/types.ts'
-export type { ConformanceBench, ConformanceCase } from '../compat/restored/ports/conformance.ts'
-export type {
-  RegistryChange,
-  RegistrySnapshot,
-  WatchOptions,
-} from '../compat/restored/ports/registry.ts'
-export type {
-  ClaimRequest,
-  QueueLimits,
-  WorkCapabilities,
-  WorkMessage,
-  WorkStore,
-} from '../compat/restored/ports/work-store.ts'
 export {
   InvalidArgumentError,
   LimitExceededError,
@@ -64,17 +50,14 @@ export type { Driver, DriverContext, DriverStores, Port, PortDrivers, Stores } f
 export type { Announcement, JobAdmin, JobLease } from './jobs/job-admin.ts'
 export type {
   Exchange,
-  Exchanged,
   ExchangeResult,
   JobMove,
   JobSuccessor,
   JobWrite,
   Survey,
-  Surveyed,
   SurveyResult,
   Take,
   WriteResult,
-  Written,
 } from './jobs/job-exchange.ts'
 export type {
   BucketWidthMs,
@@ -89,7 +72,6 @@ export type {
   StoredJobFilter,
 } from './jobs/job-search.ts'
 export type {
-  Added,
   AddResult,
   JobBatchStore,
   JobCounts,
@@ -131,6 +113,7 @@ export type {
 } from './log-store.ts'
 export type {
   Events,
+  HoldfastNode,
   Observed,
   Page,
   Part,

@@ -1,16 +1,3 @@
-export { type Backoff, nextPauseMs } from '../compat/restored/resilience/backoff.ts'
-export {
-  type AttemptContext,
-  compose,
-  type ExecuteOptions,
-} from '../compat/restored/resilience/policy.ts'
-export { type RetryStop, retryPolicy } from '../compat/restored/resilience/retry.ts'
-export {
-  type RetryBudget,
-  type RetryBudgetOptions,
-  retryBudget,
-} from '../compat/restored/resilience/retry-budget.ts'
-export { timeoutPolicy } from '../compat/restored/resilience/timeout.ts'
 export type { CircuitBreakerOptions } from './circuit-breaker/circuit-breaker.ts'
 export { circuitBreaker } from './circuit-breaker/circuit-breaker.ts'
 export type { AdaptiveLimitOptions } from './concurrency/adaptive-limit.ts'

@@ -60,7 +60,7 @@ function isOwnError({ errorOutcome, errorCode, errorStack }: Fields): boolean {
 function isResult(event: string, { error, errorCode, ending }: Fields): boolean {
   if (event === 'workflowEnded') return typeof error === 'string' && /^Refusal\b/.test(error)
   if (event === 'jobGivenUp') return ending !== 'failed'
-  return errorCode === 'refused' || errorCode === 'saga-refused'
+  return errorCode === 'refused'
 }
 
 function forget({ failedIds, retriedIds }: HandlerState, ids: readonly unknown[]): void {

@@ -2,34 +2,6 @@
  * `holdfast/testing`: test your service in virtual time, with injected faults.
  */
 
-export type {
-  BrokerEngine,
-  BrokerEngineOptions,
-  BrokerEngineStores,
-} from '../../legacy/engines/broker/broker-engine.ts'
-export type { Engine } from '../../legacy/engines/engine.ts'
-export type {
-  EtcdEngine,
-  EtcdEngineOptions,
-  EtcdEngineStores,
-} from '../../legacy/engines/etcd/etcd-engine.ts'
-export type {
-  RedisEngine,
-  RedisEngineOptions,
-  RedisEngineStores,
-} from '../../legacy/engines/redis/redis-engine.ts'
-export type {
-  ZookeeperEngine,
-  ZookeeperEngineOptions,
-  ZookeeperEngineStores,
-} from '../../legacy/engines/zookeeper/zookeeper-engine.ts'
-export {
-  brokerEngine,
-  etcdEngine,
-  redisEngine,
-  zookeeperEngine,
-} from '../compat/simulation/engines.ts'
-export type { NodeOptions, NodeRuntime } from '../compat/simulation/world.ts'
 export type { Misfit } from '../jobs/workflow/check-exported-run.ts'
 export { checkBranch } from './check-branch/check-branch.ts'
 export type { BranchReport, BranchViolation, CheckBranchOptions } from './check-branch/types.ts'

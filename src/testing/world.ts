@@ -2,12 +2,9 @@
  * The public `World`, which extends the simulator's with a shared store and processes that have a node.
  */
 
-import { byFirstArgument } from '../compat/dispatch.ts'
-import { holdfast } from '../compat/node/holdfast.ts'
-import type { HoldfastNode } from '../compat/node/types.ts'
-import { type NodeOptions, type NodeRuntime, worldNode } from '../compat/simulation/world.ts'
+import { holdfast } from '../node/holdfast.ts'
 import type { HoldfastOptions } from '../node/index.ts'
-import type { Part } from '../ports/node.ts'
+import type { HoldfastNode, Part } from '../ports/node.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import {
   type EmbeddedEngine,
@@ -38,10 +35,6 @@ export interface World extends SimulatedWorld {
     options?: WorldProcessOptions,
   ): Process
   /** A node for a client or a final check: `world.afterHealing(name, (runtime) => check(world.node(runtime)))`. */
-  node(runtime: Runtime, options?: WorldNodeOptions): HoldfastNode
-  /** @deprecated Use `world.process(name, main)`. */
-  node(name: string, main: (runtime: NodeRuntime) => Promise<void>, options?: NodeOptions): Process
-  /** Repeated, because `ReturnType` reads the last signature. */
   node(runtime: Runtime, options?: WorldNodeOptions): HoldfastNode
   /**
    * The embedded store on a machine of its own, behind the network. All nodes share it unless they name other
@@ -98,18 +91,14 @@ function extendWorld(simulated: SimulatedWorld, guards?: ProgramGuards): World {
       stores.set(machine, store)
       return store
     },
-    node: byFirstArgument(
-      (runtime: Runtime, { mayFail = [], ...options }: WorldNodeOptions = {}) =>
-        holdfast({
-          namespace: 'world',
-          otherwise: options.otherwise ?? world.embedded(),
-          ...options,
-          ...(guards && { observe: [...(options.observe ?? []), guards.observer(mayFail)] }),
-          runtime: withProcessName(runtime, options.process),
-        }),
-      'substring',
-      worldNode(simulated),
-    ),
+    node: (runtime, { mayFail = [], ...options } = {}) =>
+      holdfast({
+        namespace: 'world',
+        otherwise: options.otherwise ?? world.embedded(),
+        ...options,
+        ...(guards && { observe: [...(options.observe ?? []), guards.observer(mayFail)] }),
+        runtime: withProcessName(runtime, options.process),
+      }),
     process(name, main, { optional = false, ...options } = {}) {
       // Creates the store before the first process that uses it.
       const settings = {

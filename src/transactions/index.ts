@@ -1,39 +1,3 @@
-export type { IdempotentRequest } from '../compat/features/idempotency.ts'
-export { sagaEngine } from '../compat/features/sagas.ts'
-export {
-  effectOnce,
-  effectOnceTables,
-  effectTables,
-  idempotency,
-  participant,
-  purgeEffects,
-  saga,
-} from '../compat/features/transactions.ts'
-export type {
-  OperatorAnswer,
-  RunOptions,
-  SagaEngine,
-  SagaEngineOptions,
-  SagaHandle,
-  SagaOutcome,
-  SagaView,
-} from '../compat/restored/saga/contract.ts'
-export type {
-  SagaDefinition,
-  SagaOptions,
-  StepKind,
-  StepOptions,
-  StepRetry,
-  UndoContext,
-} from '../compat/restored/saga/definition.ts'
-export { refuse, SagaRefusal } from '../compat/restored/saga/refusal.ts'
-export type {
-  Parked,
-  StepError,
-  StepState,
-  StepStatus,
-  TurnCause,
-} from '../compat/restored/saga/state.ts'
 export type { Isolation } from '../ports/transaction.ts'
 export {
   type OrmDatabaseOptions,
@@ -66,6 +30,7 @@ export type {
   IdempotentAttempt,
   IdempotentRunOptions,
 } from './idempotency/idempotency.ts'
+export { idempotency } from './idempotency/idempotency.ts'
 export type {
   EffectKey,
   EffectOnce,
@@ -90,10 +55,12 @@ export type {
   SyncTransaction,
   UndoOptions,
 } from './participant/node-participant.ts'
+export { participant } from './participant/node-participant.ts'
 export type { Undone } from './participant/participant.ts'
 export { type BranchUrls, type RemoteBranchOptions, remoteBranch } from './remote/remote-branch.ts'
 export type { BranchCall } from './remote/wire.ts'
 export type { Branch, NestedSaga, Saga } from './saga/saga.ts'
+export { saga } from './saga/saga.ts'
 export type {
   Answer,
   CompensateContext,

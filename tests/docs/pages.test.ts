@@ -91,9 +91,7 @@ it('every block has a language that a test checks, or is plain text', () => {
 })
 
 it('every error code has a section in the reference', () => {
-  const sources = filesBelow('src').filter(
-    (path) => !/\.test\.|^src\/(compat|testing)\//.test(path),
-  )
+  const sources = filesBelow('src').filter((path) => !/\.test\.|^src\/testing\//.test(path))
   const thrown = /(?:new HoldfastError|super)\(\s*'([a-z-]+)'/g
   const codes = new Set(
     sources.flatMap((path) => [...read(path).matchAll(thrown)].map(([, code]) => code)),

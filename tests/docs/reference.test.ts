@@ -113,14 +113,14 @@ it('has every released export, which the API report finds in the build', () => {
     filesBelow('docs/reference/modules').map((path) => [path, new Set(read(path).match(/\w+/g))]),
   )
   const exported = [
-    ...read('tests/api/names.txt').matchAll(/^[\d.,]+ +(?:holdfast\/)?(\S+) (\w+) is a /gm),
-  ]
-    .map(([line, path, name]) => ({
-      line,
-      name,
-      words: pages.get(`docs/reference/modules/${path.replaceAll('/', '-')}.md`),
-    }))
-    .filter(({ words }) => words !== undefined) // The import paths of 0.1 have no page.
+    ...read('tests/api/names.txt').matchAll(
+      /^(?:released|next) (?:holdfast\/)?(\S+) (\w+) is a /gm,
+    ),
+  ].map(([line, path, name]) => ({
+    line,
+    name,
+    words: pages.get(`docs/reference/modules/${path.replaceAll('/', '-')}.md`),
+  }))
   expect(exported.length).toBeGreaterThan(1_000)
   expect(exported.filter(({ name, words }) => !words.has(name)).map(({ line }) => line)).toEqual([])
 })

@@ -28,10 +28,8 @@ const options: ts.CompilerOptions = {
 }
 
 const exported = [
-  ...read('tests/api/names.txt').matchAll(/^(?!0\.1,none)\S+ (\S+) (\w+) is a (?:value|type)$/gm),
+  ...read('tests/api/names.txt').matchAll(/^\S+ (\S+) (\w+) is a (?:value|type)$/gm),
 ]
-const old = new Set(read('scripts/layers.mjs').match(/(?<='compat\/paths\/)[^']+/g))
-const current = exported.filter(([, path]) => !old.has(path.replace('holdfast/', '')))
 
 /**
  * An `@example` takes a name from the entry point of its own folder, or else from the first that exports it. `Order` is the one
@@ -44,7 +42,7 @@ function importsOf({ place, code }: Sample): string {
     const isDeclared = new RegExp(
       `\\b(const|let|function|class|interface|type|import) (\\{[^}]*)?\\b${name}\\b`,
     ).test(code)
-    const paths = current.filter((line) => line[2] === name).map(([, path]) => path)
+    const paths = exported.filter((line) => line[2] === name).map(([, path]) => path)
     if (isDeclared || name === 'Order' || paths.length === 0) return []
     return [`import { ${name} } from '${paths.find(isOwn) ?? paths[0]}'`]
   })

@@ -32,18 +32,10 @@ const hostile: Readonly<Record<string, unknown>> = {
 /** Entry points that stand on the node; the others are for authors of drivers, protocols and tests. */
 const inner = /^\.\/(cli|ports|primitives|protocol|runtime|testing|verification|package)/
 
-const deprecated = new Set(
-  `withLock lockAll listLocks evictLock RejectMessageError SagaRefusal sagaEngine effectOnce effectTables
-  purgeEffects compose nextPauseMs retryBudget retryPolicy timeoutPolicy fixedEndpoints
-  node.lock node.tryLock node.withLock node.queue node.saga node.inspectSaga node.idempotency
-  node.database node.serve node.client node.close`.split(/\s+/),
-)
-
 async function exported(): Promise<readonly string[]> {
   const names: string[] = []
   for (const { subpath, file } of entries) {
-    // The deprecated API of 0.1 has its own tests.
-    if (inner.test(subpath) || file.startsWith('compat/')) continue
+    if (inner.test(subpath)) continue
     const path = new URL(`../../src/${file.replace(/js$/, 'ts')}`, import.meta.url).pathname
     const module: Record<string, unknown> = await import(/* @vite-ignore */ path)
     names.push(...functionsOf(module))
@@ -131,10 +123,7 @@ describe('hostile input', () => {
         functionsOf(object).map((method) => `${name}.${method}`),
       )
       const missing = [...names, ...methods].filter(
-        (name) =>
-          !(name in calls) &&
-          !deprecated.has(name) &&
-          !harmless.includes(name.replace(/^.*\./, '')),
+        (name) => !(name in calls) && !harmless.includes(name.replace(/^.*\./, '')),
       )
       expect(missing).toEqual([])
     })()

@@ -11,7 +11,7 @@ const source = fileURLToPath(new URL('../../src', import.meta.url))
 function emittedEvents(): Map<string, string> {
   const reported = new Map<string, string>()
   for (const path of readdirSync(source, { recursive: true, encoding: 'utf8' })) {
-    if (!/\.tsx?$/.test(path) || /\.test\.tsx?$|^(testing|compat)/.test(path)) continue
+    if (!/\.tsx?$/.test(path) || /\.test\.tsx?$|^testing/.test(path)) continue
     const text = readFileSync(join(source, path), 'utf8')
     for (const [, name = ''] of text.matchAll(/\b(?:event|report|notice)\(\s*'(\w+)'/g)) {
       reported.set(name, path)

@@ -50,7 +50,6 @@ const needed = [
   /^primitives\/(calls|canonical-json|database-identity|encryption|join)\b/,
   /^observability\/(events\/|tracing\/(conventions|propagation)|[^/]+$)/,
   /^resilience\/(backoff|limiter\/rate)\./,
-  /^compat\/(dispatch|node\/(holdfast|stubs))\b/,
 ]
 
 const ofOtherFeatures = [

@@ -17,8 +17,8 @@ it('types resolve for every export (attw)', { timeout: 900_000 }, () => {
   expect(status, `${stdout}${stderr}`).toBe(0)
 })
 
-function exportsOf(folder: string, condition: string): string[] {
-  const { entries, checker } = publicApi(folder, condition)
+function exportsOf(folder: string): string[] {
+  const { entries, checker } = publicApi(folder)
   const textOf = (parts = []) => parts.map(({ text }) => text).join('')
   return entries
     .flatMap(({ path, exported }) =>
@@ -35,9 +35,5 @@ function exportsOf(folder: string, condition: string): string[] {
 it('bundling the declarations keeps every export and its doc comment', { timeout: 300_000 }, () => {
   const installed = installedPackage()
   onTestFinished(() => installed.remove())
-  for (const condition of ['default', 'holdfast-0.1']) {
-    expect(exportsOf(join(installed.folder, 'node_modules/holdfast'), condition)).toEqual(
-      exportsOf(root, condition),
-    )
-  }
+  expect(exportsOf(join(installed.folder, 'node_modules/holdfast'))).toEqual(exportsOf(root))
 })

@@ -5,7 +5,6 @@
 import { limiter, tokenBucket } from 'holdfast/resilience'
 import { client, type Handlers } from 'holdfast/services'
 import { remoteBranch, tcc } from 'holdfast/transactions'
-import { legacyLeg } from '../compat/transfers.ts'
 import {
   account,
   type GiftRequest,
@@ -27,9 +26,6 @@ export function giftCardHandlers({
   const accounts = client(node, account, callOptions).transfer
   const cards = client(node, payment, callOptions).transfer
   const options = { ttlMs: 4_000, ...retention }
-  tcc<GiftRequest>(node, 'gift-card', { version: 1, ...options })
-    .step('account', legacyLeg(accounts, accountLeg))
-    .step('card', legacyLeg(cards, cardLeg))
   const transfer = tcc<GiftRequest>(node, 'gift-card', { version: 2, ...options })
     .step('account', { input: accountLeg, remote: remoteBranch(accounts) })
     .step('card', { input: cardLeg, remote: remoteBranch(cards) })

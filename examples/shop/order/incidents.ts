@@ -7,7 +7,6 @@ import { type HoldfastNode, refuse } from 'holdfast'
 import { configuration, counter } from 'holdfast/coordination'
 import { queue } from 'holdfast/messaging'
 import { type ServeOptions, serve } from 'holdfast/services'
-import { legacyOrder } from '../compat/orders.ts'
 import { incidents, type PlacedOrder } from '../shared/contracts.ts'
 import { fulfilled } from './place-order.ts'
 import type { OrderParts } from './steps.ts'
@@ -34,7 +33,6 @@ export function serveIncidents(node: HoldfastNode, parts: OrderParts, served: Se
     run: async ({ orderId }: PlacedOrder) =>
       (await attempts.add(orderId, 1)) === 1n ? refuse('no courier is available') : 'booked',
   }
-  legacyOrder(node, parts, 'express-order', 1).step('book-courier', bookCourier)
   const expressOrder = fulfilled(node, parts, 'express-order', 3).step('book-courier', bookCourier)
 
   serve(

@@ -11,16 +11,15 @@
 
 import type { Durable, End, HoldfastNode } from 'holdfast'
 import { remoteBranch, saga } from 'holdfast/transactions'
-import { legacyOrder } from '../compat/orders.ts'
 import type { PlacedOrder } from '../shared/contracts.ts'
 import { localSteps, type OrderParts, paymentOf, sagaOptions, step } from './steps.ts'
 
 export type OrderVersion = 3 | 4
 
-/** The version on which this process begins orders: `SHOP_ORDER_VERSION=4`. Release 0.4 numbered them 1 and 2. */
+/** The version on which this process begins orders: `SHOP_ORDER_VERSION=4`. */
 export function orderVersion(asked: string | undefined): OrderVersion {
-  if (asked === undefined || asked === '3' || asked === '1') return 3
-  if (asked === '4' || asked === '2') return 4
+  if (asked === undefined || asked === '3') return 3
+  if (asked === '4') return 4
   throw new Error(`SHOP_ORDER_VERSION is "${asked}"; expected 3 or 4`)
 }
 
@@ -33,8 +32,6 @@ export function placeOrder(
 ): PlaceOrder {
   const name = 'place-order'
   const { receipt } = localSteps(node, parts)
-  legacyOrder(node, parts, name, 1)
-  legacyOrder(node, parts, name, 2).step('receipt', receipt)
   const first = fulfilled(node, parts, name, 3)
   return version === 3 ? first : fulfilled(node, parts, name, 4).step('receipt', receipt)
 }

@@ -23,7 +23,7 @@ export async function enginesOf(context: Chosen): Promise<Engines> {
   const opened = new Map<string, ReturnType<typeof driverOf>>()
   const drivers: Record<string, unknown> = {}
   for (const [port, engine] of Object.entries(chosen)) {
-    if (engine === 'sqlite' || engine === 'embedded') continue
+    if (engine === 'sqlite') continue
     // One driver for all its ports: one connection, one session.
     const driver = opened.get(engine) ?? driverOf(engine, context)
     opened.set(engine, driver)

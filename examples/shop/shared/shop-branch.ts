@@ -12,7 +12,6 @@ import {
   type ParticipantOptions,
 } from 'holdfast/transactions'
 import type { ZodType } from 'zod'
-import { isLegacyCall, legacyBranch } from '../compat/branches.ts'
 
 type Phase<Input> = (input: Input, context: { readonly id: string }) => readonly SqlStatement[]
 
@@ -33,9 +32,8 @@ export function shopBranch<Input>(
   { reason, ...options }: ShopBranchOptions<Input>,
 ): BranchMethod<Input> {
   const { rpc } = branch(node, name, options)
-  const legacy = legacyBranch(node, name, options)
   return async (call) => {
-    const response = await (isLegacyCall(call) ? legacy(call) : rpc(call))
+    const response = await rpc(call)
     const isFirstPhase = call.operation === 'action' || call.operation === 'try'
     return isFirstPhase && response.status === 'refused' ? { ...response, reason } : response
   }

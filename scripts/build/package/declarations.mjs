@@ -8,7 +8,7 @@ import { build } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
 import { read } from '../../sources.mjs'
 import { ignoringMissing } from '../transpile.mjs'
-import { chunkName, isExternal, typeEntryFiles } from './layout.mjs'
+import { chunkName, entryFiles, isExternal } from './layout.mjs'
 
 const exportList = /(?<=^export \{ ).*(?= \};$)/m
 
@@ -60,10 +60,7 @@ function withNameableTypes(fileName, code, isEntry) {
 export async function buildDeclarations(dist) {
   const { output } = await build({
     input: Object.fromEntries(
-      typeEntryFiles.map((path) => [
-        `${chunkName(path)}.d`,
-        join(dist, path.replace(/js$/, 'd.ts')),
-      ]),
+      entryFiles.map((path) => [`${chunkName(path)}.d`, join(dist, path.replace(/js$/, 'd.ts'))]),
     ),
     external: isExternal,
     plugins: [dts({ dtsInput: true, tsconfig: false })],

@@ -5,27 +5,17 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isAbsolute, join, posix } from 'node:path'
 import { entryPoints } from '../../layers.mjs'
-import { root } from '../../sources.mjs'
 
 /** The name below `dist/esm` and `dist/cjs`, without its extension, for a module below `dist`. */
 export const chunkName = (path) => path.replace(/(\/index)?\.js$/, '').replaceAll('/', '-')
 
-const declarationsOf01 = readdirSync(join(root, 'src/compat/declarations'))
-
-/**
- * `subpath` is the key in `exports`, and `file` the module below `dist`. With the custom condition `holdfast-0.1`,
- * TypeScript reads `fileOf01` instead, which gives the names that changed their meaning the types of 0.1.
- */
+/** `subpath` is the key in `exports`, and `file` the module below `dist`. */
 export const entries = entryPoints.map((folder) => ({
-  subpath: folder === '' ? '.' : `./${folder.replace(/^(adapters|compat\/paths)\//, '')}`,
+  subpath: folder === '' ? '.' : `./${folder.replace(/^adapters\//, '')}`,
   file: posix.join(folder, 'index.js'),
-  fileOf01: declarationsOf01.includes(`${folder || 'index'}.ts`)
-    ? `compat/declarations/${folder || 'index'}.js`
-    : undefined,
 }))
 
 export const entryFiles = entries.map(({ file }) => file)
-export const typeEntryFiles = [...entryFiles, ...entries.flatMap(({ fileOf01 }) => fileOf01 ?? [])]
 
 /**
  * Programs that are started by their path. The complete build replaces each with a re-export of its chunk, because the

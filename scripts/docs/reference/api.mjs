@@ -182,7 +182,6 @@ export function readApi(program, root, entries) {
   }
 
   function exportedValue(name, symbol) {
-    // `lock` and others are constants that dispatch to the current function or to that of 0.1.
     const calls = checker
       .getTypeOfSymbol(symbol)
       .getCallSignatures()
@@ -236,7 +235,7 @@ export function undescribed(modules) {
     text === '' && problems.set(place, `${place}: ${name} needs a doc comment`)
 
   function visit(owner, isInput) {
-    if (owner.isDeprecated || seen[isInput].has(owner) || owner.place.startsWith('legacy/')) return
+    if (owner.isDeprecated || seen[isInput].has(owner)) return
     seen[isInput].add(owner)
     // A union of the shapes of several clients is described as a whole.
     const isHandle = !isInput && !(owner.isUnion && owner.text !== '')

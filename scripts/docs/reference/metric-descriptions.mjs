@@ -30,7 +30,6 @@ export const metricSections = {
     queueDead: 'Messages that became dead letters.',
     queueWaitedMs:
       'The time from sending a message until its first delivery. Retries are not measured.',
-    workDropped: 'Old messages that a full queue of the deprecated 0.1 API dropped.',
     topicSent: 'Messages that were published.',
     topicHandled: 'Messages that a consumer group handled.',
     topicRepeated: 'Duplicates that a consumer group skipped.',

@@ -45,7 +45,6 @@ export function recordedMetrics(program, folder) {
           .map(({ name }) => name)
       : []
     for (const name of names) {
-      if (path.startsWith('src/compat/') && recorded.has(name)) continue
       recorded.set(name, { type, path, labels: [...(recorded.get(name)?.labels ?? []), ...labels] })
     }
   }
@@ -66,12 +65,9 @@ export function recordedMetrics(program, folder) {
   const files = program
     .getSourceFiles()
     .filter(({ text }) => /\b(count|measure)(\?\.)?\(/.test(text))
-  // The API of 0.1 comes last, so that its labels do not mix with the current ones.
-  for (const wanted of [/^src\/(?!compat\/)/, /^src\/compat\//]) {
-    for (const file of files) {
-      const path = relative(folder, file.fileName)
-      if (wanted.test(path)) visit(path, file)
-    }
+  for (const file of files) {
+    const path = relative(folder, file.fileName)
+    if (path.startsWith('src/')) visit(path, file)
   }
   return { recorded, problems }
 }

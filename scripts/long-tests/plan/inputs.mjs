@@ -7,7 +7,7 @@ import { affectedFolders } from '../../tests/affected-folders.mjs'
 const isDoc = (path) => /^docs\/|\.md$|^llms\.txt$/.test(path)
 const isProgram = (path) => /\.[cm]?[jt]sx?$/.test(path)
 const isTestFile = (path) => path.endsWith('.test.ts')
-const isProduct = (path) => /^(src|legacy|examples|monitoring|tests\/scenarios)\//.test(path)
+const isProduct = (path) => /^(src|examples|monitoring|tests\/scenarios)\//.test(path)
 const areaOf = (path) => path.split('/', 2).join('/')
 
 /** Dependencies, configuration, the build and the set-up of tests. */

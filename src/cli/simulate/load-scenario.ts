@@ -5,7 +5,6 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { renamedScenarios } from '../../compat/features/command-line.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SimulateOptions } from '../../testing/simulator/world.ts'
@@ -45,19 +44,16 @@ export async function listBuiltIn(): Promise<readonly (readonly [string, string]
   return entries.sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
-const currentName = (target: string): string => renamedScenarios.get(target) ?? target
-
 /** Returns the path of a scenario's module, or `undefined` for a built-in scenario. */
 export async function scenarioFile(target: string): Promise<string | undefined> {
-  const isBuiltIn = (await listBuiltIn()).some(([name]) => name === currentName(target))
+  const isBuiltIn = (await listBuiltIn()).some(([name]) => name === target)
   return isBuiltIn ? undefined : resolve(target)
 }
 
 /** @throws {InvalidArgumentError} there is no such scenario, or the module exports none. */
 export async function loadScenario(target: string): Promise<NamedScenario> {
   const scenarios = await loadBuiltIn()
-  const name = currentName(target)
-  const scenario = Object.hasOwn(scenarios, name) ? scenarios[name] : undefined
+  const scenario = Object.hasOwn(scenarios, target) ? scenarios[target] : undefined
   if (scenario !== undefined) return scenario
   if (target === 'shop' && existsSync(fileURLToPath(shop.module))) {
     return toScenario(target, shop.about, await import(shop.module.href))

@@ -3,7 +3,6 @@
  * a JavaScript module exports as `plan`.
  */
 
-import { formerDriver } from '../../compat/features/command-line.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireInteger, requireText } from '../../ports/arguments.ts'
 import { type DriverNames, defaultDriver, selectablePorts } from './driver-names.ts'
@@ -45,7 +44,6 @@ export function withDrivers(plan: Plan, names: DriverNames): Plan {
   const driverNames = [defaultDriver, ...Object.keys(drivers)]
   for (const port of ['otherwise', ...selectablePorts] as const) {
     const name = names[port]
-    if (name === formerDriver) continue
     if (driverNames.includes(name) || engines.some((engine) => name.startsWith(`${engine}://`)))
       continue
     const offered = [...driverNames, ...engines.map((engine) => `${engine}://…`)].join(', ')

@@ -1,10 +1,9 @@
-export { clusterStores } from '../../compat/features/cluster.ts'
 export {
   backupClusterFolder,
   type FolderBackup,
   type FolderBackupOptions,
 } from './backup/folder-backup.ts'
-export { type ClusterOptions, type ClusterStores, cluster } from './cluster.ts'
+export { type ClusterOptions, type ClusterStores, cluster, clusterStores } from './cluster.ts'
 export type { ClusterCredentials, ClusterCredentials as ClusterSecret } from './credentials.ts'
 export {
   type ClusterMember,

@@ -264,9 +264,8 @@ function timing(options: ClusterMemberOptions): { electionMs: number; heartbeatM
 }
 
 const monitorCode = lazyModule(() => import('./monitor/monitor.ts'))
-export const upgradeCode: () => Promise<
-  typeof import('../../compat/data/cluster/upgrading-machine.ts')
-> = lazyModule(() => import('../../compat/data/cluster/upgrading-machine.ts'))
+export const upgradeCode: () => Promise<typeof import('./format-1/upgrading-machine.ts')> =
+  lazyModule(() => import('./format-1/upgrading-machine.ts'))
 
 /** Release 0.1 kept its files in the folder itself, and they stay there. */
 export async function raftFolder({ disk }: Runtime, folder: string): Promise<string> {

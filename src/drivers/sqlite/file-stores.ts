@@ -17,7 +17,7 @@ import { sqliteRecords } from './records/records.ts'
 import { sqliteRegistry } from './registry/registry.ts'
 import { sqliteStoreSchema } from './schema.ts'
 import { sqliteSearch } from './search/search.ts'
-import { type SqliteStores, type SqliteStoresOptions, storeFiles } from './store-files.ts'
+import type { SqliteStores, SqliteStoresOptions } from './store-types.ts'
 
 /** Closing the stores closes the file. If this throws, the file stays open. */
 export async function createFileStores(
@@ -33,7 +33,6 @@ export async function createFileStores(
   const records = sqliteRecords(file, options)
   const jobs = sqliteJobs(file, database, options)
   attachStoredValues({ queues, logs, jobs }, database, options.namespace)
-  for (const store of [queues, records]) storeFiles.set(store, { ...options, file })
   let moveMark: string | undefined
   const leases = await sqliteLeases(file, options, {
     statement: moveMarkerStatement(options.namespace),

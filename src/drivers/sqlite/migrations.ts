@@ -31,7 +31,7 @@ export const migrations: readonly string[] = [
     rateTables,
 ]
 
-const loadUpgrade = lazyModule(() => import('../../compat/data/sqlite/upgrade.ts'))
+const loadUpgrade = lazyModule(() => import('./format-1/upgrade.ts'))
 
 /** Opens the file, and first upgrades it if release 0.1 wrote it. @throws as `SqlEngine.open` does. */
 export async function openFile(

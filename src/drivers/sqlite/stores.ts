@@ -5,9 +5,9 @@
 
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { openFile } from './migrations.ts'
-import type { SqliteStores, SqliteStoresOptions } from './store-files.ts'
+import type { SqliteStores, SqliteStoresOptions } from './store-types.ts'
 
-export type { SqlitePort, SqliteStores } from './store-files.ts'
+export type { SqlitePort, SqliteStores } from './store-types.ts'
 
 const loadStores = lazyModule(() => import('./file-stores.ts'))
 

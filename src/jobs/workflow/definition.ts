@@ -2,7 +2,7 @@
  * One version of a workflow, and the start of its replay. Workers use this, and so do the compatibility checks that run no
  * step.
  */
-import { hasOnlyAddedSteps } from '../../compat/workflows/added-steps.ts'
+
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { parseWith, type Schema } from '../../ports/schema.ts'
 import { type CheckedInput, checkedOutput } from '../../transactions/steps/checked-input.ts'
@@ -22,6 +22,7 @@ import { createFlow, type FlowOptions } from './replay/flow.ts'
 import type { History } from './replay/history.ts'
 import { Replay, type ReplayOptions } from './replay/replay.ts'
 import { rulesOf } from './rules.ts'
+import { hasOnlyAddedSteps } from './stored-rules/added-steps.ts'
 
 export interface Definition extends Pick<FlowOptions, 'requireDeclared'> {
   readonly version: number

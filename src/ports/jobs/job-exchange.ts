@@ -264,10 +264,3 @@ export interface GroupCounts {
   readonly running: number
   readonly rate: string | undefined
 }
-
-/** @deprecated Use `ExchangeResult`. */
-export type Exchanged = ExchangeResult
-/** @deprecated Use `WriteResult`. */
-export type Written = WriteResult
-/** @deprecated Use `SurveyResult`. */
-export type Surveyed = SurveyResult

@@ -238,9 +238,6 @@ export interface JobCounts {
   readonly pausedUntilMs?: number
 }
 
-/** @deprecated Use `AddResult`. */
-export type Added = AddResult
-
 /** What `addIn` has written. */
 export interface JoinedWrite {
   /** As the server describes the database of the transaction. */

@@ -6,9 +6,6 @@
  * several servers for one file, or connection limits.
  */
 
-import type { WorkStore } from '../../compat/restored/ports/work-store.ts'
-import { withWork } from '../../compat/simulation/engines.ts'
-import { withBothResultShapes } from '../../compat/stores/lease-results.ts'
 import {
   createLink,
   type Link,
@@ -80,10 +77,7 @@ export interface EngineClientOptions {
   readonly answerTimeoutMs?: number
 }
 
-export type EmbeddedEngineStores = DriverStores<EmbeddedPort> & {
-  /** @deprecated Use `queues`. */
-  readonly work: WorkStore
-}
+export type EmbeddedEngineStores = DriverStores<EmbeddedPort>
 
 export interface EmbeddedEngine extends Driver<EmbeddedPort> {
   /** The store's process, to kill or pause. */
@@ -108,7 +102,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
     const connection: Link = createLink(runtime, linkOptions)
     const queues = remoteQueues(runtime, connection, capabilities.queues)
     const logs = remoteLogs(runtime, connection, capabilities.logs)
-    return withWork(runtime, {
+    return {
       leases: remoteLeases(runtime, connection, capabilities.leases),
       registry: remoteRegistry(runtime, connection, capabilities.registry, registryPollMs),
       records: remoteRecords(runtime, connection, capabilities.records),
@@ -126,7 +120,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
         await Promise.all([queues.close(), logs.close()])
         connection.close()
       },
-    })
+    }
   }
 
   const process = world
@@ -150,10 +144,7 @@ export function embeddedEngine(world: World, options: EmbeddedEngineOptions = {}
       process.kill()
       process.restart()
     },
-    connect(runtime, settings) {
-      const stores = connect(runtime, settings)
-      return Object.assign(stores, { leases: withBothResultShapes(stores.leases) })
-    },
+    connect,
     open: async ({ runtime, namespace }) => connect(runtime, { namespace }),
   }
 }

@@ -1,9 +1,10 @@
 /**
  * One process under test: a node on a test machine, which can crash.
  */
-import { holdfast } from '../../compat/node/holdfast.ts'
+
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Workflow } from '../../jobs/workflow/types.ts'
+import { holdfast } from '../../node/holdfast.ts'
 import type { Fields, Observer } from '../../observability/observer.ts'
 import { noSpan } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'

@@ -1,8 +1,9 @@
 /**
  * The public types of `testNode` and `crashAtEveryStep`.
  */
-import type { HoldfastNode } from '../../compat/node/types.ts'
+
 import type { HoldfastOptions } from '../../node/options.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
 
 type NodeOption =
   | 'namespace'

@@ -92,17 +92,20 @@ export type EffectResult<Result> = Result extends Refusal ? Result : AsJson<Resu
 
 /** As `SyncParticipant`, in a transaction of an asynchronous client or an ORM. */
 export interface AsyncParticipant {
+  /** Runs the work once for this id. A repeat gets the first result, as JSON. @throws {Refusal} the id has been undone. */
   apply<Result>(
     tx: AsyncTransaction,
     id: string & IfConcrete<Result>,
     work: () => Promise<Result>,
   ): Promise<EffectResult<Result>>
   apply<Result>(tx: AsyncTransaction, id: string, work: () => Promise<Result>): Promise<Result>
+  /** For TCC: makes final what `apply` reserved, once. */
   confirm<Result>(
     tx: AsyncTransaction,
     id: string,
     work: (result: Result) => Promise<unknown>,
   ): Promise<void>
+  /** Undoes what `apply` did, once. If it has not come yet, the work is left out and the late `apply` is refused. */
   undo<Result>(
     tx: AsyncTransaction,
     id: string,

@@ -1,5 +1,5 @@
 /**
- * A data folder of release 0.4 opens, and its transactions end, wherever that release was killed.
+ * A data folder of the last release opens, and its transactions end, wherever that release was killed.
  */
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
@@ -18,8 +18,8 @@ const giftKey = { 'idempotency-key': 'gift' }
 const stock = async (shop: RunningShop) => (await shop.get('/api/inventory/sku-007')).body
 const balance = async (shop: RunningShop) => (await shop.get('/api/accounts/u2')).body?.balanceCents
 
-it('finishes the orders and the gift card transfer of release 0.4', async () => {
-  const release = builtRelease(releases['0.4'])
+it('finishes the orders and the gift card transfer of the last release', async () => {
+  const release = builtRelease(Object.values(releases).at(-1))
   const dataFolder = house.freshFolder()
   const command = [process.execPath, join(release, 'dist/cli/main.js'), 'up', 'build/shop/plan.js']
   const old = await house.startShop({ command, cwd: release, dataFolder, flags, readyMaxMs })

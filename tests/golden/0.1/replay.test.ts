@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { upgradingMachine } from '../../../src/compat/data/cluster/upgrading-machine.ts'
 import { toMarkedJson } from '../../../src/drivers/cluster/connection/marked-json.ts'
+import { upgradingMachine } from '../../../src/drivers/cluster/format-1/upgrading-machine.ts'
 import { clusterMachine } from '../../../src/drivers/cluster/state-machine/state-machine.ts'
 
 const stamp = { term: 1, nowMs: 100 }

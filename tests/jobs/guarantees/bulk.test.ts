@@ -1,8 +1,8 @@
 /** The commands for many jobs or runs change exactly those that the filter selects, and count them. */
 import { refuse } from 'holdfast'
-import { OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
 import { aborted, dayMs, fail, idsOf, onExchange, range, spy } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 

@@ -1,8 +1,8 @@
 /** An attempt that a stopping node refuses as `closed` is interrupted, and has not failed. */
 import { refuse } from 'holdfast'
-import { ClosedError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { ClosedError } from '../../../src/errors.ts'
 import { fail, nothing } from './helpers.ts'
 import { test } from './virtual-time.ts'
 

@@ -1,4 +1,4 @@
-import { UnavailableError } from 'holdfast/errors'
+import { UnavailableError } from '../../../src/errors.ts'
 
 export const dayMs = 86_400_000
 export const centuryMs = 36_500 * dayMs

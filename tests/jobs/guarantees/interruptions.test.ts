@@ -1,8 +1,8 @@
 /** What a cancel, an abort, a shutdown or a crash does to each kind of work that it interrupts. */
 import { refuse } from 'holdfast'
-import { HoldfastError } from 'holdfast/errors'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { HoldfastError } from '../../../src/errors.ts'
 import { aborted, dayMs, fail, onExchange, range } from './helpers.ts'
 import { hang, test } from './virtual-time.ts'
 

@@ -1,7 +1,8 @@
 /** With `retainMs: 0`, an id is free again as soon as its job has ended. */
-import { OutcomeUnknownError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { OutcomeUnknownError } from '../../../src/errors.ts'
 import { latch } from './helpers.ts'
 import { test } from './virtual-time.ts'
 

@@ -1,9 +1,9 @@
 /** When one kind of store call fails, the failure is reported, retried at a bounded rate, and overcome. */
 import { refuse } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError, UnavailableError } from '../../../src/errors.ts'
 import { userDatabase } from '../../scenarios/user-database.sim.ts'
 import { aborted, all, dayMs, idsOf, onExchange } from './helpers.ts'
 import { between } from './matchers.ts'

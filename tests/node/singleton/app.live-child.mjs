@@ -1,9 +1,9 @@
 /** A module of an application. `processes.live.test.ts` loads it in two bundles, and under a file watcher's signal. */
 import { holdfast, refuse } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { topic } from 'holdfast/messaging'
+import { InvalidArgumentError, UnavailableError } from 'holdfast/ports'
 
 export const api = { refuse, topic }
 

@@ -19,7 +19,7 @@ export type RestoreStep = (call: string, ...values: readonly unknown[]) => Promi
 /** Small enough that a member applies it in a few milliseconds. */
 const pieceChars = 262_144
 const attemptsMax = 5
-const upgradeCode = lazyModule(() => import('../../../compat/data/cluster/convert.ts'))
+const upgradeCode = lazyModule(() => import('../format-1/convert.ts'))
 
 /** @returns The number of restored namespaces. */
 export async function restoreBackup(

@@ -2,7 +2,7 @@
  * A SQLite file that is neither created nor upgraded before `prepare`. Until then a plain connection reads it. An empty database in
  * memory stands in for a file that is missing, or that release 0.1 wrote.
  */
-import { namespaces as oldNamespaces } from '../../../compat/data/sqlite/upgrade-script.ts'
+
 import { ClosedError, ConfigurationError, FormatTooNewError } from '../../../errors.ts'
 import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { checkHeader } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
@@ -11,6 +11,7 @@ import type { SqlFile } from '../../../runtime/sql.ts'
 import { batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
 import { primaryCode, toOpenError } from '../../../runtime/sqlite/sql-failure.ts'
 import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
+import { namespaces as oldNamespaces } from '../format-1/upgrade-script.ts'
 import { migrations, openFile } from '../migrations.ts'
 
 export interface GuardedFile extends SqlFile {

@@ -6,13 +6,14 @@
  * which runs no step and writes nothing, tries the message first. The wait is lost if all that happens is that the loser gets a value.
  * The same goes for a wait behind a `then` callback.
  */
-import { rulesUntil05 } from '../../../compat/workflows/rules-until-0.5.ts'
+
 import { reportMisuse } from '../../../ports/options/misuse.ts'
 import { type ReplayedRun, startReplay } from '../definition.ts'
 import type { Call } from '../replay/call.ts'
 import type { EndedEntry, SignalEntry } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
+import { rulesUntil05 } from '../stored-rules/rules-until-0.5.ts'
 import { isPendingLoser, type Tracked } from './subscribers.ts'
 
 /** A loser can stay pending for the whole run, so only this many waits that are younger than its race cost a replay in vain. */

@@ -1,7 +1,12 @@
 /** What `begin` stores, when it accepts a repeated id, and what it says if it fails. */
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../../src/errors.ts'
 import { all, dayMs, errorOf, spy } from '../helpers.ts'
 import { test } from '../virtual-time.ts'
 

@@ -1,8 +1,8 @@
 /** The options of one job, its events, its context, and what crashes cost. */
 import { refuse } from 'holdfast'
-import { OutcomeUnknownError } from 'holdfast/errors'
 import { job, schedules, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { OutcomeUnknownError } from '../../../../src/errors.ts'
 import { aborted, dayMs, fail, quickly, range } from '../helpers.ts'
 import { hang, test } from '../virtual-time.ts'
 

@@ -1,7 +1,8 @@
 /** How the client batches, repeats and paces its calls to the store. */
-import { InvalidArgumentError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError } from '../../../../src/errors.ts'
 import { dayMs, down, errorOf, fail, onExchange, range, spy } from '../helpers.ts'
 import { between, expectBackoff } from '../matchers.ts'
 import { gapsOf, hang, test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** How attempts are counted and reported when a process crashes, loses a lease or misses a response. */
-import { OutcomeUnknownError, refuse, UnavailableError } from 'holdfast/errors'
+
 import { job, schedules } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { OutcomeUnknownError, refuse, UnavailableError } from '../../../../src/errors.ts'
 import { aborted, fail, onExchange, quickly, range } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { hang, test } from '../virtual-time.ts'

@@ -1,9 +1,9 @@
 /** What a failed attempt of a job reports and stores, and when the job is retried. */
 import { runInNewContext } from 'node:vm'
 import { refuse } from 'holdfast'
-import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
 import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError, UnavailableError } from '../../../../src/errors.ts'
 import { fail, onExchange, quickly, range } from '../helpers.ts'
 import { test } from '../virtual-time.ts'
 

@@ -1,8 +1,9 @@
 /** One job's trouble stays with that job. */
-import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { tokenBucket } from 'holdfast/resilience'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError, UnavailableError } from '../../../../src/errors.ts'
 import { onExchange, range } from '../helpers.ts'
 import { hang, test } from '../virtual-time.ts'
 

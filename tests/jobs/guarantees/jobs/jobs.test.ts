@@ -1,8 +1,9 @@
 /** The defaults and guarantees of the guide on jobs that do not depend on the store. */
-import { refuse, UnavailableError } from 'holdfast/errors'
+
 import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
+import { refuse, UnavailableError } from '../../../../src/errors.ts'
 import { aborted, all, dayMs, fail, range } from '../helpers.ts'
 import { gapsOf, hang, test } from '../virtual-time.ts'
 

@@ -1,8 +1,9 @@
 /** The input and result of a job are converted, checked and upgraded, or the job fails with the reason. */
-import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
+import { InvalidArgumentError, UnavailableError } from '../../../../src/errors.ts'
 import { all, errorOf, fail, quickly, range } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** `watch` and `watchAll` yield each change once, outlast an outage, and end at their signal. */
-import { InvalidArgumentError } from 'holdfast/errors'
+
 import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError } from '../../../../src/errors.ts'
 import { all, down, errorOf, idsOf, spy } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { hang, test } from '../virtual-time.ts'

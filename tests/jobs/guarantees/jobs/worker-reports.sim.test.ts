@@ -1,7 +1,8 @@
 /** What a worker tells observers, the console and watchers, and what it sends with a job's writes. */
-import { InvalidArgumentError, UnavailableError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { InvalidArgumentError, UnavailableError } from '../../../../src/errors.ts'
 import { all, fail, onExchange, quickly } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { gapsOf, hang, test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** A worker's round trips are batched and bounded, and go on when the store fails. */
-import { InvalidArgumentError } from 'holdfast/errors'
+
 import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError } from '../../../../src/errors.ts'
 import { down, onExchange, range } from '../helpers.ts'
 import { between, expectBackoff } from '../matchers.ts'
 import { gapsOf, hang, test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** What schedules store, and how they handle conflicts and damaged records. */
-import { UnavailableError } from 'holdfast/errors'
+
 import { job, schedules } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { UnavailableError } from '../../../../src/errors.ts'
 import { all, dayMs, errorOf, nothing, range, spy } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { test } from '../virtual-time.ts'

@@ -1,8 +1,8 @@
 /** `cancel` says whether the run is cancelled, also if the run moves on meanwhile. */
 import { refuse } from 'holdfast'
-import { UnavailableError } from 'holdfast/errors'
 import { workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { UnavailableError } from '../../../../src/errors.ts'
 import { fail, onExchange } from '../helpers.ts'
 import { test } from '../virtual-time.ts'
 import { afterJournalRead } from './helpers.ts'

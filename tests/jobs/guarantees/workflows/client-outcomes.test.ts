@@ -1,8 +1,8 @@
 /** What a call on a run reports when only a part of it succeeds. */
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { expect } from 'vitest'
+import { OutcomeUnknownError, UnavailableError } from '../../../../src/errors.ts'
 import { userDatabase } from '../../../scenarios/user-database.sim.ts'
 import { idsOf } from '../helpers.ts'
 import { test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** Compensations and `onCancel` handlers run to their end, or park the run. */
-import { InvalidArgumentError, refuse } from 'holdfast/errors'
+
 import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError, refuse } from '../../../../src/errors.ts'
 import { all, dayMs, fail, nothing, quickly } from '../helpers.ts'
 import { hang, test } from '../virtual-time.ts'
 import { begun } from './helpers.ts'

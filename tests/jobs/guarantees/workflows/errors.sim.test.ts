@@ -1,6 +1,7 @@
 /** What a workflow function sees of a step's error, and what its own errors do to the run. */
-import { isRefusal, outcomeOf, refuse } from 'holdfast/errors'
+
 import { describe, expect } from 'vitest'
+import { isRefusal, outcomeOf, refuse } from '../../../../src/errors.ts'
 import { test } from '../virtual-time.ts'
 import { begun } from './helpers.ts'
 

@@ -1,8 +1,8 @@
 /** Of an original and its forks, the last run to give up a step compensates it. */
 import { refuse } from 'holdfast'
-import { OutcomeUnknownError } from 'holdfast/errors'
 import { workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { OutcomeUnknownError } from '../../../../src/errors.ts'
 import { errorOf, fail, onExchange, range } from '../helpers.ts'
 import { test } from '../virtual-time.ts'
 

@@ -1,7 +1,8 @@
 /** The copy of a fork is written in bounded requests, and can be repeated after a failure. */
-import { OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
+
 import { workflow } from 'holdfast/jobs'
 import { describe, expect, vi } from 'vitest'
+import { OutcomeUnknownError, UnavailableError } from '../../../../src/errors.ts'
 import { errorOf, onExchange, range } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** What a worker writes to the journal, and what it does when other writers or faults interfere. */
-import { OutcomeUnknownError, refuse, UnavailableError } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { OutcomeUnknownError, refuse, UnavailableError } from '../../../../src/errors.ts'
 import { aborted, all, dayMs, fail, nothing, onExchange, range } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { hang, test } from '../virtual-time.ts'

@@ -1,8 +1,8 @@
 /** What an operator's commands for a parked run return, store and report. */
 import { refuse } from 'holdfast'
-import { UnavailableError } from 'holdfast/errors'
 import { workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { UnavailableError } from '../../../../src/errors.ts'
 import { fail, nothing } from '../helpers.ts'
 import { hang, test } from '../virtual-time.ts'
 import { afterJournalRead } from './helpers.ts'

@@ -1,8 +1,8 @@
 /** Workflow functions that misuse `flow`, or await something else. */
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { refuse } from 'holdfast/errors'
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { refuse } from '../../../../src/errors.ts'
 import { userDatabase } from '../../../scenarios/user-database.sim.ts'
 import { all, centuryMs, dayMs, nothing } from '../helpers.ts'
 import { between } from '../matchers.ts'

@@ -1,7 +1,8 @@
 /** How a replay treats code that differs from the history, and the commands of an operator. */
-import { refuse } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { refuse } from '../../../../src/errors.ts'
 import { all, dayMs, fail, nothing } from '../helpers.ts'
 import { test } from '../virtual-time.ts'
 

@@ -1,8 +1,12 @@
 /** `ask` gets its reply or says whether the request was read, at a bounded load on the store. */
 import { getEventListeners } from 'node:events'
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
 import { workflow } from 'holdfast/jobs'
 import { describe, expect, vi } from 'vitest'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../../src/errors.ts'
 import { errorOf, fail, onExchange, range } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { gapsOf, test } from '../virtual-time.ts'

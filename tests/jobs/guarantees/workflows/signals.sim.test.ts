@@ -1,8 +1,13 @@
 /** A signal is stored once, or its sender learns why not. */
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from 'holdfast/errors'
+
 import { workflow } from 'holdfast/jobs'
 import { describe, expect, vi } from 'vitest'
 import { z } from 'zod'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../../src/errors.ts'
 import { errorOf, onExchange } from '../helpers.ts'
 import { between, expectBackoff } from '../matchers.ts'
 import { gapsOf, test } from '../virtual-time.ts'

@@ -1,7 +1,8 @@
 /** How a step is retried, aborted and identified. */
-import { refuse } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { refuse } from '../../../../src/errors.ts'
 import { all, dayMs, fail, quickly } from '../helpers.ts'
 import { hang, test } from '../virtual-time.ts'
 import { begun } from './helpers.ts'

@@ -1,7 +1,8 @@
 /** What the guide on workflows says about steps and concurrent calls. */
-import { InvalidArgumentError, refuse } from 'holdfast/errors'
+
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { InvalidArgumentError, refuse } from '../../../../src/errors.ts'
 import { dayMs, fail, quickly, range } from '../helpers.ts'
 import { gapsOf, hang, test } from '../virtual-time.ts'
 

@@ -1,7 +1,8 @@
 /** How a worker executes waits, signals and continuations. */
-import { outcomeOf, refuse } from 'holdfast/errors'
+
 import { workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
+import { outcomeOf, refuse } from '../../../../src/errors.ts'
 import { aborted, dayMs, nothing, range } from '../helpers.ts'
 import { between } from '../matchers.ts'
 import { test } from '../virtual-time.ts'

@@ -5,8 +5,8 @@ import { featureColumns } from '../../../../src/node/encryption/rotation/feature
 import { kinds } from '../../../../src/node/encryption/rotation/kinds.ts'
 import { portOfKind } from '../../../../src/node/encryption/rotation/usage.ts'
 
-/** The mechanism itself, and the transport of 0.1. */
-const exempt = /^(primitives\/encryption|runtime|compat|testing)\/|rotation\/|\.test\.ts$/
+/** The mechanism itself. */
+const exempt = /^(primitives\/encryption|runtime|testing)\/|rotation\/|\.test\.ts$/
 const sourceOf = (file: string): string => readFileSync(`src/${file}`, 'utf8')
 
 it('SC-5: every file that encrypts, and every kind that it names, is in the catalogue of kinds', () => {

@@ -1,5 +1,0 @@
-export { workStoreOf } from '../../src/compat/stores/work.ts'
-export { brokerEngine } from './broker/broker-engine.ts'
-export { etcdEngine } from './etcd/etcd-engine.ts'
-export { redisEngine } from './redis/redis-engine.ts'
-export { zookeeperEngine } from './zookeeper/zookeeper-engine.ts'

@@ -1,2 +1,0 @@
-export { patched } from '../../../../testing/simulator/node/index.ts'
-export { inVirtualTime, simulate } from '../../../simulation/node-simulation.ts'
