@@ -326,6 +326,7 @@ export function publicApi(node: HoldfastNode, db: object): Made {
       'outcomeOf',
       'NodeRefusedError',
       'WorkerHost',
+      'fixedEndpoints',
       'ipHash',
       'leastActive',
       'leastConnections',

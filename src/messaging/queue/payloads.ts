@@ -12,7 +12,7 @@ import type { QueueMessage } from '../../ports/queue-store.ts'
 import { parseMaybeAsync } from '../../ports/schema.ts'
 import { type ByteCodec, isByteCodec } from '../../ports/values/byte-codec.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
-import type { IfJsonChanges, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
+import type { OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import { resolveUpgrades } from '../../ports/values/upgrades.ts'
 import type { VersionedOptions } from '../../ports/versioned.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -47,12 +47,7 @@ export type Body = StoredBody
 /** Shared, because on a singleton node the queue may come from another copy of the package. */
 export const Body: typeof StoredBody = processWide('payloads.Body', () => StoredBody)
 
-/** Selects the overload for an explicit payload type that JSON changes. */
-export type NameIfChanged<Payload> = unknown extends Payload
-  ? never
-  : IfJsonChanges<Payload, string>
-
-/** The same as a rest parameter: see `OnlyIfJsonChanges`. */
+/** Selects the overload for an explicit payload type that JSON changes: see `OnlyIfJsonChanges`. */
 export type OnlyIfChanged<Payload> = unknown extends Payload ? [never] : OnlyIfJsonChanges<Payload>
 
 type EncodedMessage = Pick<QueueMessage, 'id' | 'body' | 'headers'>

@@ -47,7 +47,7 @@ import { type BatchHandler, createBatchInvoker, createInvoker, type Handler } fr
 import type { ConsumerConfig } from './in-flight.ts'
 import { createLazyQueue } from './lazy-queue.ts'
 import { type MessageOptions, messageOptionNames, type RoomOptions } from './message-options.ts'
-import { createPayloads, type NameIfChanged } from './payloads.ts'
+import { createPayloads, type OnlyIfChanged } from './payloads.ts'
 import { createSender, type MessageToSend } from './sender.ts'
 import { requireSupport } from './support.ts'
 
@@ -153,11 +153,12 @@ const queueNames = optionNames<QueueOptions<unknown>>(
  */
 export function queue<Payload = unknown>(
   node: HoldfastNode,
-  name: NameIfChanged<NoInfer<Payload>>,
+  name: string,
   options?: QueueOptions<NoInfer<Payload>> & {
     readonly schema?: undefined
     readonly codec?: undefined
   },
+  ...none: OnlyIfChanged<NoInfer<Payload>>
 ): Queue<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
 /**
  * Defines a durable job queue with at-least-once delivery. It connects when it is first used.

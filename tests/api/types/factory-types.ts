@@ -1,5 +1,5 @@
 /**
- * Types derived from the factories that also have a signature of 0.1. They must describe the current one.
+ * `Parameters` and `ReturnType` read the last overload of a factory, which must be one that programs call.
  */
 import type { HoldfastNode, holdfast } from 'holdfast'
 import type { lock } from 'holdfast/coordination'
