@@ -16,6 +16,7 @@ import { checkedEncoder, type EncodedValue } from './values/checked-encoder.ts'
 import { type Codec, requireCodec } from './values/codec.ts'
 import { isSameValue } from './values/same-value.ts'
 import { createSerializer } from './values/serializer.ts'
+import { SchemaUpdate, type Written } from './values/updates/update.ts'
 import { canUpgrade, requireUpgrade, resolveUpgrades } from './values/upgrades.ts'
 
 export interface StoredValue {
@@ -57,6 +58,25 @@ export interface VersionedValues<Value, Input = Value> {
   store(value: Input): Promise<StoredValue>
   /** Gives a new copy each time. @throws {SchemaMismatchError | FormatTooNewError} */
   read(stored: StoredValue): Promise<Value>
+  /**
+   * Reads a value in order to change it.
+   * @param stored none if there is no value yet, and several after concurrent writes, which `merge` then combines.
+   */
+  beginUpdate(
+    stored: readonly StoredValue[],
+    merge?: (one: Value, other: Value) => Value,
+  ): Promise<ValueUpdate<Value, Input>>
+}
+
+export interface ValueUpdate<Value, Input = Value> {
+  /** For the user's function, which may mutate it. */
+  readonly value: Value | undefined
+  /**
+   * Encodes that function's result. A member that it left alone keeps its stored form, and the others are the schema's input.
+   * @param keepsUnknown members that only another schema knows stay. Default true.
+   * @throws {SchemaMismatchError | InvalidArgumentError}
+   */
+  write(result: Input, keepsUnknown?: boolean): Promise<Written<StoredValue, Value>>
 }
 
 const versionMax = 1_000_000
@@ -116,15 +136,20 @@ export function versionedValues(
     }
   }
 
-  const store = async (value: unknown): Promise<StoredValue> =>
+  const readBack = async (stored: StoredValue): Promise<Written<StoredValue>> => ({
+    stored,
+    value: await read(stored),
+  })
+  const storeCurrent = async (value: unknown): Promise<StoredValue> =>
     toStored(currentVersion, await encode(value))
+  const writeOlder = async (older: unknown): Promise<Written<StoredValue>> =>
+    readBack(toStored(writeVersion, await encodeOlder(older)))
 
   async function storeOlder(value: unknown): Promise<StoredValue> {
     const { downgrade, isAppendOnly } = options
-    const older = downgrade === undefined ? value : downgrade(await read(await store(value)))
-    const stored = toStored(writeVersion, await encodeOlder(older))
-    await read(stored)
-    if (downgrade !== undefined || isAppendOnly) return stored
+    if (downgrade !== undefined) return storeDowngraded(await storeCurrent(value), downgrade)
+    const { stored } = await writeOlder(value)
+    if (isAppendOnly) return stored
     // The value may have the present form, as after an update, and would then be converted twice.
     if (isContained(values.decode(stored.value), decodeAndUpgrade(stored))) return stored
     throw new InvalidArgumentError(
@@ -132,7 +157,41 @@ export function versionedValues(
     )
   }
 
-  return { store: writeVersion === currentVersion ? store : storeOlder, read }
+  async function storeDowngraded(
+    current: StoredValue,
+    downgrade: (value: unknown) => unknown,
+  ): Promise<StoredValue> {
+    const output = await read(current)
+    const input = decodeAndUpgrade(current)
+    if (isSameValue(input, output)) return (await writeOlder(downgrade(output))).stored
+    const update = new SchemaUpdate(subject, [{ input, output }], () => output)
+    return (await update.writeOlder(decodeAndUpgrade(current), downgrade, writeOlder)).stored
+  }
+
+  const store = writeVersion === currentVersion ? storeCurrent : storeOlder
+  const write = async (input: unknown): Promise<Written<StoredValue>> =>
+    readBack(await store(input))
+
+  async function beginUpdate(
+    stored: readonly StoredValue[],
+    merge: (one: unknown, other: unknown) => unknown = (one) => one,
+  ): Promise<ValueUpdate<unknown>> {
+    const outputs = await Promise.all(stored.map(read))
+    const combine = (): unknown =>
+      outputs.length === 0 ? undefined : outputs.reduce((one, other) => merge(one, other))
+    if (schema === undefined) return { value: combine(), write }
+    const parsed = stored.map((one, at) => ({ input: decodeAndUpgrade(one), output: outputs[at] }))
+    // Most schemas only validate.
+    if (parsed.every(({ input, output }) => isSameValue(input, output)))
+      return { value: combine(), write }
+    const update = new SchemaUpdate(subject, parsed, combine)
+    return {
+      value: update.value,
+      write: (result, keepsUnknown = true) => update.write(result, write, keepsUnknown),
+    }
+  }
+
+  return { store, read, beginUpdate }
 }
 
 const toStored = (version: number, { text, needsCodec }: EncodedValue): StoredValue => ({

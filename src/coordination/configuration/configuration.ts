@@ -21,8 +21,8 @@ import type { AsJson, OnlyIfJsonChanges } from '../../ports/values/codec.ts'
 import {
   requireVersioned,
   type StoredValue,
+  type ValueUpdate,
   type VersionedOptions,
-  type VersionedValues,
   versionedValues,
   type WriteVersionOptions,
 } from '../../ports/versioned.ts'
@@ -44,7 +44,6 @@ import {
   watchConfigurations,
 } from './configuration-record.ts'
 import { deepCopy } from './deep-copy.ts'
-import { encodeUpdate } from './schema-input.ts'
 
 const names = optionNames<ConfigurationOptions<unknown>>(
   {
@@ -183,7 +182,6 @@ export function createConfiguration<Value>(
   const backoff = { baseMs: 500, capMs: pollMs ?? 10_000 }
   const subject = `the configuration "${name}"`
   const values = versionedValues(node, subject, options)
-  const inputs = versionedValues(node, subject, { ...options, schema: undefined as never })
   const calls = trackCalls(node, subject)
   const inOrder = orderByKey()
   const lifecycle = createLifecycle(subject, {
@@ -268,19 +266,16 @@ export function createConfiguration<Value>(
     change: (present: Value) => Value,
     stored: StoredValue,
   ): Promise<StoredValue> {
-    let present: Value
+    let pending: ValueUpdate<Value>
     try {
-      present = await values.read(stored)
+      pending = await values.beginUpdate([stored])
     } catch (error) {
       const isReplaced =
         change.length === 0 && isHoldfastError(error) && error.code === 'schema-mismatch'
       if (!isReplaced) throw error
       return values.store(applyChange(subject, change, undefined as Value))
     }
-    const after = applyChange(subject, change, present)
-    if (options.schema === undefined) return values.store(after)
-    const [input, before] = [await inputs.read(stored), await values.read(stored)]
-    return encodeUpdate(subject, values as VersionedValues<unknown>, { input, before, after })
+    return (await pending.write(applyChange(subject, change, pending.value as Value))).stored
   }
 
   async function update(change: (present: Value) => Value): Promise<Value> {

@@ -24,6 +24,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../ports/values/codec.ts'
 import {
   requireVersioned,
+  type StoredValue,
   type VersionedOptions,
   versionedValues,
   type WriteVersionOptions,
@@ -221,10 +222,13 @@ function createKeyspacePart<Value>(
     }
   }
 
-  async function encode(value: Value): Promise<string> {
+  async function encode(
+    value: Value,
+    store: (value: Value) => Promise<StoredValue> = values.store,
+  ): Promise<string> {
     if (catchRejection(value, () => {}))
       throw new InvalidArgumentError(`${valueSubject} is a promise; expected a JSON value`)
-    const text = JSON.stringify(await values.store(value))
+    const text = JSON.stringify(await store(value))
     requireLength(valueSubject, text, 262_144)
     return text
   }
@@ -253,7 +257,10 @@ function createKeyspacePart<Value>(
       requireFunction('change', change)
       requireFunction(`merge of ${subject}, which update needs,`, options.merge)
       const read = await call({ key, consistency }, { signal, atLeast })
-      const value = await encode(change(await decode(read)))
+      const versions = read.values.map((text): StoredValue => JSON.parse(text))
+      const pending = await values.beginUpdate(versions, merge)
+      const store = async (result: Value) => (await pending.write(result)).stored
+      const value = await encode(change(pending.value), store)
       const replaces = read.position
       await call({ key, consistency, value, replaces, atLeast: replaces }, { signal })
     },

@@ -6,7 +6,7 @@
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import { requireFunction, requireLength, shownValue } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { type StoredValue, versionedValues } from '../../ports/versioned.ts'
+import { type StoredValue, type ValueUpdate, versionedValues } from '../../ports/versioned.ts'
 import { orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
@@ -62,7 +62,11 @@ export function createSessionsPart<Data>(
   const audience = `${node.namespace}/${name}`
   const customStorage = store.storage?.(node, name)
   const records = createSessionRecords(node, name, customStorage, options)
-  const { values, encodeContent, decodeContent } = createContentCodec(node, subject, options)
+  const { values, encodeContent, encodeChange, decodeContent } = createContentCodec(
+    node,
+    subject,
+    options,
+  )
   const serialize = createWriteQueue(runtime, subject)
   /** Tokens are verified on the thread pool, where a later write could overtake an earlier one. */
   const inOrder = orderByKey()
@@ -96,11 +100,7 @@ export function createSessionsPart<Data>(
     return store.encode(claims, { audience, nowMs: record.usedMs, lifeMs: records.ttlMs(record) })
   }
 
-  async function open(
-    lookup: SessionLookup,
-    stored = lookup.data,
-  ): Promise<OpenSession<Data> | undefined> {
-    const value = await values.read(stored)
+  async function open(lookup: SessionLookup, value: Data): Promise<OpenSession<Data> | undefined> {
     const derivedOwner = deriveStoredOwner(subject, options.owner, value)
     if (await records.isAliasLoggedOut(lookup, derivedOwner)) return reportRefusal('logged-out')
     return { ...lookup, value, derivedOwner, owner: derivedOwner ?? lookup.owner }
@@ -154,12 +154,13 @@ export function createSessionsPart<Data>(
       const lookup = await records.find(claims)
       if (typeof lookup === 'string') return reportRefusal(lookup)
       if (lookup.status !== 'current') return reportRefusal(lookup.status)
-      // A copy, because `change` may modify its argument, and the old id goes on reading the earlier data.
-      const opened = await open(lookup, structuredClone(lookup.data))
+      const pending = await values.beginUpdate([lookup.data])
+      const opened = await open(lookup, pending.value as Data)
       if (opened === undefined) return undefined
-      // Without a change the stored form stays, so that no transform is applied twice.
+      // Data that only another schema knows may be a privilege, which must not outlast a renewal unseen.
+      const keepsUnknown = transition === applyUpdate
       const content = await (change
-        ? encodeContent(change(opened.value))
+        ? encodeChange(pending, change(opened.value), keepsUnknown)
         : decodeContent(lookup.data))
       const [secrets, record] = await transition(claims, opened, content)
       const next = await encode(secrets, record, content.stored, content.owner)
@@ -182,9 +183,10 @@ export function createSessionsPart<Data>(
     const claims = await decode(id)
     const lookup = claims && (await records.find(claims))
     if (typeof lookup !== 'object' || lookup.status !== 'renewed') return undefined
-    const opened = await open(lookup, structuredClone(lookup.data))
+    const pending = await values.beginUpdate([lookup.data])
+    const opened = await open(lookup, pending.value as Data)
     if (opened === undefined) return undefined
-    const content = await encodeContent(change(opened.value))
+    const content = await encodeChange(pending, change(opened.value), false)
     if (!isSameRenewal(opened, content)) return undefined
     // It shares the epoch of the first, so that it cannot survive a concurrent logout.
     return create(content, { ...lookup, owner: lookup.record.owner })
@@ -235,7 +237,7 @@ export function createSessionsPart<Data>(
           await remove(claims)
           return reportRefusal('replayed')
         }
-        const opened = await open(lookup)
+        const opened = await open(lookup, await values.read(lookup.data))
         const isCurrent = lookup.status === 'current'
         // Removed, because a process with an earlier option `owner` would still accept it.
         if (opened === undefined) return isCurrent ? remove(claims) : undefined
@@ -276,21 +278,33 @@ function createContentCodec<Data>(
 ) {
   const values = versionedValues(node, subject, options)
 
-  /** Reads the data back first, so nothing is stored that the next request cannot read. */
-  async function encodeContent(input: Data): Promise<Content<Data>> {
-    if (catchRejection(input, () => {})) {
-      throw new InvalidArgumentError(`${subject} is a promise; expected a JSON value`)
-    }
-    return decodeContent(await values.store(input))
+  function requireData(input: Data): Data {
+    if (!catchRejection(input, () => {})) return input
+    throw new InvalidArgumentError(`${subject} is a promise; expected a JSON value`)
   }
 
-  async function decodeContent(stored: StoredValue): Promise<Content<Data>> {
+  function toContent(stored: StoredValue, data: Data): Content<Data> {
     requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
-    const data = await values.read(stored)
     return { stored, data, owner: deriveOwner(subject, options.owner, data) }
   }
 
-  return { values, encodeContent, decodeContent }
+  const decodeContent = async (stored: StoredValue): Promise<Content<Data>> =>
+    toContent(stored, await values.read(stored))
+
+  /** Reads the data back first, so nothing is stored that the next request cannot read. */
+  const encodeContent = async (input: Data): Promise<Content<Data>> =>
+    decodeContent(await values.store(requireData(input)))
+
+  async function encodeChange(
+    pending: ValueUpdate<Data>,
+    result: Data,
+    keepsUnknown: boolean,
+  ): Promise<Content<Data>> {
+    const { stored, value } = await pending.write(requireData(result), keepsUnknown)
+    return toContent(stored, value)
+  }
+
+  return { values, encodeContent, encodeChange, decodeContent }
 }
 
 function requireId(subject: string, id: string): void {

@@ -8,6 +8,7 @@ import { SchemaMismatchError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
 import {
+  type StoredValue,
   type VersionedOptions,
   versionedValues,
   type WriteVersionOptions,
@@ -49,7 +50,15 @@ export interface EntryFormat<Value> {
   /** Copies the value within the call. */
   encode(key: string, storedKey: string, value: unknown): string | Promise<string>
   decode(text: string): Value | Promise<Value>
+  /** @param text the entry's, if there is one. */
+  beginUpdate(key: string, storedKey: string, text: string | undefined): Promise<EntryUpdate<Value>>
   keyOf(storedKey: string, text: string): string
+}
+
+export interface EntryUpdate<Value> {
+  readonly value: Value | undefined
+  /** @returns the entry's next text, and its value as readers get it. */
+  write(result: unknown): Promise<{ readonly text: string; readonly value: Value }>
 }
 
 export function createEntryFormat<Value>(
@@ -60,12 +69,9 @@ export function createEntryFormat<Value>(
   const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
   const values = versionedValues(node, subject, options)
   const encodeValue =
-    writeVersion === currentVersion ? checkedEncoder(node, subject, options) : encodeOlder
-
-  async function encodeOlder(value: unknown): Promise<EncodedValue> {
-    const stored = await values.store(value as Value)
-    return { text: JSON.stringify(stored.value), needsCodec: stored.codec === true }
-  }
+    writeVersion === currentVersion
+      ? checkedEncoder(node, subject, options)
+      : async (value: unknown) => toEncoded(await values.store(value as Value))
 
   function parse(text: string): [version: number, needsCodec: 0 | 1, value: unknown, key: string] {
     try {
@@ -76,20 +82,63 @@ export function createEntryFormat<Value>(
     }
   }
 
+  function toText(key: string, storedKey: string, { text, needsCodec }: EncodedValue): string {
+    const tail = isTruncated(storedKey) ? `,${JSON.stringify(key)}]` : ']'
+    return `[${writeVersion},${needsCodec ? 1 : 0},${text}${tail}`
+  }
+
+  function encode(key: string, storedKey: string, value: unknown): string | Promise<string> {
+    const encoded = encodeValue(value)
+    if (encoded instanceof Promise) return encoded.then((later) => toText(key, storedKey, later))
+    return toText(key, storedKey, encoded)
+  }
+
+  function toStored(text: string): StoredValue {
+    const [version, needsCodec, value] = parse(text)
+    return needsCodec === 1 ? { version, value, codec: true } : { version, value }
+  }
+
+  function decode(text: string): Value | Promise<Value> {
+    const stored = toStored(text)
+    const isPlain = stored.version === currentVersion && !(stored.codec || schema || codec)
+    return isPlain ? (stored.value as Value) : values.read(stored)
+  }
+
+  async function beginUpdate(
+    key: string,
+    storedKey: string,
+    old: string | undefined,
+  ): Promise<EntryUpdate<Value>> {
+    // Without a schema nothing is converted, and this way saves three copies of the value.
+    if (schema === undefined) {
+      return {
+        value: old === undefined ? undefined : await decode(old),
+        async write(result) {
+          const text = await encode(key, storedKey, result)
+          return { text, value: await decode(text) }
+        },
+      }
+    }
+    const pending = await values.beginUpdate(old === undefined ? [] : [toStored(old)])
+    return {
+      value: pending.value,
+      async write(result) {
+        const { stored, value } = await pending.write(result as Value)
+        return { text: toText(key, storedKey, toEncoded(stored)), value }
+      },
+    }
+  }
+
   return {
-    encode(key, storedKey, value) {
-      const tail = isTruncated(storedKey) ? `,${JSON.stringify(key)}]` : ']'
-      const toText = ({ text, needsCodec }: EncodedValue): string =>
-        `[${writeVersion},${needsCodec ? 1 : 0},${text}${tail}`
-      const encoded = encodeValue(value)
-      return encoded instanceof Promise ? encoded.then(toText) : toText(encoded)
-    },
-    decode(text) {
-      const [version, needsCodec, value] = parse(text)
-      if (version === currentVersion && !(needsCodec || schema || codec)) return value as Value
-      return values.read({ version, value, ...(needsCodec === 1 && { codec: true }) })
-    },
+    encode,
+    decode,
+    beginUpdate,
     keyOf: (storedKey, text) =>
       isTruncated(storedKey) ? parse(text)[3] : fromStoredKey(storedKey),
   }
 }
+
+const toEncoded = ({ value, codec }: StoredValue): EncodedValue => ({
+  text: JSON.stringify(value),
+  needsCodec: codec === true,
+})

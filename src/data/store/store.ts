@@ -174,12 +174,9 @@ function createStorePart(
     return queues.run(key, canShare ? expected : undefined, () => put(encoded))
   }
 
-  function modify(key: string, attempt: (old: unknown, version?: string) => Promise<unknown>) {
+  function modify(key: string, attempt: (entry: VersionedEntry | undefined) => Promise<unknown>) {
     return queues.run(key, undefined, () =>
-      retryConflicts(runtime, subject, async () => {
-        const entry = await entries.get(key, true)
-        return attempt(await decode(entry), entry?.version)
-      }),
+      retryConflicts(runtime, subject, async () => attempt(await entries.get(key, true))),
     )
   }
 
@@ -204,12 +201,13 @@ function createStorePart(
       const key = resolveKey(userKey)
       requireHandler('function of update', change)
       const ttlMs = ttlOf(options)
-      return modify(key, async (old, version) => {
-        const input = requireSynchronous(change(old))
+      return modify(key, async (entry) => {
+        const version = entry?.version
+        const pending = await format.beginUpdate(userKey, key, entry?.value)
+        const input = requireSynchronous(change(pending.value))
         if (input === undefined)
           return !version || (await expire(key, version, 0)) ? undefined : conflict
-        const value = await format.encode(userKey, key, input)
-        const result = await format.decode(value)
+        const { text: value, value: result } = await pending.write(input)
         const expiresInMs = ttlMs ?? (version ? undefined : defaultTtlMs)
         const expected = version ?? 'absent'
         return (await entries.put({ key, expected, value, expiresInMs })) ? result : conflict
@@ -217,9 +215,11 @@ function createStorePart(
     },
     async take(userKey) {
       const key = resolveKey(userKey)
-      return modify(key, async (old, version) =>
-        !version || (await expire(key, version, 0)) ? old : conflict,
-      )
+      return modify(key, async (entry) => {
+        if (entry === undefined) return undefined
+        const old = await decode(entry)
+        return (await expire(key, entry.version, 0)) ? old : conflict
+      })
     },
     async touch(userKey, options) {
       const key = resolveKey(userKey)
