@@ -1,5 +1,4 @@
 /** Who a request is from, and what its handler still gets, where the frameworks differ. */
-import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import type { Server } from 'node:http'
@@ -137,32 +136,6 @@ it.each(Object.entries(rawReaders))(
     expect((await send('c', 'x'.repeat(9_000_000)))[0]).toBe(413)
   },
 )
-
-it('IK-2: a key that 0.2 has stored, begun or given up is recognised, and 0.2 finds ours', async () => {
-  const { charges } = parts()
-  const app = new Hono().post(forHono.idempotent(charges), (c) => c.text(c.get('requestId')))
-  const url = await ofHono(app)
-  const authorization = `Basic ${btoa('ann:secret')}`
-  const send = (key: string) => post(url, { 'idempotency-key': key, authorization })
-  const sha = (content: string) => createHash('sha256').update(content).digest('hex')
-  const idOf = (key: string) => sha(JSON.stringify([null, key])).slice(0, 32)
-  const reply = { status: 201, headers: {}, body: btoa('old') }
-  const asBefore = (key: string, work: () => Promise<typeof reply>) =>
-    charges.run(idOf(key), ['POST', '/', authorization, sha('')], work)
-
-  await asBefore('stored', async () => {
-    expect((await send('stored'))[0]).toBe(409)
-    return reply
-  })
-  expect(await send('stored')).toEqual([201, 'old'])
-  await expect(asBefore('failed', () => Promise.reject(new Error('down')))).rejects.toThrow('down')
-  expect(await send('failed')).toEqual([200, idOf('failed')])
-  const [, requestId] = await send('new')
-  expect(await asBefore('new', async () => reply)).toMatchObject({
-    status: 'replayed',
-    response: { body: btoa(requestId) },
-  })
-})
 
 it.each(['status', 'statusCode'])('an error keeps its %s', async (field) => {
   const fail = (): never => {

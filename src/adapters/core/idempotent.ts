@@ -17,6 +17,8 @@ import type { Codec } from '../../ports/values/codec.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
+  type FindUnscoped,
+  findUnscoped,
   hasId,
   type Idempotency,
   type IdempotentRunOptions,
@@ -152,14 +154,26 @@ export function idempotentStep<Request>(
       getOwner === undefined ? await sessionOwner(exchange, key) : getOwner(exchange.request)
     if (getOwner !== undefined) requireText('owner of the request', owner as string, 1_000)
     const caller = owner ?? exchange.header('authorization') ?? ''
-    const sharedId = storedId(owner, key)
+    const unscopedId = storedId(owner, key)
     const scope = owner === undefined ? await unownedScope(exchange, key) : undefined
-    const id = scope?.id ?? sharedId
+    const id = scope?.id ?? unscopedId
     const request = [exchange.method, exchange.target, caller, digest(body)]
     const options = { [requestScope]: scope?.proof } as IdempotentRunOptions
     const run: Run = (id, work) => (idempotency as Idempotency).run(id, request, work, options)
     const { user, isAnonymous } = scope ?? { user: keyUser({ owner }), isAnonymous: false }
-    return { id, user, isAnonymous, run: id === sharedId ? run : withLegacyId(run, sharedId) }
+    if (id === unscopedId) return { id, user, isAnonymous, run }
+
+    const find: FindUnscoped | undefined = Reflect.get(idempotency, findUnscoped)
+    const runAfterUnscoped: Run = async (id, work) => {
+      const found = await find?.(unscopedId, request, scope?.proof)
+      if (found === undefined) return run(id, work)
+      if ('response' in found) return run(id, async () => found.response as StoredReply)
+      // The handler must get the `requestId` that it had.
+      return run(id, ({ signal, attempt }) =>
+        work({ signal, attempt: attempt + found.failedAttempts, requestId: unscopedId }),
+      )
+    }
+    return { id, user, isAnonymous, run: runAfterUnscoped }
   }
 
   return async (exchange) => {
@@ -209,36 +223,6 @@ async function runOnce(
       'id-reused',
       'This Idempotency-Key was already used for a different request.',
     )
-  }
-}
-
-/**
- * Release 0.2 stores the keys of all callers without an owner under one id. A request also claims that id, unless another
- * caller has it, so that either release recognises its retry.
- */
-function withLegacyId(run: Run, sharedId: string): Run {
-  return async (id, work) => {
-    let isRunning = false
-    const result = run(id, async (outer) => {
-      const shared = await run(sharedId, ({ signal, attempt }) =>
-        work({
-          signal: anySignal([outer.signal, signal]),
-          attempt: Math.max(attempt, outer.attempt),
-          // The extra attempt was made by 0.2, whose handler got the shared id.
-          requestId: attempt > outer.attempt ? sharedId : id,
-        }),
-      ).catch((error: unknown) => {
-        if (!isReused(error)) throw error
-      })
-      if (shared === undefined) return work(outer)
-      if ('response' in shared) return shared.response
-      isRunning = true
-      throw new OutcomeUnknownError('the request is in progress in another process')
-    })
-    return result.catch((error: unknown) => {
-      if (isRunning) return { status: 'in-progress' }
-      throw error
-    })
   }
 }
 

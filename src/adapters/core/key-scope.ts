@@ -39,7 +39,6 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
   }
   const scope = Object.entries(scopes).find(([, value]) => value !== undefined) ?? []
   const isAllInHeader = scopes.claimed !== undefined && !guest && caller.proof === undefined
-  // The proof includes the scope, because the request also claims the id that release 0.2 gives to all callers.
   const proof = isAllInHeader ? undefined : JSON.stringify([scope, guest, caller.proof])
   return {
     id: storedId(undefined, key, ...scope),
@@ -72,7 +71,7 @@ function stableAddress({ address, trusted, forwardedFor }: Peer): string {
   return parseIpAddress(forwardedFor?.split(',')[0] ?? '') ?? address ?? ''
 }
 
-/** The id under which a key is stored. The parts `[owner, key]` are a format of 0.2. */
+/** The id under which a key is stored. Its parts are a format. */
 export function storedId(...parts: readonly (string | undefined)[]): string {
   return digest(JSON.stringify(parts)).slice(0, 32)
 }

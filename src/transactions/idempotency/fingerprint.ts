@@ -1,6 +1,6 @@
 /**
  * The fingerprint of a request. JSON shows a `Map`, `FormData` or `ArrayBuffer` as `{}`, so a second hash covers what it
- * loses. The first stays the hash of the canonical JSON, which is what 0.2 stores and compares.
+ * loses. The first is the hash of the canonical JSON.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
@@ -19,7 +19,7 @@ export interface Fingerprint {
 export interface FingerprintOptions {
   readonly context: MisuseContext
   readonly subject: string
-  /** Part of the request that 0.2 did not compare. */
+  /** Counts only in the second hash. */
   readonly scope?: string | undefined
 }
 

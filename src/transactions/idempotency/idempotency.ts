@@ -36,8 +36,10 @@ import {
   type IdempotentKeys,
 } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
+import { decodeResponse, isSameRequest } from './key-record.ts'
 import { limitAfterWork } from './limit-after-work.ts'
 import { createResponseStore, type ResponseStore } from './response-store.ts'
+import { createUnscopedReader } from './unscoped-keys.ts'
 
 export interface IdempotencyOptions {
   /**
@@ -131,12 +133,21 @@ export interface IdempotentRunOptions extends Waiting {
   readonly waitMs?: number
 }
 
-/** For the middleware. An option of `run`: a part of the request that stays out of the fingerprint that 0.2 compares. */
+/** For the middleware. An option of `run`: what a retry must have in common with the first request, besides the request itself. */
 export const requestScope: unique symbol = Symbol.for('holdfast.idempotency.scope')
 /** For the middleware: where an idempotency reports unknown options. */
 export const misuseContext: unique symbol = Symbol.for('holdfast.idempotency.context')
 /** The middleware's method that says whether a call has claimed an id. */
 export const hasId: unique symbol = Symbol.for('holdfast.idempotency.has')
+/** The middleware's method of the type `FindUnscoped`. */
+export const findUnscoped: unique symbol = Symbol.for('holdfast.idempotency.unscoped')
+
+/** Finds what the same request has left under an id without a scope: see `unscoped-keys.ts`. */
+export type FindUnscoped = (
+  id: string,
+  request: unknown,
+  scope: string | undefined,
+) => Promise<{ readonly response: unknown } | { readonly failedAttempts: number } | undefined>
 
 const names = optionNames<IdempotencyOptions>(
   { ttlMs: true, retainMs: true, codec: true, database: true, refusalIsFinal: true },
@@ -193,6 +204,7 @@ function createIdempotency(
 ): Part & {
   readonly run: unknown
   readonly [hasId]: unknown
+  readonly [findUnscoped]: FindUnscoped
   readonly [misuseContext]: MisuseContext
 } {
   const { runtime, observer } = node
@@ -281,11 +293,23 @@ function createIdempotency(
     }
   }
 
+  const readUnscoped = createUnscopedReader(node, { prefix: keyOf(''), retainMs })
+  const findUnscopedKey: FindUnscoped = async (id, request, scope) => {
+    const record = await readUnscoped(keyOf(id))
+    if (record === undefined) return undefined
+    const fingerprint = await computeFingerprint(request, { context: node, subject, scope })
+    if (!isSameRequest(fingerprint, record)) return undefined
+    if (record.answer !== undefined) return { response: decodeResponse(record.answer, values) }
+    // With `exact` it is a copy, whose attempts the scoped key has counted too.
+    return record.exact === undefined ? { failedAttempts: record.attempts } : undefined
+  }
+
   return {
     ...lifecycle.running,
     run,
     start: () => open().then(() => {}),
     [hasId]: async (id: string) => (await open()).has(keyOf(id)),
+    [findUnscoped]: findUnscopedKey,
     [misuseContext]: node,
   }
 }

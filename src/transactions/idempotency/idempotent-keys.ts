@@ -106,7 +106,7 @@ type ClaimResult =
   | { readonly response: StoredResponse }
   | undefined
 
-const space = 'idempotency'
+export const keySpace = 'idempotency'
 /** For polling the response of another process. */
 const pollBackoff = { baseMs: 25, capMs: 250 }
 /** The number of write conflicts after which a claim gives up. Each means that another writer made progress. */
@@ -147,7 +147,7 @@ export function createIdempotentKeys(
   const settings: KeySettings = {
     runtime,
     records,
-    space,
+    space: keySpace,
     holdMs,
     retainMs,
     values,
@@ -180,7 +180,7 @@ export function createIdempotentKeys(
   async function reclaimExpired(): Promise<boolean> {
     const nowMs = clock.monotonicMs()
     if (nowMs < nextExpiryMs) return false
-    const { records: expired, nextInMs = holdMs } = await records.take(space, {
+    const { records: expired, nextInMs = holdMs } = await records.take(keySpace, {
       limit: reclaimBatchMax,
       holdMs,
     })
@@ -194,7 +194,7 @@ export function createIdempotentKeys(
     try {
       const { owner: _, ...rest } = decodeKey(key, value)
       const text = encodeKey(rest)
-      await records.put({ space, key, value: text, expected: version, dueInMs: 'never' })
+      await records.put({ space: keySpace, key, value: text, expected: version, dueInMs: 'never' })
     } catch (error) {
       if (!isHoldfastError(error)) throw error
       // Its callers get `in-progress`, or the error of their next read.
@@ -211,7 +211,7 @@ export function createIdempotentKeys(
     isFirst: boolean,
     unanswered: string[],
   ): Promise<ClaimResult> {
-    let stored = isFirst ? undefined : await records.get(space, key)
+    let stored = isFirst ? undefined : await records.get(keySpace, key)
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = stored && decodeKey(key, stored.value)
       if (before !== undefined) requireSameRequest(key, keyRequest, before)
@@ -219,7 +219,7 @@ export function createIdempotentKeys(
       const isOwn = before?.owner !== undefined && unanswered.includes(before.owner)
       if (before?.owner !== undefined && !isOwn) {
         if (!(await reclaimExpired())) return undefined
-        stored = await records.get(space, key)
+        stored = await records.get(keySpace, key)
         continue
       }
       const owner = random.id('idempotent-attempt')
@@ -234,7 +234,7 @@ export function createIdempotentKeys(
       const sentMs = clock.monotonicMs()
       unanswered.push(owner)
       const put = await putOrFind(records, {
-        space,
+        space: keySpace,
         key,
         value: encodeKey(record),
         expected: stored?.version ?? 'absent',
@@ -342,7 +342,7 @@ export function createIdempotentKeys(
       if (error !== undefined) throw error
       return { status, response: decodeResponse(response, values) }
     },
-    has: async (key) => (await records.get(space, key).catch(throwReadError)) !== undefined,
+    has: async (key) => (await records.get(keySpace, key).catch(throwReadError)) !== undefined,
     abort(reason) {
       const attempts = [...running]
       running.clear()

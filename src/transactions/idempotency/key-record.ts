@@ -62,13 +62,20 @@ export function decodeKey(key: string, text: string): KeyRecord {
   return record
 }
 
+export function isSameRequest(
+  incoming: Pick<KeyRecord, 'request' | 'exact'>,
+  { request, exact = incoming.exact }: KeyRecord,
+): boolean {
+  return request === incoming.request && exact === (incoming.exact ?? exact)
+}
+
 /** @throws {KeyReusedError} */
 export function requireSameRequest(
   key: string,
   incoming: Pick<KeyRecord, 'request' | 'exact'>,
-  { request, exact = incoming.exact }: KeyRecord,
+  stored: KeyRecord,
 ): void {
-  if (request === incoming.request && exact === (incoming.exact ?? exact)) return
+  if (isSameRequest(incoming, stored)) return
   throw new KeyReusedError(`the key "${key}" was already used for a different request`)
 }
 
