@@ -21,6 +21,9 @@ export const releases = {
   0.6: 'af20c5f04d1669e0a76dfc8f783219dcb1864663',
 }
 
+/** The commit of the only release that may run beside this one. */
+export const previousRelease = Object.values(releases).at(-1)
+
 /** The folder of a commit, built from the repository's history on first use. */
 export function builtRelease(commit) {
   const folder = join(tmpdir(), `holdfast-release-${commit.slice(0, 8)}`)

@@ -287,31 +287,13 @@ function createAggregationPart(definition: Definition): Part {
       if (signal.aborted) return
       leases ??= leaseHolder(runtime, store, { ttlMs, observer })
       working ??= runWithLease(runtime, {
-        leases: withFirstAttempt(leases),
+        leases,
         name: `aggregation/${name}`,
         signal,
         label: 'aggregation',
         work,
         onError: (error, retryMs) => health.failed(error, { retryMs }),
       })
-    },
-  }
-}
-
-/** Longer than a process of 0.5 holds the lease to find that it has no snapshot. */
-const firstWaitMs = 2_000
-
-/** A stop does not cancel the first attempt, so even an immediate stop leaves a snapshot, unless another process is active. */
-function withFirstAttempt(leases: LeaseHolder): LeaseHolder {
-  let attempts = 0
-  return {
-    ...leases,
-    async acquire(name, options) {
-      attempts += 1
-      if (attempts > 1) return leases.acquire(name, options)
-      // A lasting failure is reported by the attempt that follows.
-      const lease = await leases.tryAcquire(name, { waitMs: firstWaitMs }).catch(() => undefined)
-      return lease ?? leases.acquire(name, options)
     },
   }
 }

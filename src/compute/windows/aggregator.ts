@@ -63,7 +63,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   const grid = gridOf(definition.window)
   /** It changes when the watermark passes the end of a possible window. */
   const openFromMs = (): number => firstStartMs(grid, windows.time.closedMs)
-  /** The last commit lacks events, has outputs that are sent, or tells followers that 0.5 is running. */
+  /** The last commit lacks events, has outputs that are sent, or is a snapshot. */
   let isStale = state.outputs.length > 0 || store.isImported
   let last = { atMs: clock.monotonicMs(), tookMs: 0, totals: { ...state.totals } }
   let committedMs = openFromMs()
@@ -93,13 +93,6 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     isStale = state.outputs.length > 0
   }
 
-  async function commitLast(): Promise<void> {
-    const outcome = await store.commitLast()
-    const fields = { aggregation: name }
-    if (outcome === 'written') node.observer.event('aggregationSnapshotWritten', fields)
-    if (outcome === 'too-large') node.observer.event('aggregationSnapshotSkipped', fields)
-  }
-
   /** Followers may only learn of a watermark whose results are committed and sent. */
   async function publish(): Promise<void> {
     const atMs = clock.monotonicMs()
@@ -110,7 +103,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   }
 
   state.outputs = await findUnsent(logs, state.ends, state.outputs)
-  if (!(await send())) return commitLast()
+  if (!(await send())) return store.commit()
   await publish()
   const readRound = await createIntake(definition, stores, state)
   for (let emptyRounds = 0; leader.isHeld(); ) {
@@ -125,7 +118,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
     const isDue = length > 0 ? waitedMs >= outputEveryMs : isStale && waitedMs >= commitEveryMs
     if (isDue || length >= outputsMax) {
       await commit()
-      if (!(await send())) return commitLast()
+      if (!(await send())) return store.commit()
       await leader.onProgress()
     }
     await publish()
@@ -141,7 +134,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
   if (!leader.signal.aborted) return
   // A stop keeps the work since the last commit. The next holder sends its outputs.
   await prepareCommit()
-  await commitLast()
+  await store.commit()
   report(definition, state, last.totals)
 }
 

@@ -8,7 +8,6 @@
 import type { RecordStore } from '../../ports/record-store.ts'
 import { pageMax } from './outputs.ts'
 import type { Definition, ResultOffsets, State } from './state.ts'
-import { hasOnlySnapshot } from './storage/segments.ts'
 import { beforeAllMs } from './watermark.ts'
 import { firstStartMs, gridOf, type Window } from './window.ts'
 
@@ -45,7 +44,6 @@ interface PartitionProgress {
 
 const sentSpace = 'aggregation-watermark'
 const requestSpace = 'aggregation-watermark-request'
-const releaseCheckEveryMs = 5_000
 
 export async function publishWatermark(
   records: RecordStore,
@@ -79,13 +77,9 @@ export function createFollower(
   definition: Definition,
   state: State,
 ): Follower {
-  const { observer, runtime } = definition.node
-  const { clock } = runtime
   const { name: key } = definition.source.log
   const partitions: PartitionProgress[] = []
   let sent: SentWatermark | undefined
-  /** An upstream that runs on 0.5 publishes no watermark. */
-  let release = { checkAtMs: -Infinity, isOutdated: false }
   let lastEndMs = beforeAllMs
   let lastRequest = ''
   /** A snapshot of 0.5 has windows, but no offsets. */
@@ -105,13 +99,7 @@ export function createFollower(
   return {
     async refresh() {
       const record = await records.get(sentSpace, key)
-      if (clock.monotonicMs() >= release.checkAtMs) {
-        const isOutdated = await hasOnlySnapshot(records, key)
-        if (isOutdated && !release.isOutdated)
-          observer.event('aggregationSourceOutdated', { aggregation: definition.name, from: key })
-        release = { checkAtMs: clock.monotonicMs() + releaseCheckEveryMs, isOutdated }
-      }
-      sent = record === undefined || release.isOutdated ? undefined : JSON.parse(record.value)
+      sent = record && JSON.parse(record.value)
       return sent !== undefined
     },
     onEvent(event, atMs) {

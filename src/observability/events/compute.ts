@@ -22,13 +22,6 @@ const windows: Section = {
   aggregationFailed: warn(
     '{aggregation} has stopped[: {error}]; it resumes from its last checkpoint[ in {retryMs}]',
   ),
-  aggregationSnapshotSkipped: info(
-    '{aggregation} has more whole windows than windowsMax, so it left no snapshot for a rollback to 0.5',
-  ),
-  aggregationSnapshotWritten: info('{aggregation} left a snapshot from which 0.5 can continue'),
-  aggregationSourceOutdated: warn(
-    '{aggregation} cannot follow the watermark of {from}, whose last checkpoint is of 0.5; until {from} is upgraded, a pause in its results can close windows early',
-  ),
   eventsCameLate: warn(
     '{aggregation}: {count} events came after their window had closed; they are in its `late`',
   ),

@@ -1,15 +1,12 @@
 import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
-import { aggregation, count, fold, sliding, sum, tumbling } from '../../../src/compute/index.ts'
-import { snapshotSpace } from '../../../src/compute/windows/storage/snapshots.ts'
+import { aggregation, count, fold, sum, tumbling } from '../../../src/compute/index.ts'
 import { partitionOf } from '../../../src/drivers/shared/logs/log-arguments.ts'
 import { OutcomeUnknownError } from '../../../src/errors.ts'
 import { type Group, topic } from '../../../src/messaging/index.ts'
 import { metricsObserver } from '../../../src/observability/metrics/metrics-observer.ts'
 import type { LogStore } from '../../../src/ports/log-store.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { checkpoints } from '../../../src/primitives/checkpoint/checkpoint.ts'
-import { leaseHolder } from '../../../src/primitives/lease/lease-holder.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { lineOf, ofSales, type Sale } from '../../scenarios/windows/batch-result.sim.ts'
@@ -396,41 +393,6 @@ it(
     await passMs(node)
     expect(rejected).toMatchObject([
       { reason: expect.stringContaining('value returned a promise') },
-    ])
-  }),
-)
-
-it(
-  'a start and an immediate stop leave a snapshot for 0.5, also if it holds the lease for a moment',
-  withNode(async ({ node, another }) => {
-    const events: string[] = []
-    const worker = another({ observe: [{ event: (name) => void events.push(name) }] })
-    shop(worker)
-    const leases = leaseHolder(node.runtime, await node.port('leases'), { ttlMs: 10_000 })
-    const held = await leases.acquire('aggregation/revenue')
-    await worker.start()
-    await Promise.all([worker.stop(), passMs(node, 100).then(() => held.release())])
-    const records = await node.port('records')
-    const { value } = await checkpoints(records, { space: 'aggregation-checkpoint' }).open(
-      'revenue',
-    )
-    expect(await snapshotSpace(records, 'revenue').has(value)).toBe(true)
-    expect(events).toContain('aggregationSnapshotWritten')
-  }),
-)
-
-it(
-  'a stop says if the windows are too many for a snapshot',
-  withNode(async ({ node, another }) => {
-    const events: string[] = []
-    const worker = another({ observe: [{ event: (name) => void events.push(name) }] })
-    const window = sliding({ sizeMs: 1_000, everyMs: 100 })
-    await shop(worker, { window, windowsMax: 5 }).sell(1, 1)
-    await worker.start()
-    await passMs(node)
-    await worker.stop()
-    expect(events.filter((name) => name.startsWith('aggregation'))).toEqual([
-      'aggregationSnapshotSkipped',
     ])
   }),
 )

@@ -1,10 +1,7 @@
 import { expect, it } from 'vitest'
 import { aggregation, sessionWindow, sum, tumbling } from '../../../src/compute/index.ts'
-import { hasOnlySnapshot } from '../../../src/compute/windows/storage/segments.ts'
-import { snapshotSpace } from '../../../src/compute/windows/storage/snapshots.ts'
 import { topic } from '../../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { checkpoints } from '../../../src/primitives/checkpoint/checkpoint.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { lineOf } from '../../scenarios/windows/batch-result.sim.ts'
@@ -93,30 +90,5 @@ it(
     expect((await logged(node, 'coarse')).map((line) => line.split(' ')[2])).toEqual(
       Array(5).fill('1000'),
     )
-  }),
-)
-
-it(
-  'a stage warns once if the first has the checkpoint of 0.5, and follows it after its upgrade',
-  withNode(async ({ node, another }) => {
-    const records = await node.port('records')
-    const head = {
-      cursors: [],
-      time: { watermarkMs: 0, progressMs: [] },
-      totals: { counted: 0, late: 0, rejected: 0, results: 0 },
-      ends: [],
-    }
-    const old = await checkpoints(records, { space: 'aggregation-checkpoint' }).claim('fine', '0.5')
-    await snapshotSpace(records, 'fine').write(1n, [['head', head]])
-    await old.advance(1n)
-    const events: string[] = []
-    const observe = [{ event: (name: string) => void events.push(name) }]
-    const warnings = () => events.filter((name) => name === 'aggregationSourceOutdated')
-    await using _coarse = await stage(another({ observe }), 'fine', 'coarse', {})
-    await passMs(node, 12_000)
-    expect(warnings()).toHaveLength(1)
-    await using _fine = await stage(another(), 'sales', 'fine', {})
-    await passMs(node, 8_000)
-    expect(await hasOnlySnapshot(records, 'fine')).toBe(false)
   }),
 )

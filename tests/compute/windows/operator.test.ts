@@ -52,10 +52,8 @@ it.each([
         windows.add(key, at, cents)
         results.push(...linesOf(windows.close(at - lateMaxMs, Infinity)))
       }
-      const open = linesOf([...(windows.saveWindows() ?? [])])
       const last = linesOf(windows.close(1e9, Infinity))
       expect([...results, ...last].sort(), `seed ${seed}`).toEqual(batchResult(window, sales))
-      expect(open.sort(), `seed ${seed}`).toEqual(last.sort())
       expect(windows.size()).toBe(0)
     }
   },

@@ -1,4 +1,4 @@
-/** The real build of 0.5 and this one take turns on one aggregation. */
+/** This build and the previous release take turns on an aggregation that 0.5, which stored snapshots, has begun. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { topic } from '../../../src/messaging/index.ts'
 import { holdfast } from '../../../src/node/index.ts'
 import { childProcess, eventually } from '../../drivers/postgres/fixture.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
+import { builtRelease, previousRelease, releases } from '../../golden/stores.mjs'
 import { batchResult, lineOf, type Sale } from '../../scenarios/windows/batch-result.sim.ts'
 import { entriesOf } from '../../scenarios/windows/windows.sim.ts'
 
@@ -20,7 +20,7 @@ test.each([
   sliding({ sizeMs: 250, everyMs: 60 }),
   sessionWindow({ gapMs: 9 }),
 ])('$window keeps its totals through upgrades and rollbacks', async (window) => {
-  const old = builtRelease(releases[0.5])
+  const previous = builtRelease(previousRelease)
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-windows-'))
   const file = join(folder, 'shop.db')
   const node = holdfast({ namespace: 'shop', otherwise: sqlite(file), observe: [] })
@@ -46,14 +46,11 @@ test.each([
     if (signal === 'SIGTERM') await said(/ended/)
   }
 
-  await serve(old, 'SIGKILL')
+  await serve(builtRelease(releases[0.5]), 'SIGKILL')
   await serve(current, 'SIGTERM')
-  await serve(old, 'SIGTERM')
+  await serve(previous, 'SIGTERM')
   await serve(current, 'SIGKILL')
-  // After a crash, 0.5 waits until a current process has stopped gracefully.
-  const waiting = start(old)
-  await waiting.said(/aggregationFailed/)
-  await serve(current, 'SIGTERM')
+  const waiting = start(previous)
   await from.send({ id: 'closing', key: 'k0', at: 1e8, cents: 0 })
   const results = async () =>
     (await entriesOf(await node.port('logs'), 'revenue'))

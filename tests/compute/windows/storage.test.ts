@@ -11,8 +11,8 @@ import { batchResult } from '../../scenarios/windows/batch-result.sim.ts'
 
 const accumulator = getAccumulator('', sum())
 const slides = sliding({ sizeMs: 20, everyMs: 10 })
-const claim = (records: RecordStore, window: Window = slides, windowsMax = 10_000) =>
-  claimState(records, 'x', 'owner', { window, accumulator, windowsMax })
+const claim = (records: RecordStore, window: Window = slides) =>
+  claimState(records, 'x', 'owner', { window, accumulator, windowsMax: 10_000 })
 const close = ({ state }: Awaited<ReturnType<typeof claim>>, watermarkMs: number): string[] =>
   state.windows
     .close(watermarkMs, Infinity)
@@ -93,15 +93,8 @@ async function commitAs05(records: RecordStore, watermarkMs: number, windows: un
   await checkpoint.advance(number)
 }
 
-async function windowsFor05(records: RecordStore): Promise<unknown[]> {
-  const rows: unknown[] = []
-  const { value } = await checkpointsOf(records).open('x')
-  await snapshotSpace(records, 'x').read(value, (row) => rows.push((row as unknown[])[1]))
-  return rows.slice(1)
-}
-
 it(
-  'sliding windows of 0.5 continue in slices, and 0.5 finds a snapshot only after a shutdown',
+  'sliding windows of 0.5 continue in slices',
   withNode(async ({ node }) => {
     const records = await node.port('records')
     await commitAs05(records, 10, [
@@ -113,9 +106,7 @@ it(
     expect(close(first, 10)).toEqual(['a -10 10 1'])
     for (const at of [9, 19, 29, 49]) first.state.windows.add('a', at, 10 * at)
     await first.commit()
-    await expect(windowsFor05(records)).rejects.toThrow('another process has taken over')
     expect(await stored(records, 'aggregation/x')).toEqual([])
-    await (await claim(records)).commitLast()
     const totals = [
       ['a', 0, 20, [283]],
       ['a', 10, 30, [482]],
@@ -123,12 +114,7 @@ it(
       ['a', 30, 50, [490]],
       ['a', 40, 60, [490]],
     ]
-    expect(await windowsFor05(records)).toEqual(totals)
     expect(close(await claim(records), 99)).toEqual(totals.map((row) => row.join(' ')))
-    await (await claim(records, slides, 4)).commitLast()
-    await expect(windowsFor05(records)).rejects.toThrow('is gone')
-    await commitAs05(records, 50, [['a', 40, 60, [7]]])
-    expect(close(await claim(records), 99)).toEqual(['a 40 60 7'])
   }),
 )
 

@@ -49,8 +49,6 @@ export interface OpenWindows extends Pick<SpanTracker, 'markChanged' | 'takeChan
   save(span: Span): WindowRow
   /** Rows must be loaded in the order of their commits. @param home gets the span, unless it has expired. */
   load(row: WindowRow, home: Set<Span>): void
-  /** A row for each open window, with its slices merged. `undefined` if there are more than `windowsMax`. */
-  saveWindows(): Iterable<WindowRow> | undefined
 }
 
 export function createOpenWindows(
@@ -74,15 +72,6 @@ export function createOpenWindows(
     of.dueMs = dueMs
     byKey.set(of.key, of)
     queue.push(dueMs, of)
-  }
-
-  function* windowRows(): Iterable<WindowRow> {
-    for (const of of byKey.values()) {
-      const rows: WindowRow[] = []
-      for (const [key, startMs, endMs, state] of rules.windows(of, time.closedMs))
-        rows.push([key, startMs, endMs, JSON.parse(JSON.stringify(save(state)))])
-      yield* rows.reverse()
-    }
   }
 
   return {
@@ -126,14 +115,6 @@ export function createOpenWindows(
       const state = saved === null ? undefined : load(saved)
       rules.load(of, { key, startMs, endMs, state, home }, time.closedMs)
       schedule(of, time.closedMs)
-    },
-    saveWindows() {
-      let count = 0
-      for (const of of byKey.values()) {
-        count += rules.countWindows(of, time.closedMs)
-        if (count > windowsMax) return undefined
-      }
-      return windowRows()
     },
   }
 }

@@ -66,11 +66,5 @@ export function createSessionRules(
       else counts.open += 1
       counts.open -= replaceOverlapped(spans, span).filter(isOpen).length
     },
-    windows: ({ key, spans }) =>
-      spans
-        .filter(isOpen)
-        .reverse()
-        .map(({ startMs, endMs, state }) => [key, startMs, endMs, state]),
-    countWindows: ({ spans }) => spans.filter(isOpen).length,
   }
 }

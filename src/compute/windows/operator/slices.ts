@@ -32,13 +32,6 @@ export function createSliceRules(
     )
   }
 
-  function openEnds(of: KeyState, closedMs: number): number[] {
-    const ends: number[] = []
-    for (let endMs = dueMs(of, closedMs); endMs < Infinity; endMs = dueMs(of, endMs))
-      ends.push(endMs)
-    return ends
-  }
-
   function mergeSlices(into: unknown, { spans }: KeyState, fromMs: number, toMs: number): unknown {
     let state = into
     const end = firstEndingAfter(spans, toMs)
@@ -93,18 +86,5 @@ export function createSliceRules(
       of.imported.splice(index, 0, span)
       span.home.add(span)
     },
-    *windows(of, closedMs) {
-      const newestMs = of.spans.at(-1)?.endMs ?? -Infinity
-      let state = empty()
-      let mergedFromMs = Infinity
-      for (const endMs of openEnds(of, closedMs).reverse()) {
-        // A window that has the newest slice has all slices of the later windows, so their state is reused.
-        if (endMs < newestMs) [state, mergedFromMs] = [empty(), endMs]
-        state = mergeSlices(state, of, endMs - sizeMs, mergedFromMs)
-        mergedFromMs = endMs - sizeMs
-        yield [of.key, mergedFromMs, endMs, withImported(state, of, endMs)]
-      }
-    },
-    countWindows: (of, closedMs) => openEnds(of, closedMs).length,
   }
 }

@@ -37,9 +37,6 @@ export interface WindowRules {
   close(of: KeyState, dueMs: number): WindowRow | undefined
   /** Adds a stored span, which replaces its earlier versions. */
   load(of: KeyState, span: Span, closedMs: number): void
-  /** The open windows with their states, the latest first. A state is valid until the next one is requested. */
-  windows(of: KeyState, closedMs: number): Iterable<WindowRow>
-  countWindows(of: KeyState, closedMs: number): number
 }
 
 export interface SpanTracker {

@@ -13,16 +13,14 @@ import { createOpenWindows, type OperatorOptions } from '../operator/open-window
 import type { Span } from '../operator/spans.ts'
 import { createState, type Head, type Row, type State } from '../state.ts'
 import { type ChunkRecord, type ChunkSpace, chunkSpace } from './chunks.ts'
-import { exportSnapshot, importSnapshot, type SnapshotOutcome, snapshotSpace } from './snapshots.ts'
+import { importSnapshot, snapshotSpace } from './snapshots.ts'
 
 export interface StateStore {
   readonly state: State
-  /** It was restored from a commit of 0.5. */
+  /** It was restored from a snapshot, which the next commit converts. */
   readonly isImported: boolean
   /** After any error, claim again. @throws {LeaseLostError} another process has claimed the checkpoint. */
   commit(): Promise<void>
-  /** Commits, and leaves a snapshot from which 0.5 can continue. */
-  commitLast(): Promise<SnapshotOutcome>
 }
 
 interface Segment {
@@ -48,13 +46,6 @@ const checkpointsOf = (records: RecordStore) =>
   checkpoints(records, { space: 'aggregation-checkpoint' })
 const segmentSpace = (records: RecordStore, name: string): ChunkSpace =>
   chunkSpace(records, `aggregation-state/${name}`)
-
-/** Whether the last commit of an aggregation is one of 0.5, as after a rollback. */
-export async function hasOnlySnapshot(records: RecordStore, name: string): Promise<boolean> {
-  const { value } = await checkpointsOf(records).open(name)
-  if (value === 0n) return false
-  return !(await segmentSpace(records, name).has(value)) && snapshotSpace(records, name).has(value)
-}
 
 /** The segments that the next commit replaces: those that are mostly garbage, and those of a full tier. */
 function chooseReplaced(segments: readonly Segment[]): Segment[] {
@@ -150,9 +141,5 @@ export async function claimState(
     state,
     isImported: checkpoint.value > 0n && restored.length === 0,
     commit: () => commit(chooseReplaced(segments)),
-    async commitLast() {
-      await commit(chooseReplaced(segments))
-      return exportSnapshot(snapshots, number, state, options)
-    },
   }
 }
