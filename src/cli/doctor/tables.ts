@@ -15,12 +15,10 @@ import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
 import type { CheckedDatabase, Finding } from './finding.ts'
 import { checkFollowedTables } from './followed-tables.ts'
 import { checkMigrations } from './migrations.ts'
-import { checkSearchIndexes } from './search-indexes.ts'
 
 const checks = {
   migrations: checkMigrations,
   'table changes': checkFollowedTables,
-  'search indexes': checkSearchIndexes,
 }
 
 async function check(runtime: Runtime, database: CheckedDatabase): Promise<readonly Finding[]> {

@@ -131,9 +131,6 @@ export const node: Section = {
     '{index}: generation {generation} lacks {rows} of {total} documents because their rows could not be indexed, so the previous one is still searched; correct load or fields',
   ),
   searchGenerationDropped: info('{index}: generation {generation} was dropped'),
-  searchGenerationKept: warn(
-    '{index}: generation 1 is kept and written, because processes of 0.5 may use it; when none is left, drop that generation with drop()',
-  ),
   searchGenerationUnfollowed: warn(
     '{index}: no process keeps generation {generation} in step with its table, so searches may be outdated',
   ),

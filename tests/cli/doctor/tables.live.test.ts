@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { checkTablesInFile } from '../../../src/cli/doctor/tables.ts'
-import { searchIndex } from '../../../src/data/index.ts'
 import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { holdfast } from '../../../src/index.ts'
 import { migrate } from '../../../src/migrations/index.ts'
@@ -28,18 +27,4 @@ it.each([
     await (await node.port('database')).run({ text, values: [name] })
   })
   expect(findings).toEqual([expected])
-})
-
-it('reports a search index of 0.5 only beside a newer generation', async () => {
-  const findings = await checkAfter(async (node) => {
-    const store = await node.port('search')
-    const layout = 'format 1; shards 1; copies 1; name: text'
-    for (const [index, generation] of Object.entries({ kept: 1, rebuilt: 2 })) {
-      await store.open({ index, layout, shards: 1, copies: 1, shard: 0, copy: 0 })
-      const defined = searchIndex(node, index, { generation, fields: { name: 'text' } })
-      await node.start()
-      await defined.ready()
-    }
-  })
-  expect(findings).toEqual(['doubtful shop/rebuilt'])
 })

@@ -52,10 +52,8 @@ function Progress(props: {
 }
 
 function Fill({ of }: { readonly of: SearchIndexStatus }): JSX.Element {
-  const { fill, generation, generations } = of
-  const kept = generations.find(({ isKept }) => isKept)
-  if (fill === undefined)
-    return kept ? <>generation {kept.generation} is kept for 0.5</> : <>none</>
+  const { fill, generation } = of
+  if (fill === undefined) return <>none</>
   const { done, estimatedTotal } = fill
   return (
     <Progress done={done} total={estimatedTotal}>

@@ -152,7 +152,7 @@ async function readView(context: IndexContext, state: Registers, readAtMs: numbe
   const registers = new Map<string, Register>()
   for await (const page of state.pages()) for (const one of page) registers.set(one.id, one)
   const generations = fromRecords(context.name, registers.values())
-  // Once another generation is ready, an index under the plain name was made by a stray process of 0.5, and lacks the documents.
+  // The first generation gets its record before another becomes ready.
   if (!generations.some(({ number, phase }) => number === 1 || phase === 'ready'))
     generations.unshift(...(await findUnrecorded(context)))
   const live = generations.filter(isLive)
@@ -230,7 +230,7 @@ function createOpenShards(context: IndexContext) {
   }
   return {
     shardsOf(generation: Generation): IndexShards {
-      // A missing shard is an error, not an empty one. Only a replica can be filled again, and 0.5 creates shards on first use.
+      // A missing shard is an error, not an empty one. Only a replica can be filled again, and the first generation creates shards on first use.
       const mustExist = generation.attempt > 0 && generation.layout.copies === 1
       const shards = opened.get(keyOf(generation)) ?? openStored(context, generation, mustExist)
       opened.set(keyOf(generation), shards)
@@ -246,7 +246,7 @@ function createOpenShards(context: IndexContext) {
   }
 }
 
-/** @throws {CapabilityMissingError} the driver was written for an earlier release. */
+/** @throws {CapabilityMissingError} the driver lacks the optional methods. */
 export function requireGenerations({ store, name }: Pick<IndexContext, 'store' | 'name'>): void {
   if (store.layoutOf && store.drop) return
   throw new CapabilityMissingError(

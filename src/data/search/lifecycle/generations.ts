@@ -5,7 +5,7 @@
  *
  * Writes go to all that are filling or ready. A process searches the generation of its own definition once that is ready, and another
  * until then. A reader of an index that follows a table has none of its own.
- * An index that has only ever had generation 1 has no records, like those of releases up to 0.5.
+ * An index that has only ever had generation 1 has no records.
  */
 import { FormatTooNewError } from '../../../errors.ts'
 import { describeLayout, type IndexLayout, parseLayout } from '../layout.ts'
@@ -50,10 +50,6 @@ export const registerId = (kind: RegisterKind, { number, attempt }: Generation):
   `${kind}/${number}.${attempt}`
 
 export const isLive = ({ phase }: Generation): boolean => phase === 'filling' || phase === 'ready'
-
-/** Processes of 0.5 may read and write it. They leave no sign of life, so only the user can say that they are gone. */
-export const isSharedWithOldReleases = ({ attempt, layout }: Generation): boolean =>
-  attempt === 0 && layout.format === 1
 
 /** The version makes the phases go only forward. */
 export function toRecord({ number, attempt, phase, layout, readyUntilMs }: Generation): Register {

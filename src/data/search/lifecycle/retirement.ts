@@ -12,7 +12,6 @@ import type { IndexContext } from './context.ts'
 import {
   type Generation,
   isLive,
-  isSharedWithOldReleases,
   registerId,
   registerKinds,
   rejectsName,
@@ -28,12 +27,10 @@ const retiredMs = viewAgeMaxMs + 1_000
 
 /** @returns a function to call with each new view. */
 export function createRetirement(context: IndexContext, catalog: Catalog) {
-  const { node, name: index } = context
-  const { clock } = node.runtime
+  const { clock } = context.node.runtime
   const unchanged = new Map<number, { readonly state: string; readonly sinceMs: number }>()
   let heartbeatDueMs = 0
   let lastViewMs = 0
-  let hasReportedKept = false
 
   async function sendHeartbeats({ live, own, serving }: View): Promise<void> {
     if (live.length < 2 || clock.monotonicMs() < heartbeatDueMs) return
@@ -64,11 +61,7 @@ export function createRetirement(context: IndexContext, catalog: Catalog) {
         await dropRetired(context, catalog, generation)
       if (own?.phase !== 'ready' || generation === own || !isLive(generation)) continue
       if (idleMs < unusedMs[generation.number < own.number ? 'lower' : 'higher']) continue
-      if (!isSharedWithOldReleases(generation)) await retire(context, catalog, generation, own)
-      else if (!hasReportedKept) {
-        hasReportedKept = true
-        node.observer.event('searchGenerationKept', { index })
-      }
+      await retire(context, catalog, generation, own)
     }
   }
 }

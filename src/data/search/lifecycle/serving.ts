@@ -8,7 +8,7 @@ import { sleep } from '../../../runtime/sleep.ts'
 import { type FindOptions, type Found, find } from '../find.ts'
 import { analysisOf } from './contents.ts'
 import type { IndexContext } from './context.ts'
-import { type Generation, isSharedWithOldReleases } from './generations.ts'
+import type { Generation } from './generations.ts'
 import type { OpenIndex } from './open-index.ts'
 
 export interface Search {
@@ -84,9 +84,7 @@ export async function findInServing(
     return {
       index,
       match,
-      generation: isSharedWithOldReleases(serving)
-        ? undefined
-        : `${serving.number}.${serving.attempt}`,
+      generation: cursorLabel(serving),
       fields: serving.layout.fields,
       analysis,
       values,
@@ -95,4 +93,9 @@ export async function findInServing(
   })
   const spentMs = Math.floor(runtime.clock.monotonicMs() - beganMs)
   return find(node, searched, text, { ...options, timeoutMs: Math.max(1, timeoutMs - spentMs) })
+}
+
+/** Part of the format of cursors. The first generation of an index in format 1 has no label. */
+function cursorLabel({ number, attempt, layout }: Generation): string | undefined {
+  return attempt === 0 && layout.format === 1 ? undefined : `${number}.${attempt}`
 }

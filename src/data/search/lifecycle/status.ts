@@ -6,7 +6,6 @@ import { sleep } from '../../../runtime/sleep.ts'
 import type { Catalog, View } from './catalog.ts'
 import type { IndexContext } from './context.ts'
 import { progressOf } from './filler.ts'
-import { isSharedWithOldReleases } from './generations.ts'
 import { countDocuments } from './registers.ts'
 import { followerName } from './table/followers.ts'
 import { rejectedRowsOf } from './table/rejected-rows.ts'
@@ -19,11 +18,10 @@ export interface SearchIndexStatus {
   readonly generation: number
   /** The generation that this process searches. */
   readonly serving: number
-  /** The stored generations, by rising number. `isKept` marks one that stays until you drop it, because 0.5 can use it. */
+  /** The stored generations, by rising number. */
   readonly generations: readonly {
     readonly generation: number
     readonly state: 'filling' | 'ready' | 'retired'
-    readonly isKept: boolean
   }[]
   /** Present during a rebuild, the first fill from `source`, or the fill after a reset. */
   readonly fill?: {
@@ -92,13 +90,9 @@ export async function readStatus(
   return {
     generation: context.generation,
     serving: serving.number,
-    generations: view.generations.flatMap((one) => {
-      const isKept =
-        one !== (view.isReader ? serving : own) &&
-        one.phase === 'ready' &&
-        isSharedWithOldReleases(one)
-      return one.phase === 'dropped' ? [] : [{ generation: one.number, state: one.phase, isKept }]
-    }),
+    generations: view.generations.flatMap(({ number, phase }) =>
+      phase === 'dropped' ? [] : [{ generation: number, state: phase }],
+    ),
     ...(!isComplete(context, view) && { fill: await readFill() }),
     ...(await readSource()),
   }

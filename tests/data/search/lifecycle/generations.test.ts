@@ -104,8 +104,8 @@ it(
 )
 
 it(
-  'an index of 0.5 is kept and copied forward until the user drops it',
-  inShop(async ({ define, start, pass, stored, named }) => {
+  'an index in format 1 is rebuilt, and dropped after its last process has stopped',
+  inShop(async ({ define, start, pass, stored }) => {
     const layout = 'format 1; shards 1; copies 1; name: text, price: number'
     const definition = { index: 'products', layout, shards: 1, copies: 1, shard: 0, copy: 0 }
     const released = await (await define().node.port('search')).open(definition)
@@ -120,17 +120,15 @@ it(
     await write('a', 1, soap(1))
     const upgraded = await start(first)
     expect(await documentsOf(upgraded.index)).toEqual({ a: soap(1) })
-    await upgraded.node.stop()
     const { index } = await start(second)
     await index.ready()
-    await index.set('b', soap(2))
-    expect(await released.fetch(['b'])).toHaveLength(1)
     await pass(35_000)
-    await Promise.all([write('a', 2), write('c', 2, soap(3))])
-    await pass(3_000)
-    expect(await documentsOf(index, byBrand)).toEqual({ b: soap(2), c: soap(3) })
-    expect(named('searchGenerationKept')).toHaveLength(1)
-    await index.drop({ generation: 1 })
+    await index.set('b', soap(2))
+    const both = { a: soap(1), b: soap(2) }
+    expect(await documentsOf(upgraded.index)).toEqual(both)
+    await upgraded.node.stop()
+    await pass(35_000)
+    expect(await documentsOf(index, byBrand)).toEqual(both)
     expect([await stored(), (await index.find('soap')).total]).toEqual([['@2.1', '@state'], 2])
   }),
 )

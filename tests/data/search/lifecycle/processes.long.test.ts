@@ -1,4 +1,4 @@
-/** Rebuilds on real servers: under SIGKILL with the table in MariaDB, and beside a process of 0.5. */
+/** Rebuilds on real servers: under SIGKILL with the table in MariaDB, and beside the previous release. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -17,7 +17,7 @@ import {
   postgresServer,
 } from '../../../../src/testing/engines/index.ts'
 import { root } from '../../../docs/samples.ts'
-import { builtRelease, releases } from '../../../golden/stores.mjs'
+import { builtRelease, previousRelease } from '../../../golden/stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const engines = {
@@ -148,10 +148,10 @@ for (const [engine, { start, driver }] of Object.entries(engines)) {
       await expectEqual(deploy(first), first)
     })
 
-    it('loses no write of 0.5 during and after a rebuild, and 0.5 sees the new writes', {
+    it('loses no write of the previous release during and after a rebuild, and that sees the new writes', {
       timeout: 900_000,
     }, async () => {
-      const build = pathToFileURL(builtRelease(releases['0.5']))
+      const build = pathToFileURL(builtRelease(previousRelease))
       const old = startProcess({
         build,
         engine,

@@ -13,7 +13,7 @@ import type { Batch } from '../../../table-changes/change-log.ts'
 import type { Follower } from '../../../table-changes/follower.ts'
 import { type View, writeViewAgeMaxMs } from '../catalog.ts'
 import { startLoop } from '../context.ts'
-import { type Generation, isSharedWithOldReleases, registerId } from '../generations.ts'
+import { type Generation, registerId } from '../generations.ts'
 import { followerLabel } from '../retirement.ts'
 import { feedOf } from './resets.ts'
 import type { Retries } from './retries.ts'
@@ -138,14 +138,13 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
     await follow({ name, start: 'oldest', stopping, apply })
   }
 
-  return async ({ live, own, serving }: View): Promise<void> => {
+  return async ({ own, serving }: View): Promise<void> => {
     const wanted = new Map<string, (name: string, stopping: AbortSignal) => Promise<void>>()
     if (own !== undefined) {
       wanted.set(followerName(index, own), (...rest) => followOwn(own, ...rest))
-      for (const other of live) {
-        if (other === own || !(other === serving || isSharedWithOldReleases(other))) continue
-        const name = `${followerName(index, other)} by ${followerLabel(index, own)}`
-        wanted.set(name, (...rest) => standIn(other, ...rest))
+      if (serving !== undefined && serving !== own) {
+        const name = `${followerName(index, serving)} by ${followerLabel(index, own)}`
+        wanted.set(name, (...rest) => standIn(serving, ...rest))
       }
     }
     for (const [name, ended] of running) {
