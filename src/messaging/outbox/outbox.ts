@@ -54,7 +54,7 @@ import {
 } from './destination.ts'
 import { applyOptionalMigrations } from './optional-migrations.ts'
 import { insertRow, moveRow, outboxSchema, parseRow, selectDead } from './outbox-table.ts'
-import { createRelayLeases, type RelayLeases, readDatabaseName } from './relay-lease.ts'
+import { createRelayLeases, type RelayLeases, readLeasePrefix } from './relay-lease.ts'
 import { type RemoteRoute, relayLoop } from './relay-loop.ts'
 import { remoteDestination } from './remote-destination.ts'
 import { startRemoteRelay } from './remote-relay.ts'
@@ -373,8 +373,8 @@ export function createOutbox(
       await writer.registerRelay(database)
       await stream?.prepare(runtime, String(identity?.id), node.databaseSchema)
       const store = await node.port('leases')
-      const databaseId = `${identity?.id}${await readDatabaseName(node, database)}`
-      leases ??= createRelayLeases(node, store, name, databaseId)
+      const prefix = await readLeasePrefix(node, database, String(identity?.id))
+      leases ??= createRelayLeases(node, store, name, prefix)
       relaying ??= relayLoop({
         node,
         name,

@@ -77,13 +77,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
     signal,
     label: 'outbox-relay',
     async work(isElected, resetBackoff, lease) {
-      const shared = await leases.acquireShared(isElected, signal)
-      try {
-        if (!isElected()) return
-        await relayAsHolder(() => isElected() && (shared?.isHeld() ?? true), resetBackoff)
-      } finally {
-        await shared?.release()
-      }
+      await relayAsHolder(isElected, resetBackoff)
       if (!relay.hasUnknownDestination() || options.hasWaitQueue) return
       await lease.release()
       await pause(handoverPauseMs)

@@ -27,23 +27,4 @@ describe('the election of a relay', () => {
       expect(payloads).toEqual(['first', 'second'])
     }),
   )
-
-  it(
-    'OB-4: a relay waits for one of 0.4, and then excludes it',
-    withDatabase(async ({ node, database }) => {
-      const leases = await node.port('leases')
-      const request = { name: 'outbox/mail', ttlMs: 60_000, holder: 'machine/1' }
-      const { lease } = await leases.acquire({ ...request, attemptId: 'first' })
-      const mail = outbox(node, 'mail')
-      const { payloads } = received(node)
-      await node.start()
-      database.transact((tx) => mail.send(tx, queue(node, 'orders'), 1))
-      await sleep(node.runtime.timers, 30_000)
-      expect(payloads).toEqual([])
-      await leases.release(lease)
-      await sleep(node.runtime.timers, 1_000)
-      expect(payloads).toEqual([1])
-      expect((await leases.acquire({ ...request, attemptId: 'second' })).lease).toBeUndefined()
-    }),
-  )
 })

@@ -108,7 +108,7 @@ function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail 
 
 function createSource(node: HoldfastNode, database: DatabaseStore, table: OutboxTable): WorkSource {
   const { clock } = node.runtime
-  const relays = trackRelays(node)
+  const relays = trackRelays(node, database)
 
   function toRowFilter(
     name: string,

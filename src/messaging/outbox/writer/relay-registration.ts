@@ -72,7 +72,5 @@ export function* hasOwnRelay(node: HoldfastNode, other: OtherDatabase): Transact
   // A copy under the same name has the registration of its original, and could not get a lease of its own.
   if (textOf(row.id) === ownId && databaseNameOf(found) === databaseNameOf(own)) return false
   if (Number(row.found) > 0) return true
-  return (
-    Number(row.highest) === 1 && unverified('has no relay, or only one of release 0.5 or earlier')
-  )
+  return Number(row.highest) === 1 && unverified('no relay has registered in it')
 }
