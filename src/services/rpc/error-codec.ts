@@ -39,7 +39,7 @@ function describe(error: unknown, isOutcomeTrusted: boolean): Record<string, unk
   if (error.code === 'refused' && error.outcome === 'unknown') {
     return { code: 'refused', outcome: 'unknown', inner: 'not-applied', ...content }
   }
-  // Callers of version 0.1 would try again what is `not-applied`, and a refusal is final.
+  // On the wire, `application` marks a refusal.
   if (error.code === 'refused')
     return { code: 'refused', outcome: 'invalid', application: true, ...content }
   if (!isOutcomeTrusted && innerOutcomeOf(error) === 'not-applied') {
@@ -48,16 +48,7 @@ function describe(error: unknown, isOutcomeTrusted: boolean): Record<string, unk
   const code = error.code.slice(0, codeLengthMax)
   const outcome = isOutcomeTrusted ? error.outcome : 'unknown'
   const inner = innerOutcomeOf(error)
-  // Callers of version 0.2 ignore `inner`, and report `outcome-unknown`.
   return { code, outcome, ...(inner !== outcome && { inner }), ...content }
-}
-
-/** The error codes of version 0.1, which are still accepted. */
-const oldCodes: Readonly<Record<string, string>> = {
-  overloaded: 'limit-exceeded',
-  unimplemented: 'capability-missing',
-  'key-reused': 'id-reused',
-  'store-busy': 'busy',
 }
 
 /** Never throws. Malformed bytes become an error with an unknown outcome. */
@@ -67,15 +58,11 @@ export function decodeError(bytes: Uint8Array): HoldfastError {
   const message = typeof fields.message === 'string' ? fields.message : 'the call failed'
   const outcome = isOutcome(fields.outcome) ? fields.outcome : 'unknown'
   const details = isRecord(fields.details) ? fields.details : {}
-  if (fields.application === true && outcome !== 'unknown') {
-    // Applications of version 0.1 had codes of their own.
-    return new Refusal(message, { details: code === 'refused' ? details : { code, ...details } })
-  }
-  const currentCode = Object.hasOwn(oldCodes, code) ? oldCodes[code] : undefined
+  if (fields.application === true && outcome !== 'unknown') return new Refusal(message, { details })
   if (outcome === 'unknown' && isOutcome(fields.inner)) {
-    return withUnknownOutcome(rebuildError(currentCode ?? code, fields.inner, message, { details }))
+    return withUnknownOutcome(rebuildError(code, fields.inner, message, { details }))
   }
-  return rebuildError(currentCode ?? code, outcome, message, { details })
+  return rebuildError(code, outcome, message, { details })
 }
 
 function parse(bytes: Uint8Array): Record<string, unknown> {

@@ -272,24 +272,6 @@ describe('failures', () => {
     )
   })
 
-  it('RP-6: the words of version 0.1 are still read', () => {
-    const read = (fields: object) =>
-      decodeError(new TextEncoder().encode(JSON.stringify({ message: 'm', ...fields })))
-    const notApplied = { outcome: 'not-applied' }
-    expect(read({ code: 'overloaded', ...notApplied })).toMatchObject({ code: 'limit-exceeded' })
-    expect(read({ code: 'store-busy', ...notApplied })).toMatchObject({ code: 'busy' })
-    const invalid = { outcome: 'invalid' }
-    expect(read({ code: 'unimplemented', ...invalid })).toMatchObject({
-      code: 'capability-missing',
-    })
-    expect(read({ code: 'key-reused', ...invalid })).toMatchObject({ code: 'id-reused' })
-    for (const code of ['internal', 'rpc-protocol', 'unavailable']) {
-      expect(read({ code, outcome: 'unknown' })).toMatchObject({ code: 'outcome-unknown' })
-    }
-    const soldOut = read({ code: 'sold-out', application: true, ...invalid, details: { left: 0 } })
-    expect(soldOut).toMatchObject({ code: 'refused', details: { code: 'sold-out', left: 0 } })
-  })
-
   it('RP-6: garbage is an unknown failure', () => {
     fc.assert(
       fc.property(bytes(40), (garbage) => {
