@@ -28,7 +28,8 @@ export interface ConformanceCase {
   readonly name: string
   /**
    * Opens the driver in a new namespace, runs the case and closes the driver.
-   * @returns `skipped`, with the reason, if the driver's capabilities rule the case out.
+   * @returns `skipped`, with the reason, if the driver's capabilities rule the case out, or if the case must cut connections that
+   * the driver opens with a client of its own.
    * @throws an error that describes what the driver did wrong.
    */
   run(): Promise<{ readonly skipped?: string }>
@@ -104,6 +105,12 @@ async function withDriver<Name extends Port, Value>(
   }
 }
 
+const ownConnections =
+  'the driver does not connect through Runtime, so the case cannot cut its connections'
+
+/** Ends a case that would otherwise wait for the crash of a client that is still running. */
+class OwnConnectionsError extends Error {}
+
 async function runCase<Name extends Port>(
   contract: ContractCase<Stores[Name]>,
   port: Name,
@@ -130,7 +137,12 @@ async function runCase<Name extends Port>(
     another: async () => (await open()).store,
     async mortal() {
       const killable = await open()
-      return { store: killable.store, die: killable.faulty.network.cut }
+      function die(): void {
+        // Checked only now, because a driver may connect at its first call.
+        if (!isSimulated && !killable.faulty.isUsed()) throw new OwnConnectionsError()
+        killable.faulty.network.cut()
+      }
+      return { store: killable.store, die }
     },
     passMs: (durationMs) => sleep(runtime.timers, durationMs),
     unique(label) {
@@ -144,8 +156,12 @@ async function runCase<Name extends Port>(
   try {
     const skipped = contract.skip?.(store)
     if (skipped !== undefined) return { skipped }
+    if (contract.needsNetwork && fixture.network === undefined) return { skipped: ownConnections }
     await contract.run(fixture)
     return {}
+  } catch (error) {
+    if (error instanceof OwnConnectionsError) return { skipped: ownConnections }
+    throw error
   } finally {
     faulty.network.heal()
     await Promise.all(clients.map((client) => client.close()))

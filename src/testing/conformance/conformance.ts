@@ -9,6 +9,8 @@ export interface ConformanceCase<Store> {
   readonly name: string
   /** The ids of the requirements that the case covers, such as `LK-4`. */
   readonly shows: readonly string[]
+  /** It cuts connections or drops replies, so it is skipped if the driver's I/O does not go through `Runtime`. */
+  readonly needsNetwork?: true
   /** Why the case does not apply to this driver, or `undefined` if it does. */
   skip?(store: Store): string | undefined
   run(fixture: CaseContext<Store>): Promise<void>

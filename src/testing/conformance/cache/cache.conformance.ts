@@ -224,6 +224,7 @@ export const cacheStoreCases: readonly CacheCase[] = [
   {
     name: 'a watcher whose engine has fallen silent hears "all", and keys again when it is back',
     shows: ['CO-5'],
+    needsNetwork: true,
     async run(fixture) {
       const { network, unique, another } = fixture
       if (!network) return

@@ -42,6 +42,7 @@ export const faultCases: readonly LeaseCase[] = [
   {
     name: 'an acquisition whose reply was lost is found again by its attempt',
     shows: ['LK-5'],
+    needsNetwork: true,
     async run(fixture) {
       const { store, another, network, unique } = fixture
       if (!network) return
@@ -74,6 +75,7 @@ export const faultCases: readonly LeaseCase[] = [
   {
     name: 'a release whose reply was lost is an unknown outcome, never a lost lease',
     shows: ['LK-4'],
+    needsNetwork: true,
     async run(fixture) {
       const { store, another, network, unique } = fixture
       if (!network) return
@@ -96,6 +98,7 @@ export const faultCases: readonly LeaseCase[] = [
   {
     name: 'while unavailable, every call fails with an error of ours, and works again afterwards',
     shows: ['G-8'],
+    needsNetwork: true,
     async run(fixture) {
       const { store, network, unique, passMs } = fixture
       if (!network) return

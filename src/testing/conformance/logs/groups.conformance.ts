@@ -152,6 +152,7 @@ export const lossCases: readonly LogCase[] = [
   {
     name: 'who is cut off stops before others begin, and cannot commit afterwards',
     shows: ['KO-2', 'QU-2'],
+    needsNetwork: true,
     run: onLog(
       async ({ append, join, store, until }, { another, network, runtime }) => {
         if (network === undefined) return
@@ -227,6 +228,7 @@ export const lossCases: readonly LogCase[] = [
   {
     name: 'a commit whose answer was lost is safe to repeat',
     shows: ['G-1'],
+    needsNetwork: true,
     run: onLog(
       async ({ append, join, until }, { network, passMs }) => {
         if (network === undefined) return

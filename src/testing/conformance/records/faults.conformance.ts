@@ -67,6 +67,7 @@ export const faultCases: readonly RecordCase[] = [
   {
     name: 'a write whose reply was lost is an unknown outcome, and took effect once',
     shows: [],
+    needsNetwork: true,
     async run(fixture) {
       const { store, another, network, unique } = fixture
       if (!network) return
@@ -90,6 +91,7 @@ export const faultCases: readonly RecordCase[] = [
   {
     name: 'an addition whose reply was lost is repeated by its id, and counts once',
     shows: ['IK-1'],
+    needsNetwork: true,
     async run(fixture) {
       const { store, another, network, unique } = fixture
       if (!network) return
@@ -111,6 +113,7 @@ export const faultCases: readonly RecordCase[] = [
   {
     name: 'records taken by a take whose reply was lost come back after holdMs',
     shows: [],
+    needsNetwork: true,
     skip: withoutDue,
     async run(fixture) {
       const { store, another, network, unique } = fixture
@@ -132,6 +135,7 @@ export const faultCases: readonly RecordCase[] = [
   {
     name: 'while unavailable, a store fails with an error of ours; afterwards it works and its watches, too',
     shows: ['G-8'],
+    needsNetwork: true,
     async run(fixture) {
       const { store, another, network, passMs, unique } = fixture
       if (!network) return
