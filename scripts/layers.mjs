@@ -276,7 +276,7 @@ export const packagesOf = {
   'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
   'src/runtime/dns/': /^dns-packet$/,
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
-  'src/runtime/reading/': /^fzstd$/, // Node 20 has no zstd
+  'src/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // Node 20 has no zstd, and misreads Windows-1252
   'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
   'src/services/api-endpoints/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/services/gateway/': /^@noble\/hashes\//,

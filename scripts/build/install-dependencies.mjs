@@ -9,10 +9,19 @@ import { join } from 'node:path'
 const command =
   'npm ci --ignore-scripts --no-audit --no-fund --include=dev --include=optional --global=false --dry-run=false --json=false --prefix=.'
 
+/** npm only warns of `engines`, and an older Node then fails somewhere in the build. */
+function requireNode(range) {
+  const oldest = range.replace('>=', '')
+  if (process.versions.node.localeCompare(oldest, 'en', { numeric: true }) >= 0) return
+  console.error(`Holdfast needs Node ${oldest} or newer; this is ${process.versions.node}`)
+  process.exit(1)
+}
+
 export function installDependencies(root) {
-  const { dependencies, devDependencies } = JSON.parse(
+  const { dependencies, devDependencies, engines } = JSON.parse(
     readFileSync(join(root, 'package.json'), 'utf8'),
   )
+  requireNode(engines.node)
   const modules = join(root, 'node_modules')
   const missing = Object.keys({ ...dependencies, ...devDependencies }).find(
     (name) => !existsSync(join(modules, name, 'package.json')),

@@ -3,6 +3,7 @@
  * A batch depends only on its checkpoint and the bytes of the file.
  */
 import type { Clock } from '../runtime/clock.ts'
+import { describeEncoding, encodingOf, hasInterleavedNul } from '../runtime/reading/encoding.ts'
 import type { TimeZone } from '../runtime/text/time-zone.ts'
 import type { FileCheckpoint, Intent } from './checkpoints.ts'
 import { beginAlike, beginningOf, fingerprintBytes, lastBytesLength } from './files/content.ts'
@@ -41,6 +42,8 @@ export interface Batch {
   readonly before: FileCheckpoint
   readonly after: FileCheckpoint
   readonly hasMore: boolean
+  /** Set if a line is not text in the `encoding` that it was read in. The first such line begins at `position`. */
+  readonly garbled?: { readonly position: number; readonly encoding: string } | undefined
 }
 
 /** A longer line is split. */
@@ -84,6 +87,18 @@ function completeEntries(
   let end = bytes.length - reader.unit
   while (reader.unit === 1 && end > bytes.length - 4 && (bytes[end] as number) >> 6 === 2) end -= 1
   return completeEntries(reader, bytes.subarray(0, whole || end), 'nothing', rules)
+}
+
+function findGarbled(
+  reader: LineReader,
+  bytes: Uint8Array,
+  entries: readonly Entry[],
+): Entry | undefined {
+  if (hasInterleavedNul(reader.decode(bytes.subarray(0, 256)))) return entries[0]
+  // A program can also log U+FFFD itself.
+  return entries.find(
+    ({ raw, start, end }) => raw.includes('\uFFFD') && !reader.isValid(bytes.subarray(start, end)),
+  )
 }
 
 function parseEntries(
@@ -144,7 +159,8 @@ export async function readBatch(
   const isWhole = isClosed || (hasMore ? intent !== undefined : flush === 'final')
   const wait = isWhole ? 'nothing' : isQuiet ? 'line' : 'entry'
   const start = head.subarray(0, fingerprintBytes)
-  const text = lineReader(start, source?.encoding)
+  const encoding = await encodingOf(start, source?.encoding)
+  const text = lineReader(encoding)
   const isTimed = intent ? intent.evidence?.isTimed === true : startsWithTimes(text, start)
   const entryStart = intent && !intent.evidence ? undefined : source?.entryStart
   const { entries, length } = completeEntries(text, bytes, wait, { entryStart, isTimed })
@@ -167,5 +183,7 @@ export async function readBatch(
     file: tail.name,
     service: serviceOf(source, tail.name),
   }
-  return { ...origin, atMs, lines, before, after, hasMore }
+  const bad = findGarbled(text, bytes, entries)
+  const garbled = bad && { position: position + bad.start, encoding: describeEncoding(encoding) }
+  return { ...origin, atMs, lines, before, after, hasMore, garbled }
 }

@@ -84,6 +84,16 @@ async function deliver(session: Session, tail: Tail, batch: Batch): Promise<void
   await session.withRetry(() => session.send(batch), session.pauseMs)
   await save(session, tail, batch.after)
   session.node.observer.count('logLinesCollected', { name: session.name }, batch.lines.length)
+  reportGarbled(session, tail, batch)
+}
+
+/** Reports each file at most once a minute, because in a file of another encoding most lines are garbled. */
+function reportGarbled({ node, name }: Session, tail: Tail, { garbled }: Batch): void {
+  if (garbled === undefined) return
+  const nowMs = node.runtime.clock.monotonicMs()
+  if (nowMs < (tail.garbledQuietUntilMs ?? 0)) return
+  tail.garbledQuietUntilMs = nowMs + 60_000
+  node.observer.event('logLineGarbled', { name, path: tail.name, ...garbled })
 }
 
 /** Reports that the stream may have had more than its first `keptBytes`. */

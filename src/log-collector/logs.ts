@@ -58,7 +58,7 @@ export interface LogsOptions {
   readonly timeZone?: string | undefined
   /**
    * The encoding of the files that name none, such as `gbk`.
-   * @defaultValue none: UTF-8, UTF-16 and Windows-1252 are detected
+   * @defaultValue `'utf-8'`
    */
   readonly encoding?: string | undefined
   /** Exports the lines to this OTLP/HTTP endpoint instead of storing them. */

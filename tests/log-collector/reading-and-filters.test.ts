@@ -143,6 +143,33 @@ it(
 )
 
 it(
+  'keeps the replacement characters of a line in another encoding, and reports each such file once',
+  withNode(async (fixture) => {
+    const reported: unknown[] = []
+    const event = (name: string, fields: unknown) => {
+      if (name === 'logLineGarbled') reported.push(fields)
+    }
+    const node = fixture.another({ observe: [{ event }] })
+    const { disk, write, stored } = collecting({ ...fixture, node })
+    await write(['logged by the program: \uFFFD'])
+    await append(disk, '/west.log', Buffer.from('ok\nM\xfcller\n', 'latin1'))
+    await append(disk, '/wide.log', Buffer.from('wide\n', 'utf16le'))
+    expect(await stored()).toContain('M\uFFFDller')
+    await append(disk, '/west.log', Buffer.from('K\xf6ln\n', 'latin1'))
+    expect(await stored()).toContain('K\uFFFDln')
+    await node.stop()
+    expect(reported).toHaveLength(2)
+    expect(reported).toContainEqual({
+      name: 'app',
+      path: '/west.log',
+      position: 3,
+      encoding: 'UTF-8',
+    })
+    expect(reported).toContainEqual(expect.objectContaining({ path: '/wide.log', position: 0 }))
+  }),
+)
+
+it(
   'joins lines without a time to an error only in a file whose entries start with one',
   withNode(async (fixture) => {
     const { app, ago, write } = collecting(fixture)

@@ -133,7 +133,7 @@ function keptCommonJs(dist) {
   return {
     name: 'kept-commonjs',
     resolveId(id, importer) {
-      if (!id.endsWith('.cjs')) return null
+      if (!id.endsWith('.cjs') || !importer.startsWith(dist)) return null
       const path = relative(dist, join(dirname(importer), id)).replaceAll('\\', '/')
       return { id: `../${path}`, external: true }
     },

@@ -53,4 +53,4 @@ export function replaceFolder(folder, files) {
 }
 
 /** Large packages of which one rare feature uses a small part. That part is copied into its chunk, so users do not install them. */
-export const bundledPackages = ['@orama/stemmers', 'pprof-format']
+export const bundledPackages = ['@exodus/bytes', '@orama/stemmers', 'pprof-format']

@@ -9,6 +9,7 @@ import process from 'node:process'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { CorruptDataError, InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import { resolveEncoding } from '../../runtime/reading/encoding.ts'
 import { type EdnValue, readEdn } from '../../verification/formats/edn.ts'
 import {
   guessFormat,
@@ -29,6 +30,7 @@ export interface CheckRequest {
   readonly path: string
   readonly model: ModelName
   readonly format: HistoryFormat | 'auto'
+  readonly encoding: string | undefined
   readonly failedCas: 'absent' | 'observed'
   /** The initial value, in EDN. */
   readonly initial: string | undefined
@@ -52,22 +54,18 @@ export async function checkFile(request: CheckRequest): Promise<number> {
 }
 
 async function runChecker(request: CheckRequest): Promise<CheckResult> {
-  const { path, model, format, html, ...settings } = request
+  const { path, model, format, html, encoding, ...settings } = request
+  const named = encoding === undefined ? undefined : resolveEncoding('--encoding', encoding)
   const initial = parseInitial(request.initial)
+  function check(start: string, chunks: Iterable<string>): CheckResult {
+    const actualFormat = format === 'auto' ? guessFormat(start.slice(0, 1_000)) : format
+    const unset = actualFormat === 'kv-text' ? '' : null
+    const nowMs = (): number => performance.now()
+    const options: CheckOptions = { ...settings, initial, nowMs, unset, drawn: html !== undefined }
+    return checkers[model](readHistory(chunks, actualFormat), options)
+  }
   try {
-    return await withHistory(path, (start, chunks) => {
-      const actualFormat = format === 'auto' ? guessFormat(start.slice(0, 1_000)) : format
-      const unset = actualFormat === 'kv-text' ? '' : null
-      const nowMs = (): number => performance.now()
-      const options: CheckOptions = {
-        ...settings,
-        initial,
-        nowMs,
-        unset,
-        drawn: html !== undefined,
-      }
-      return checkers[model](readHistory(chunks, actualFormat), options)
-    })
+    return await withHistory(path, check, named)
   } catch (error) {
     if (error instanceof HistoryFormatError)
       throw new InvalidArgumentError(`${path}: ${error.message}`)
@@ -75,7 +73,7 @@ async function runChecker(request: CheckRequest): Promise<CheckResult> {
     if (error instanceof CorruptDataError)
       throw new InvalidArgumentError(error.message, { cause: error })
     const code = (error as { readonly code?: unknown } | null)?.code
-    if (typeof code === 'string' && /^E[A-Z]+$|^ERR_ENCODING/.test(code)) {
+    if (typeof code === 'string' && /^E[A-Z]+$/.test(code)) {
       throw new InvalidArgumentError(`${path}: ${(error as Error).message}`)
     }
     // Rethrowing would exit with 1, which callers would mistake for a violation.

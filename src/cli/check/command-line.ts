@@ -20,6 +20,7 @@ export const check: Command = command({
       'auto',
       `the format of the file: ${historyFormats.join(', ')}`,
     ),
+    encoding: optional(text('NAME', 100), 'the encoding of the file, such as gbk; else UTF-8'),
     'failed-cas': withDefault(
       oneOf(['absent', 'observed']),
       'absent',

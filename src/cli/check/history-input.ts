@@ -8,7 +8,8 @@ import { join } from 'node:path'
 import { InvalidArgumentError } from '../../errors.ts'
 import { nodeDisk } from '../../runtime/nodejs/disk.ts'
 import { decompress, detectContainer } from '../../runtime/reading/compression.ts'
-import { blockDecoder } from '../../runtime/reading/lines.ts'
+import { type Encoding, encodingOf, hasInterleavedNul } from '../../runtime/reading/encoding.ts'
+import { blockDecoder, countLineFeeds, type Line } from '../../runtime/reading/lines.ts'
 
 const chunkBytes = 1 << 18
 /** A history can be one array in one line. */
@@ -17,13 +18,22 @@ const lineBytesMax = 1 << 26
 /**
  * The checkers are synchronous, so a compressed history is first written to a temporary file.
  * @param path `-` is the standard input. @param read gets the start of the text, and all of it.
+ * @param named the encoding, from `resolveEncoding`.
  */
 export async function withHistory<Result>(
   path: string,
   read: (start: string, all: Iterable<string>) => Result,
+  named?: string,
 ): Promise<Result> {
-  const readText = (bytes: Iterable<Uint8Array>): Result => {
-    const { start = '', all } = peekFirst(decodeChunks(bytes, path))
+  async function readText(chunks: Iterable<Uint8Array>): Promise<Result> {
+    const bytes = peekFirst(chunks)
+    const encoding = await encodingOf(bytes.start ?? new Uint8Array(), named)
+    const { start = '', all } = peekFirst(decodeChunks(bytes.all, path, encoding))
+    if (named === undefined && hasInterleavedNul(start.slice(0, 1_024))) {
+      throw new InvalidArgumentError(
+        `${path}:1: the text has NUL between its characters; set --encoding to utf-16le or utf-16be`,
+      )
+    }
     return read(start, all)
   }
   const { start, all } = peekFirst(readChunks(path))
@@ -32,7 +42,7 @@ export async function withHistory<Result>(
   try {
     const plain = join(folder, 'history')
     await writeFile(plain, decompress(all, { name: path, disk: nodeDisk() }))
-    return readText(readChunks(plain))
+    return await readText(readChunks(plain))
   } finally {
     rmSync(folder, { recursive: true })
   }
@@ -55,23 +65,33 @@ function* readChunks(path: string): Generator<Uint8Array, void, undefined> {
 function* decodeChunks(
   chunks: Iterable<Uint8Array>,
   name: string,
+  encoding: Encoding,
 ): Generator<string, void, undefined> {
-  const decoder = blockDecoder({ name, lineBytesMax })
-  function* joinBlocks(blocks: ReturnType<typeof decoder.end>): Generator<string, void, undefined> {
-    const text = blocks.map((block) => {
-      if (typeof block === 'string') return block.replaceAll(/\r\n?/g, '\n')
-      throw new InvalidArgumentError(`${name}: ${block.reason}`)
-    })
-    if (text.length > 0) yield text.join('')
+  const decoder = blockDecoder({ name, encoding, lineBytesMax })
+  let line = 1
+  function toText(block: Line): string {
+    if (typeof block !== 'string') {
+      const hint = block.problem === 'encoding' ? '; set --encoding to that of the file' : ''
+      throw new InvalidArgumentError(`${name}:${line}: ${block.reason}${hint}`)
+    }
+    const text = block.replaceAll(/\r\n?/g, '\n')
+    line += countLineFeeds(text)
+    return text
+  }
+  function* joinBlocks(blocks: readonly Line[]): Generator<string, void, undefined> {
+    if (blocks.length > 0) yield blocks.map(toText).join('')
   }
   for (const bytes of chunks) yield* joinBlocks(decoder.push(bytes))
   yield* joinBlocks(decoder.end())
 }
 
-function peekFirst<Chunk>(chunks: Generator<Chunk, void, undefined>): {
+function peekFirst<Chunk>(source: Iterable<Chunk>): {
   readonly start: Chunk | undefined
   readonly all: Iterable<Chunk>
 } {
+  const chunks = (function* () {
+    yield* source
+  })()
   const first = chunks.next()
   function* all(): Generator<Chunk, void, undefined> {
     if (first.done === true) return

@@ -8,8 +8,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
-import { detectEncoding, isWide } from '../../runtime/reading/encoding.ts'
-import { decodeText } from '../../runtime/reading/lines.ts'
+import { byteOrderMark, isWide } from '../../runtime/reading/encoding.ts'
 import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
 import { type CommandOutput, type OperatorCommand, operatorCommands } from './commands.ts'
@@ -57,9 +56,9 @@ function readText(flag: string, path: string): string {
   try {
     const bytes = readFileSync(path)
     // UTF-8 is not normalized, because 0.2 members treat a byte order mark or carriage return as part of the secret.
-    return isWide(detectEncoding(bytes).encoding)
-      ? decodeText(bytes, { name: path })
-      : bytes.toString()
+    const encoding = byteOrderMark(bytes)?.encoding ?? 'utf-8'
+    if (!isWide(encoding)) return bytes.toString()
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch (cause) {
     throw new InvalidArgumentError(`${flag} ${path} cannot be read: ${errorText(cause)}`)
   }

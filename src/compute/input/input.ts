@@ -116,7 +116,7 @@ const checks: Record<string, (subject: string, value: never) => unknown> = {
 }
 
 /**
- * An input of JSON Lines files, JSON arrays or pretty-printed objects. Compression (gzip, zstd) and encoding are detected.
+ * An input of JSON Lines files, JSON arrays or pretty-printed objects. Compression (gzip, zstd) is detected.
  *
  * @example
  * const input = jsonLines('events/*.jsonl.gz', { bigIntegers: 'string' })
@@ -126,7 +126,7 @@ export function jsonLines(files: string, options: JsonLinesOptions = {}): Input 
 }
 
 /**
- * An input of CSV files with a header. Compression, encoding, separator and title rows are detected. Cells are strings,
+ * An input of CSV files with a header. Compression, separator and title rows are detected. Cells are strings,
  * except in the columns of `types`.
  *
  * @example

@@ -47,8 +47,9 @@ export interface InputOptions {
 
 export interface JsonLinesOptions extends InputOptions {
   /**
-   * The character encoding, such as `windows-1251` or `shift_jis`.
-   * @defaultValue UTF-8, UTF-16, UTF-32 or Windows-1252, detected
+   * The character encoding, by a name of the WHATWG Encoding Standard such as `gbk` or `windows-1252`. A byte order mark
+   * overrides it. Unless it is set, `skipMax` skips no line with invalid bytes.
+   * @defaultValue `'utf-8'`
    */
   readonly encoding?: string
   /**
@@ -81,7 +82,7 @@ export interface CsvOptions extends InputOptions, Pick<JsonLinesOptions, 'encodi
   readonly multiline?: boolean
   /**
    * The line that holds the column names, counted from 1. The lines above it are ignored. Range: 1 to 1_000.
-   * @defaultValue detected
+   * @defaultValue detected; the job fails if that is unclear
    */
   readonly headerLine?: number
   /**

@@ -5,17 +5,26 @@
 import { SchemaMismatchError } from '../../errors.ts'
 import type { Disk } from '../../runtime/disk.ts'
 import { decompress, detectContainer, peekHead } from '../../runtime/reading/compression.ts'
-import { detectEncoding, headBytes, isWide } from '../../runtime/reading/encoding.ts'
+import {
+  byteOrderMark,
+  encodingOf,
+  hasInterleavedNul,
+  headBytes,
+  isWide,
+  latin1,
+  utf8,
+} from '../../runtime/reading/encoding.ts'
 import {
   blockBytes,
   blockDecoder,
   type Line,
   lineBytesMax,
   nextLineStart,
+  splitLines,
   type UnreadableLine,
   utf8Transcoder,
 } from '../../runtime/reading/lines.ts'
-import { BadRecord } from './bad-record.ts'
+import { Ambiguity, BadRecord } from './bad-record.ts'
 import type { ReadAt, Split } from './splits.ts'
 
 export interface TextFile {
@@ -23,12 +32,15 @@ export interface TextFile {
   readonly sizeBytes: number
   /** Reads the bytes as they are stored. */
   readonly read: ReadAt
-  /** `false` if the file is compressed or in UTF-16 or UTF-32, and so can be read only from its start. */
+  /** `false` if the file is compressed or in UTF-16, and so can be read only from its start. */
   readonly isSplittable: boolean
-  /** The encoding of what `bytes()` yields. */
-  readonly encoding: string
-  /** The content without compression and byte order mark. UTF-16 and UTF-32 come as UTF-8. */
+  /**
+   * The content as UTF-8, without compression and byte order mark. Other encodings cannot be parsed as bytes: in GBK, the
+   * second byte of a character can be a backslash.
+   */
   bytes(pieceBytes?: number): AsyncGenerator<Uint8Array>
+  /** What stands in the place of a record that cannot be read. */
+  reject(line: UnreadableLine): BadRecord
   /** Blocks of the lines that begin from `start` to before `end`. All lines, if the file is not splittable. */
   blocks(start: number, end: number): AsyncGenerator<Line>
   /** The first lines, about 64 KiB and at least two. An unreadable line is empty here. */
@@ -39,15 +51,13 @@ export interface Sample {
   readonly text: string
   /** Whether the sample is the whole file. */
   readonly isWhole: boolean
-  /** Set if no text precedes the first unreadable line. */
-  readonly unreadable: UnreadableLine | undefined
+  /** The first line that cannot be read. */
+  readonly unreadable: (UnreadableLine & { readonly line: number }) | undefined
 }
 
 const readBytes = 2 ** 21
 
-export function badLine({ problem, reason }: UnreadableLine): BadRecord {
-  return new BadRecord(problem === 'encoding' ? `${reason}; set the option encoding` : reason)
-}
+const encodingHint = "set the option encoding to that of the file, such as 'gbk' or 'windows-1252'"
 
 /** @returns `undefined` if the first split reads the whole file, and this is another. */
 export async function openText(
@@ -65,22 +75,30 @@ export async function openText(
   const content = (pieceBytes: number) =>
     decompress(readLines(read, 0, sizeBytes, pieceBytes), { name: path, disk })
   const head = isCompressed ? await readHead(content(headBytes)) : stored
-  const detected = detectEncoding(head, input.encoding)
-  const needsTranscoding = isWide(detected.encoding)
-  if (needsTranscoding && start > 0) return undefined
-  if (!needsTranscoding) requireNotBinary(path, head)
-  const encoding = needsTranscoding ? 'utf-8' : detected.encoding
-  const isSplittable = !isCompressed && !needsTranscoding
+  const encoding = await encodingOf(head, input.encoding)
+  const mark = byteOrderMark(head)
+  const isSplittable = !isCompressed && !isWide(encoding.name)
+  if (!isSplittable && start > 0) return undefined
+  if (input.encoding === undefined && mark === undefined) requireNoUtf16(path, head)
+  if (!isWide(encoding.name)) requireNotBinary(path, head)
 
   async function* bytes(pieceBytes = readBytes): AsyncGenerator<Uint8Array> {
-    const transcoder = needsTranscoding ? utf8Transcoder(path, detected.encoding) : undefined
-    let markBytes = detected.markBytes
+    const transcoder = encoding === utf8 ? undefined : utf8Transcoder(path, encoding)
+    let markBytes = mark?.bytes.length ?? 0
     for await (const chunk of content(pieceBytes)) {
       const rest = chunk.subarray(markBytes)
       markBytes = 0
       yield transcoder?.push(rest) ?? rest
     }
     if (transcoder) yield transcoder.end()
+  }
+
+  function reject({ problem, reason }: UnreadableLine): BadRecord {
+    if (problem === 'length') return new BadRecord(reason)
+    if (input.encoding !== undefined) return new BadRecord(`${reason}; ${encodingHint}`)
+    // In a file of another encoding, `skipMax` would drop every record that is not ASCII.
+    const skipping = input.skipMax > 0 ? ", or to 'utf-8' for skipMax to skip damaged lines" : ''
+    return new Ambiguity(`${reason}; ${encodingHint}${skipping}`)
   }
 
   async function* decode(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Line> {
@@ -97,10 +115,11 @@ export async function openText(
     sizeBytes,
     read,
     isSplittable,
-    encoding,
     bytes,
-    blocks: (from, to) => decode(isSplittable ? readLines(read, from, to, readBytes) : bytes()),
-    sample: () => readSample(decode(bytes(headBytes))),
+    reject,
+    blocks: (from, to) =>
+      decode(isSplittable ? readLines(read, from, to, readBytes) : content(readBytes)),
+    sample: () => readSample(decode(content(headBytes))),
   }
 }
 
@@ -109,6 +128,14 @@ async function readHead(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> 
   await all.next()
   await all.return(undefined)
   return head
+}
+
+function requireNoUtf16(path: string, head: Uint8Array): void {
+  const start = latin1(head.subarray(0, 1_024))
+  if (!hasInterleavedNul(start)) return
+  throw new SchemaMismatchError(
+    `${path}:1: the text has NUL between its characters; set the option encoding to 'utf-16le' or 'utf-16be', or to 'utf-8' if NUL is data`,
+  )
 }
 
 function requireNotBinary(path: string, head: Uint8Array): void {
@@ -124,18 +151,16 @@ function requireNotBinary(path: string, head: Uint8Array): void {
 /** It ends with the first line that begins after `headBytes` and is not empty, whatever the sizes of the blocks are. */
 async function readSample(blocks: AsyncIterable<Line>): Promise<Sample> {
   let text = ''
-  let hasText = false
-  let unreadable: UnreadableLine | undefined
+  let unreadable: Sample['unreadable']
   const line = /(?<=^|[\r\n])[^\r\n]+/g
   for await (const block of blocks) {
     if (typeof block !== 'string') {
-      if (!hasText) unreadable ??= block
+      unreadable ??= { ...block, line: splitLines(text).length + 1 }
       if (block.problem === 'length' || text.length > headBytes)
         return { text, isWhole: false, unreadable }
       text += '\r\n'
       continue
     }
-    hasText ||= /\S/.test(block)
     line.lastIndex = Math.max(0, headBytes - text.length)
     const isLast = line.test(block)
     text += isLast ? block.slice(0, line.lastIndex) : block

@@ -34,6 +34,8 @@ export interface Tail {
   readEnd?: { readonly position: number; readonly sinceMs: number }
   /** After a failure nothing is read until then: a damaged gzip file is costly to try. */
   retryAtMs?: number
+  /** Until then, further lines with bad bytes are not reported. */
+  garbledQuietUntilMs?: number
 }
 
 type Work<Result> = (reader: FileReader) => Promise<Result>

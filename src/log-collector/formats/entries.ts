@@ -1,7 +1,7 @@
 /**
  * Entries: the lines that one call of a logger wrote, such as a message with its stack trace.
  */
-import { createDecoder, detectEncoding, isWide } from '../../runtime/reading/encoding.ts'
+import { type Encoding, isWide, strictDecode } from '../../runtime/reading/encoding.ts'
 import { withoutColours } from './colours.ts'
 import { type UnwrappedLine, unwrapLine } from './envelopes.ts'
 import { levelOfText } from './levels.ts'
@@ -38,7 +38,9 @@ export interface LineReader {
   readonly unit: number
   /** The position after each line end. A last line without one is left out. */
   ends(bytes: Uint8Array): number[]
+  /** Bad bytes become U+FFFD. */
   decode(bytes: Uint8Array): string
+  isValid(bytes: Uint8Array): boolean
 }
 
 export interface EntryRules {
@@ -48,23 +50,19 @@ export interface EntryRules {
   readonly isTimed?: boolean | undefined
 }
 
-const utf8 = new TextDecoder()
-const windows1252 = createDecoder('windows-1252')
-
-/**
- * @param head the first bytes of the file.
- * @param named without it, and where the file is not UTF-16, each line is UTF-8 or else Windows-1252.
- */
-export function lineReader(head: Uint8Array, named?: string): LineReader {
-  const { encoding } = detectEncoding(head, named)
-  if (!isWide(encoding) || encoding.startsWith('utf-32')) {
-    return { unit: 1, ends: narrowEnds, decode: encoding === named ? namedText(named) : narrowText }
+export function lineReader(encoding: Encoding): LineReader {
+  const decoder = encoding.createDecoder({ fatal: false })
+  const decodeStrictly = strictDecode(encoding)
+  const text = {
+    // A writer can put a byte order mark before its first line each time that it starts.
+    decode: (bytes: Uint8Array) => decoder.decode(bytes).replace(/^\uFEFF/, ''),
+    isValid: (bytes: Uint8Array) => decodeStrictly(bytes) !== undefined,
   }
-  const decoder = new TextDecoder(encoding)
-  const low = encoding === 'utf-16le' ? 0 : 1
+  if (!isWide(encoding.name)) return { ...text, unit: 1, ends: narrowEnds }
+  const low = encoding.name === 'utf-16le' ? 0 : 1
   return {
+    ...text,
     unit: 2,
-    decode: (bytes) => decoder.decode(bytes),
     ends(bytes) {
       const ends = []
       for (let at = 0; at + 1 < bytes.length; at += 2) {
@@ -86,18 +84,6 @@ function narrowEnds(bytes: Uint8Array): number[] {
     if (carriage >= 0 && carriage < end) carriage = bytes.indexOf(13, end)
   }
   return ends
-}
-
-function namedText(encoding: string): LineReader['decode'] {
-  if (encoding === 'windows-1252') return (bytes) => windows1252(bytes) ?? ''
-  const decoder = new TextDecoder(encoding)
-  return (bytes) => decoder.decode(bytes)
-}
-
-function narrowText(bytes: Uint8Array): string {
-  const text = utf8.decode(bytes)
-  const isOther = text.includes('\ufffd') && !/[\u0080-\ufffc]/.test(text)
-  return (isOther && windows1252(bytes)) || text
 }
 
 const frame =

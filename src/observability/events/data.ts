@@ -57,6 +57,9 @@ export const logs: Section = {
   logPatternUnmatched: warn(
     '{name}: no file matches {pattern}; files that appear later are collected',
   ),
+  logLineGarbled: warn(
+    '{name}: the line at byte {position} of {path} is not {encoding}, and is stored with wrong characters; set the option encoding to that of the file',
+  ),
   logLineRefused: error(
     '{name}: OTLP refused the line at byte {position} of {path}[: {reason}]; dropped',
   ),

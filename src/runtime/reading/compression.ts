@@ -49,6 +49,7 @@ const containers: readonly (readonly [RegExp, string, string?])[] = [
   [/^d0cf11e0a1b11ae1/, 'an Excel or Office file (.xls)', saveAsText],
   [/^255044462d3.2e/, 'a PDF document', saveAsText],
   [/^504152311[5-9]/, 'a Parquet file', 'read it with parquet()'],
+  [/^(fffe0000|0000feff)/, 'text in UTF-32', 'save it in the encoding UTF-8'],
   [/^4f626a01/, 'an Avro file', saveAsText],
   [/^4152524f57310000/, 'an Arrow file', saveAsText],
   [/^53514c69746520666f726d6174203300/, 'a SQLite database', saveAsText],

@@ -3,14 +3,7 @@
  * cut, and a line that cannot be read spoils no other. A line past the limit is reported at once and is never held in memory.
  */
 import { CorruptDataError } from '../../errors.ts'
-import {
-  createDecoder,
-  describeEncoding,
-  detectEncoding,
-  headBytes,
-  isWide,
-  utf8OrWindows1252,
-} from './encoding.ts'
+import { describeEncoding, type Encoding, isWide, strictDecode, utf8 } from './encoding.ts'
 
 /** Stands in the place of exactly one line. */
 export class UnreadableLine {
@@ -24,19 +17,18 @@ export class UnreadableLine {
   }
 }
 
-/** One line without its line end; from a `blockDecoder`, whole lines with their line ends. */
+/** Whole lines with their line ends, or one that cannot be read. */
 export type Line = string | UnreadableLine
 
 export interface LineOptions {
   /** The file, for messages. */
   readonly name: string
-  /** From `detectEncoding` or `resolveEncoding`. Without it, nothing is returned before 64 KiB or the end have been seen. */
-  readonly encoding?: string | undefined
-  /** Counted in UTF-8 for UTF-16 and UTF-32. @defaultValue 8 MiB */
+  readonly encoding: Encoding
+  /** Counted in UTF-8 for UTF-16. @defaultValue 8 MiB */
   readonly lineBytesMax?: number | undefined
 }
 
-/** Both methods throw `CorruptDataError` for damaged UTF-16 or UTF-32. The caller may reuse `bytes` after `push`. */
+/** Both methods throw `CorruptDataError` for damaged UTF-16. The caller may reuse `bytes` after `push`. */
 export interface LineDecoder {
   push(bytes: Uint8Array): Line[]
   end(): Line[]
@@ -65,46 +57,17 @@ export function splitLines(text: string): string[] {
   return lines
 }
 
-/** Gives one entry for each line, empty lines included. */
-export function lineDecoder(options: LineOptions): LineDecoder {
-  const blocks = blockDecoder(options)
-  const lines = (output: Line[]): Line[] =>
-    output.flatMap((block): Line[] => (typeof block === 'string' ? splitLines(block) : [block]))
-  return { push: (bytes) => lines(blocks.push(bytes)), end: () => lines(blocks.end()) }
-}
-
-/** Gives blocks of whole lines with their line ends, for parsers to which line ends matter. */
+/** Gives blocks of whole lines with their line ends. A byte order mark at the start of a line is dropped. */
 export function blockDecoder(options: LineOptions): LineDecoder {
-  let head: Uint8Array = new Uint8Array()
-  let decoder: LineDecoder | undefined
-  function begin(): Line[] {
-    const { encoding, markBytes } = detectEncoding(head, options.encoding)
-    const bytesMax = options.lineBytesMax ?? lineBytesMax
-    decoder = isWide(encoding)
-      ? withTranscoding(options.name, encoding, narrowBlocks('utf-8', bytesMax))
-      : narrowBlocks(encoding, bytesMax)
-    return decoder.push(head.subarray(markBytes))
-  }
+  const { name, encoding } = options
+  const bytesMax = options.lineBytesMax ?? lineBytesMax
+  if (!isWide(encoding.name)) return narrowBlocks(encoding, bytesMax)
+  const transcoder = utf8Transcoder(name, encoding)
+  const blocks = narrowBlocks(utf8, bytesMax)
   return {
-    push(bytes) {
-      if (decoder) return decoder.push(bytes)
-      head = concatBytes([head, bytes])
-      return head.length < (options.encoding ? 4 : headBytes) ? [] : begin()
-    },
-    end: () => (decoder ? [] : begin()).concat(decoder?.end() ?? []),
+    push: (bytes) => blocks.push(transcoder.push(bytes)),
+    end: () => blocks.push(transcoder.end()).concat(blocks.end()),
   }
-}
-
-/** A whole file as text, with its line ends as they are. @throws {CorruptDataError} it is not text. */
-export function decodeText(bytes: Uint8Array, options: Omit<LineOptions, 'lineBytesMax'>): string {
-  const decoder = blockDecoder({ ...options, lineBytesMax: Number.POSITIVE_INFINITY })
-  let text = ''
-  for (const block of decoder.push(bytes).concat(decoder.end())) {
-    if (typeof block !== 'string')
-      throw new CorruptDataError(`${options.name}:${splitLines(text).length + 1}: ${block.reason}`)
-    text += block
-  }
-  return text
 }
 
 /** The position after the first line end from `from` on, or -1. */
@@ -117,7 +80,7 @@ export function nextLineStart(bytes: Uint8Array, from = 0): number {
   return -1
 }
 
-function narrowBlocks(encoding: string, bytesMax: number): LineDecoder {
+function narrowBlocks(encoding: Encoding, bytesMax: number): LineDecoder {
   const decode = blockDecode(encoding)
   const step = Math.min(blockBytes, bytesMax)
   let partial: Uint8Array[] = []
@@ -173,22 +136,21 @@ function narrowBlocks(encoding: string, bytesMax: number): LineDecoder {
   }
 }
 
-function blockDecode(encoding: string): (bytes: Uint8Array, output: Line[]) => void {
-  const decodeAll = createDecoder(encoding === utf8OrWindows1252 ? 'utf-8' : encoding)
-  const decodeLine = createDecoder(encoding)
+function blockDecode(encoding: Encoding): (bytes: Uint8Array, output: Line[]) => void {
+  const decode = strictDecode(encoding)
   const unreadable = new UnreadableLine('encoding', `the line is not ${describeEncoding(encoding)}`)
   // Concatenated files have a byte order mark at the start of each part.
   const stripMarks = (text: string) =>
     text.includes('\uFEFF') ? text.replace(/(?<=^|[\r\n])\uFEFF/g, '') : text
   return (bytes, output) => {
     if (bytes.length === 0) return
-    const all = decodeAll(bytes)
+    const all = decode(bytes)
     if (all !== undefined) return void output.push(stripMarks(all))
     let text = ''
     for (let from = 0, to = 0; from < bytes.length; from = to) {
       to = nextLineStart(bytes, from)
       if (to < 0) to = bytes.length
-      const line = decodeLine(bytes.subarray(from, to))
+      const line = decode(bytes.subarray(from, to))
       if (line === undefined) output.push(...(text ? [text] : []), unreadable)
       text = line === undefined ? '' : text + stripMarks(line)
     }
@@ -196,37 +158,35 @@ function blockDecode(encoding: string): (bytes: Uint8Array, output: Line[]) => v
   }
 }
 
-function withTranscoding(name: string, encoding: string, inner: LineDecoder): LineDecoder {
-  const { push, end } = utf8Transcoder(name, encoding)
-  return {
-    push: (bytes) => inner.push(push(bytes)),
-    end: () => inner.push(end()).concat(inner.end()),
-  }
-}
-
-/** Turns a stream of UTF-16 or UTF-32 into UTF-8. @throws {CorruptDataError} from both methods. */
+/** Turns a stream into UTF-8. @throws {CorruptDataError} from both methods, with the line of the bad bytes. */
 export function utf8Transcoder(
   name: string,
-  encoding: string,
+  encoding: Encoding,
 ): { push(bytes: Uint8Array): Uint8Array; end(): Uint8Array } {
-  const decode = createDecoder(encoding)
+  const strict = encoding.createDecoder({ fatal: true })
+  // A fatal decoder does not say where it failed. This one marks the place with U+FFFD.
+  const lenient = encoding.createDecoder({ fatal: false })
   const encoder = new TextEncoder()
-  const unitBytes = encoding.startsWith('utf-32') ? 4 : 2
-  let rest: Uint8Array = new Uint8Array()
-  function toUtf8(bytes: Uint8Array): Uint8Array {
-    const text = decode(bytes)
-    if (text !== undefined) return encoder.encode(text)
-    throw new CorruptDataError(`${name} is not valid ${describeEncoding(encoding)}; is it cut off?`)
+  let line = 1
+  function toUtf8(bytes: Uint8Array, stream: boolean): Uint8Array {
+    const text = lenient.decode(bytes, { stream })
+    try {
+      strict.decode(bytes, { stream })
+    } catch (cause) {
+      line += countLineFeeds(text.slice(0, text.indexOf('\uFFFD')))
+      throw new CorruptDataError(
+        `${name}:${line}: the line is not ${describeEncoding(encoding)}; the file is damaged or cut off, or needs another value of the option encoding`,
+        { cause, details: { file: name, line } },
+      )
+    }
+    line += countLineFeeds(text)
+    return encoder.encode(text)
   }
-  return {
-    push(chunk) {
-      const bytes = concatBytes([rest, chunk])
-      let end = bytes.length - (bytes.length % unitBytes)
-      const highByte = bytes[encoding === 'utf-16le' ? end - 1 : end - 2] ?? 0
-      if (unitBytes === 2 && highByte >> 2 === 0xd8 >> 2) end -= 2 // half a surrogate pair
-      rest = bytes.subarray(end)
-      return toUtf8(bytes.subarray(0, end))
-    },
-    end: () => toUtf8(rest),
-  }
+  return { push: (bytes) => toUtf8(bytes, true), end: () => toUtf8(new Uint8Array(), false) }
+}
+
+export function countLineFeeds(text: string): number {
+  let count = 0
+  for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1
+  return count
 }

@@ -14,13 +14,12 @@ const lines = (list, end = '\n') => list.map((event) => JSON.stringify(event) + 
 const columns = (prefix) =>
   `${prefix}0\t:invoke\t:write\t"a}\\""\n${prefix}0\t:info\t:write\t"a}\\""\t:timeout\n`
 
-function read(content) {
+function read(content, encoding?: string) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-history-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   writeFileSync(join(folder, 'history'), content)
-  return withHistory(join(folder, 'history'), (start, all) => [
-    ...readHistory(all, guessFormat(start)),
-  ])
+  const readAll = (start, all) => [...readHistory(all, guessFormat(start))]
+  return withHistory(join(folder, 'history'), readAll, encoding)
 }
 
 it.each([
@@ -41,7 +40,15 @@ it.each([
   ['an empty file', '', 'no event'],
   ['a title', `run 7\n${lines(events)}`, 'title'],
   ['CSV', 'process,type,f,value\n0,invoke,write,3\n', 'CSV'],
+  ['UTF-16 without a mark', Buffer.from(lines(events), 'utf16le'), '--encoding'],
   ['a cut array', JSON.stringify(events).slice(0, -1), '"]" is missing'],
   ['a cut archive', gzipSync(lines(events)).subarray(0, 40), 'gzip'],
   ['unsorted events', lines(events.map((event, index) => ({ ...event, time: -index }))), 'sort'],
 ])('refuses %s', (_, content, cause) => expect(read(content)).rejects.toThrow(cause))
+
+it('reads another encoding only if it is named', async () => {
+  const paid = events.map((event) => ({ ...event, value: '\xd6\xa7\xb8\xb6' }))
+  const gbk = Buffer.from(`\n${lines(paid)}`, 'latin1')
+  await expect(read(gbk)).rejects.toThrow(/history:2: the line is not UTF-8; set --encoding/)
+  expect((await read(gbk, 'gbk'))[0]).toMatchObject({ value: '支付' })
+})

@@ -16,7 +16,7 @@ const convert = ({ sku, tags }: Row) => ({ sku, tags })
 it.each(
   Object.entries<Content>({
     'CR line ends': lines.join('\r'),
-    'UTF-16': Buffer.from(lines.join('\r\n'), 'utf16le'),
+    'UTF-16': Buffer.from(`\uFEFF${lines.join('\r\n')}`, 'utf16le'),
     'an array in one line': JSON.stringify(rows),
     'a pretty-printed array': JSON.stringify(rows, null, 2),
     'an array with an element on each line': `[\n${lines.join(',\n')}\n]\n`,

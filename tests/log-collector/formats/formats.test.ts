@@ -5,6 +5,7 @@ import {
   splitEntries,
 } from '../../../src/log-collector/formats/entries.ts'
 import { parseLine } from '../../../src/log-collector/line-parser.ts'
+import { encodingOf, utf8 } from '../../../src/runtime/reading/encoding.ts'
 import { loadTimeZone } from '../../../src/runtime/text/time-zone.ts'
 
 const json = JSON.stringify
@@ -55,9 +56,11 @@ it('does not guess a time zone, or take a time from the message', () => {
   expect(parseLine(`the certificate of the bank expired on ${stamp}`).atMs).toBeUndefined()
 })
 
-function raws(content) {
+const utf16 = await encodingOf(Uint8Array.of(0xff, 0xfe))
+
+function raws(content, encoding = utf8) {
   const bytes = Buffer.from(content)
-  const reader = lineReader(bytes)
+  const reader = lineReader(encoding)
   return splitEntries(reader, bytes, reader.ends(bytes)).map(({ raw }) => raw)
 }
 
@@ -98,7 +101,7 @@ const entries = {
 it.each(Object.entries(entries))('keeps the entries of %s together and apart', (_, expected) => {
   const lines = expected.join('\n').split('\n')
   for (const end of ['\n', '\r\n', '\r']) expect(raws(lines.join(end) + end)).toEqual(expected)
-  expect(raws(Buffer.from(`\uFEFF${lines.join('\r\n')}\r\n`, 'utf16le'))).toEqual(expected)
+  expect(raws(Buffer.from(`\uFEFF${lines.join('\r\n')}\r\n`, 'utf16le'), utf16)).toEqual(expected)
   for (const wrap of [(line) => `${stamp} stdout F ${line}`, (line) => docker(`${line}\n`)]) {
     const texts = raws(`${lines.map(wrap).join('\n')}\n`).map((raw) => parseLine(raw).text)
     expect(texts).toEqual(expected)
@@ -114,14 +117,6 @@ it('joins a line that the container runtime has cut', () => {
   ]) {
     expect(raws(text).map((raw) => parseLine(raw).level)).toEqual(['error'])
   }
-})
-
-it('reads a line in Windows-1252 among lines in UTF-8', () => {
-  const bytes = Buffer.concat([
-    Buffer.from('Müller\n'),
-    Buffer.from('M\xfcller 5 \x80\n', 'latin1'),
-  ])
-  expect(raws(bytes)).toEqual(['Müller', 'Müller 5 €'])
 })
 
 it('joins a cut line and a trace across the lines of the other stream', () => {
@@ -147,7 +142,7 @@ it('joins a cut line and a trace across the lines of the other stream', () => {
   for (let count = 1; count <= lines.length; count++) {
     const text = `${lines.join('\n')}\n`
     const bytes = Buffer.from(`${lines.slice(0, count).join('\n')}\n`)
-    const reader = lineReader(bytes)
+    const reader = lineReader(utf8)
     const cutoff = firstPendingPosition(splitEntries(reader, bytes, reader.ends(bytes)), true)
     expect([...raws(text.slice(0, cutoff)), ...raws(text.slice(cutoff))]).toEqual(raws(text))
   }

@@ -1,17 +1,27 @@
 import { gzipSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
 import { nodeDisk } from '../../../src/runtime/nodejs/disk.ts'
+import { decompress, peekHead } from '../../../src/runtime/reading/compression.ts'
+import { encodingOf } from '../../../src/runtime/reading/encoding.ts'
 import { parseJson } from '../../../src/runtime/reading/json.ts'
-import { decodeText, type Line, type LineOptions } from '../../../src/runtime/reading/lines.ts'
-import { readLines } from '../../../src/runtime/reading/read-lines.ts'
+import { blockDecoder, type Line, splitLines } from '../../../src/runtime/reading/lines.ts'
 
-async function linesOf(bytes: Uint8Array, step = 1, options: Partial<LineOptions> = {}) {
-  const chunks = []
-  for (let at = 0; at < bytes.length; at += step) chunks.push(bytes.subarray(at, at + step))
-  const lines: Line[] = []
-  for await (const batch of readLines(chunks, { name: 'file', disk: nodeDisk(), ...options }))
-    lines.push(...batch)
-  return lines.map((line) => (typeof line === 'string' ? line : `! ${line.reason}`))
+async function linesOf(
+  bytes: Uint8Array,
+  step = 1,
+  options: { encoding?: string; lineBytesMax?: number } = {},
+) {
+  const { head, all } = await peekHead(decompress([bytes], { name: 'file', disk: nodeDisk() }), 3)
+  const encoding = await encodingOf(head, options.encoding)
+  const decoder = blockDecoder({ ...options, name: 'file', encoding })
+  const blocks: Line[] = []
+  for await (const chunk of all) {
+    for (let at = 0; at < chunk.length; at += step)
+      blocks.push(...decoder.push(chunk.subarray(at, at + step)))
+  }
+  return [...blocks, ...decoder.end()].flatMap((block) =>
+    typeof block === 'string' ? splitLines(block) : `! ${block.reason}`,
+  )
 }
 
 const lines = ['café,5 €', '', '“tea” 🍵,7']
@@ -32,12 +42,10 @@ describe('lines', () => {
       CR: Buffer.from(text.replaceAll('\n', '\r')),
       'Ctrl-Z at the end': Buffer.from(`${text}\x1a`),
       'UTF-16LE': utf16(`\uFEFF${text}`),
-      'UTF-16LE without a mark': utf16(text),
-      'UTF-16BE without a mark': utf16(text).swap16(),
-      'UTF-32': utf32(`\uFEFF${text}`),
+      'UTF-16BE': utf16(`\uFEFF${text}`).swap16(),
       gzip: gzipSync(text),
       'two gzip members': Buffer.concat([gzipSync(`${lines[0]}\n\n`), gzipSync(`${lines[2]}`)]),
-      'gzip of gzip of UTF-16': gzipSync(gzipSync(utf16(text))),
+      'gzip of gzip of UTF-16': gzipSync(gzipSync(utf16(`\uFEFF${text}`))),
       zstd,
     }),
   )('reads %s, however the bytes arrive', async (_name, bytes) => {
@@ -55,17 +63,24 @@ describe('lines', () => {
 
   test('reads Windows-1252 with its euro sign and quotes', async () => {
     const bytes = Buffer.from('caf\xe9,5 \x80\n\x93tea\x94', 'latin1')
-    expect(await linesOf(bytes)).toEqual(['café,5 €', '“tea”'])
-    expect(decodeText(bytes, { name: 'file' })).toBe('café,5 €\n“tea”')
+    expect(await linesOf(bytes, 1, { encoding: 'windows-1252' })).toEqual(['café,5 €', '“tea”'])
   })
 
-  test('does not take Cyrillic or damaged UTF-8 for Windows-1252', async () => {
-    const cyrillic = Buffer.from('a\n\xcc\xee\xf1\xea\xe2\xe0\nb', 'latin1')
-    expect(await linesOf(cyrillic)).toEqual(['a', '! the line is not UTF-8 or Windows-1252', 'b'])
-    expect(await linesOf(cyrillic, 1, { encoding: 'windows-1251' })).toEqual(['a', 'Москва', 'b'])
-    const damaged = Buffer.from('caf\xc3\xa9\ncaf\xc3\n', 'latin1')
-    expect(await linesOf(damaged)).toEqual(['café', '! the line is not UTF-8'])
-    expect(() => decodeText(damaged, { name: 'file' })).toThrow('file:2: the line is not UTF-8')
+  test('reports each line that is not UTF-8, and reads on', async () => {
+    const bytes = Buffer.from('caf\xc3\xa9\ncaf\xe9\nb', 'latin1')
+    expect(await linesOf(bytes)).toEqual(['café', '! the line is not UTF-8', 'b'])
+  })
+
+  test('lets a byte order mark override the named encoding', async () => {
+    expect(await linesOf(Buffer.from(`\uFEFF${text}`), 1, { encoding: 'gbk' })).toEqual(lines)
+  })
+
+  test('names the line of damaged UTF-16, and refuses UTF-32', async () => {
+    for (const step of [1, 3, 1_000]) {
+      const damaged = linesOf(utf16('\uFEFFa\nb\nc\udc00\nd'), step)
+      await expect(damaged).rejects.toThrow(/file:3: the line is not UTF-16LE.*option encoding/)
+    }
+    await expect(linesOf(utf32(`\uFEFF${text}`))).rejects.toThrow('UTF-32')
   })
 
   test('reports a long line once, and reads on', async () => {
@@ -78,7 +93,7 @@ describe('lines', () => {
   })
 
   test('refuses files that are cut off, and names other containers', async () => {
-    for (const bytes of [gzipSync(text), zstd, utf16(text)])
+    for (const bytes of [gzipSync(text), zstd, utf16(`\uFEFF${text}`)])
       await expect(linesOf(bytes.subarray(0, -5))).rejects.toMatchObject({ code: 'corrupt-data' })
     await expect(linesOf(Buffer.from('\xfd7zXZ\0\0', 'latin1'))).rejects.toThrow('with xz')
     await expect(linesOf(Buffer.from('PK\x03\x04[Content_Types].xml'))).rejects.toThrow('.xlsx')

@@ -6,8 +6,9 @@ import { SchemaMismatchError } from '../../../errors.ts'
 import { headBytes, latin1 } from '../../../runtime/reading/encoding.ts'
 import { lineBytesMax } from '../../../runtime/reading/lines.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from '../bad-record.ts'
+import type { CsvOptions } from '../options.ts'
 import type { Split } from '../splits.ts'
-import { badLine, findLineStart, type TextFile } from '../text-file.ts'
+import { findLineStart, type Sample, type TextFile } from '../text-file.ts'
 import { createRecordBuilder, type RecordBuilder } from './columns.ts'
 import { Cursor, escapeHint } from './cursor.ts'
 import { detectLayout, filledCount, type Layout } from './layout.ts'
@@ -45,11 +46,7 @@ class Footnote {
 export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Batch> {
   const { input } = split
   const sample = await file.sample()
-  if (sample.unreadable && (input.headerLine ?? 1) === 1)
-    throw new SchemaMismatchError(
-      `${file.path}:1 is no header: ${badLine(sample.unreadable).reason}`,
-    )
-  const layout = detectLayout(file.path, sample.text, input)
+  const layout = readLayout(file, sample, input)
   if (layout === undefined) return requireEmpty(split, sample.text, sample.isWhole)
   const dataStart = file.isSplittable ? await positionAfter(file, layout.headerEnd) : 0
   const boundaryAt = (position: number) => findRecordBoundary(file, layout, dataStart, position)
@@ -66,7 +63,9 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
   )
 
   for await (const block of file.blocks(start, end)) {
-    for (const batch of typeof block === 'string' ? parser.push(block) : parser.end(badLine(block)))
+    for (const batch of typeof block === 'string'
+      ? parser.push(block)
+      : parser.end(file.reject(block)))
       yield totals.pass(batch)
   }
   for (const batch of parser.push('', true)) yield totals.pass(batch)
@@ -77,6 +76,23 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
   }
   for (const batch of parser.end()) yield totals.pass(batch)
   if (totals.isWaiting()) yield totals.end(await hasNoRow(file, layout, await nextStart()))
+}
+
+/** The sample lacks its unreadable lines, so none of them may be where the header could be. */
+function readLayout(file: TextFile, sample: Sample, input: CsvOptions): Layout | undefined {
+  const { text, unreadable } = sample
+  if (unreadable === undefined) return detectLayout(file.path, text, input)
+  const { line } = unreadable
+  const bad = file.reject(unreadable)
+  const error = new SchemaMismatchError(`${file.path}:${line}: ${bad.reason}`, {
+    details: { file: file.path, line },
+  })
+  const isFirst = line === (input.headerLine ?? (input.header ? undefined : 1))
+  if (isFirst || bad instanceof Ambiguity) throw error
+  const layout = detectLayout(file.path, text, input)
+  const isGuessed = input.headerLine === undefined && input.header === undefined
+  if (layout === undefined || (isGuessed && line <= layout.headerEnd)) throw error
+  return layout
 }
 
 function requireEmpty({ file, input }: Split, text: string, isWhole: boolean): void {

@@ -2,6 +2,7 @@
  * The row of totals that spreadsheets put below the data. Counted as a record it doubles every sum, but `Total` is also the
  * name of a company, so the label alone is not enough.
  */
+import { usualMissing } from '../types/column-types.ts'
 import { isNumber, normalizeNumber } from '../types/numbers.ts'
 import { filledCount, type Layout } from './layout.ts'
 
@@ -32,11 +33,18 @@ export function hasTotalLabel(fields: Cells, count: number): boolean {
   return index < count - 1 && labels.has(cell.trim().replace(/\s?:$/, '').toLowerCase())
 }
 
-const withoutCurrency = (cell = ''): string =>
-  cell.replace(/^[A-Z]{3} | [A-Z]{3}$|\s?\p{Sc}\s?/gu, '').trim()
+const withoutUnit = (cell = ''): string =>
+  cell.replace(/^[A-Z]{3} | [A-Z]{3}$|\s?[\p{Sc}%]\s?/gu, '').trim()
 
 /**
- * Decides whether the labelled last row of a file is a total.
+ * What a cell of the last row is to the column above it. A `rank` continues 1, 2, 3, so it is a sum only by chance. A number
+ * is `smaller` if one cell above exceeds it.
+ */
+type Relation = 'sum' | 'mean' | 'rank' | 'larger' | 'smaller' | 'text' | 'gap' | 'empty'
+
+/**
+ * Decides whether the labelled last row of a file is a total. It is skipped only if every cell agrees, and kept only if none
+ * points to a total.
  * @param isWhole whether the layout holds all rows of the file.
  */
 export function classifyLastRow(
@@ -44,41 +52,56 @@ export function classifyLastRow(
   { rows, header }: Layout,
   isWhole: boolean,
 ): 'skip' | 'keep' | 'unclear' {
-  const numeric = [...cells.keys()].filter((index) => isNumber(withoutCurrency(cells[index])))
-  if (numeric.length === 0) return 'keep'
   const table = rows.filter((row) => row.length === cells.length && row[0] !== header[0])
-  const above = isWhole
-    ? table.slice(
-        0,
-        table.findLastIndex((row) => filledCount(row) > 1),
-      )
-    : table
+  const above = table.slice(0, isWhole ? lastFullIndex(table) : undefined)
   if (above.length === 0) return 'keep'
-  const hasGaps = cells.some(
-    (cell, index) => cell.trim() === '' && above.every((row) => row[index]?.trim() !== ''),
-  )
-  if (!isWhole) return hasGaps ? 'skip' : 'unclear'
-  if (
-    numeric.some((index) =>
-      isSum(
-        cells[index] ?? '',
-        above.map((row) => row[index] ?? ''),
-      ),
-    )
-  )
-    return above.length > 1 || hasGaps ? 'skip' : 'unclear'
-  return hasGaps ? 'unclear' : 'keep'
+  const labelAt = cells.findIndex((cell) => cell !== '')
+  const relations = cells.flatMap((cell, index) => {
+    const column = above.map((row) => withoutUnit(row[index]))
+    return index === labelAt ? [] : [relationOf(withoutUnit(cell), column, isWhole)]
+  })
+  const has = (...kinds: Relation[]) => relations.some((relation) => kinds.includes(relation))
+  const isUnanimous = has('sum') && !has('rank', 'larger', 'smaller', 'text')
+  // The sum of one row is that row, and the sum of a large file is known only in part.
+  const needsGap = above.length === 1 || !isWhole
+  if (isUnanimous && (has('gap') || !needsGap)) return 'skip'
+  if (has('sum', 'gap')) return 'unclear'
+  // The rows above may hold subtotals, or a filter may have hidden some.
+  return has('larger') && !has('smaller', 'text', 'rank') ? 'unclear' : 'keep'
 }
 
-function isSum(total: string, cells: Cells): boolean {
-  return (['.', ','] as const).some((decimal) => {
-    const plain = (cell: string) => normalizeNumber(withoutCurrency(cell), decimal) ?? '0'
-    const read = (cell: string) => Number(plain(cell))
-    const sum = cells.reduce((all, cell) => all + read(cell), 0)
-    // A spreadsheet adds the exact values and saves the rounded ones.
-    const digits = plain(total).split('.')[1]?.length ?? 0
-    const rounding = digits === 0 ? 0 : (cells.length + 1) / 2 / 10 ** digits
-    const tolerance = Math.max(Math.abs(sum) * 1e-4, Math.min(rounding, Math.abs(sum) * 0.02))
-    return sum !== 0 && Math.abs(sum - read(total)) <= tolerance
+/** The labelled row, which only notes follow. */
+const lastFullIndex = (table: readonly Cells[]): number =>
+  table.findLastIndex((row) => filledCount(row) > 1 || hasTotalLabel(row, row.length))
+
+function relationOf(cell: string, column: Cells, isWhole: boolean): Relation {
+  if (usualMissing.test(cell)) return column.some((one) => usualMissing.test(one)) ? 'empty' : 'gap'
+  // `12 kg` and `=SUM(B2:B9)` can be totals.
+  if (!isNumber(cell)) return /^=|^\d[\d.,]* \S+$/.test(cell) ? 'larger' : 'text'
+  const isRank = column.length > 1 && [...column, cell].every((one, at) => one === String(at + 1))
+  if (isRank) return 'rank'
+  const relations = (['.', ','] as const).flatMap((decimal) => {
+    const total = normalizeNumber(cell, decimal)
+    const plain = column.filter(isNumber).map((one) => normalizeNumber(one, decimal))
+    if (total === undefined || plain.includes(undefined)) return []
+    return [compare(total, plain.map(Number), isWhole)]
   })
+  const order = ['sum', 'mean', 'larger', 'smaller', 'empty'] as const
+  return order.find((relation) => relations.includes(relation)) ?? 'larger'
+}
+
+function compare(text: string, numbers: readonly number[], isWhole: boolean): Relation {
+  const total = Number(text)
+  const sum = numbers.reduce((all, number) => all + number, 0)
+  if (total === 0 && numbers.every((number) => number === 0)) return 'empty'
+  // A spreadsheet adds the exact values and saves the rounded ones.
+  const digits = text.split('.')[1]?.length ?? 0
+  const rounding = (numbers.length + 1) / 2 / 10 ** digits
+  const tolerance = Math.min(rounding, Math.abs(sum) * (digits === 0 ? 1e-4 : 0.02))
+  if (Math.abs(sum - total) <= tolerance + 1e-9) return 'sum'
+  // One record hardly exceeds all those of the sample together.
+  if (!isWhole && sum !== 0 && total / sum > 1) return 'sum'
+  if (Math.abs(sum / numbers.length - total) <= 1 / 10 ** digits / 2) return 'mean'
+  const isExceeded = numbers.every((one) => one >= 0) && numbers.some((one) => one > total)
+  return isExceeded ? 'smaller' : 'larger'
 }

@@ -11,7 +11,7 @@ import {
 import { splitLines } from '../../../runtime/reading/lines.ts'
 import { BadRecord, type Batch, reasonOf } from '../bad-record.ts'
 import type { Split } from '../splits.ts'
-import { badLine, type Sample, type TextFile } from '../text-file.ts'
+import type { Sample, TextFile } from '../text-file.ts'
 import { readValueTexts } from './value-texts.ts'
 
 /** An array of objects that is the only line of its file. Whether it is one record or many depends on the program. */
@@ -28,7 +28,7 @@ export async function* readJson(file: TextFile, split: Split): AsyncGenerator<Ba
   const layout = await detectLayout(file, input.array)
   if (layout === 'lines') {
     for await (const block of file.blocks(start, end))
-      yield typeof block === 'string' ? parseRecords(block, input) : [badLine(block)]
+      yield typeof block === 'string' ? parseRecords(block, input) : [file.reject(block)]
   } else if (start === 0 && layout === 'values') {
     for await (const texts of readValueTexts(file))
       yield texts.map((text) => (typeof text === 'string' ? parseRecord(text, input, true) : text))
@@ -41,9 +41,12 @@ export async function* readJson(file: TextFile, split: Split): AsyncGenerator<Ba
 async function detectLayout(file: TextFile, array: boolean | undefined) {
   if (array !== undefined) return array ? 'values' : 'lines'
   const sample: Sample = await file.sample()
-  if (sample.unreadable?.problem === 'length') return (await beginsArray(file)) ? 'values' : 'lines'
+  const startsWithLongLine = sample.unreadable?.problem === 'length' && sample.text.trim() === ''
+  if (startsWithLongLine) return (await beginsArray(file)) ? 'values' : 'lines'
   const [first = '', second] = splitLines(sample.text.trim()).filter((line) => line.trim() !== '')
   if (!/^[[{]/.test(first)) return 'lines'
+  // The sample lacks that line, so it cannot show that the file has only one.
+  if (second === undefined && sample.unreadable) return /^[[{]$/.test(first) ? 'values' : 'lines'
   if (second === undefined && sample.isWhole && /^\[\s*[{\]]/.test(first)) return 'lone array'
   if (second === undefined && sample.isWhole && /^\{.*\},? ?\{/s.test(first))
     return parseRecord(first, {}, false) instanceof BadRecord ? 'values' : 'lines'

@@ -4,10 +4,15 @@
  * fails the job, because the number of records that it hides is unknown.
  */
 import { SchemaMismatchError } from '../../../errors.ts'
-import { createDecoder, describeEncoding } from '../../../runtime/reading/encoding.ts'
+import { strictDecode, utf8 } from '../../../runtime/reading/encoding.ts'
 import { jsonDepthMax } from '../../../runtime/reading/json.ts'
-import { blockBytes, concatBytes, lineBytesMax } from '../../../runtime/reading/lines.ts'
-import { BadRecord } from '../bad-record.ts'
+import {
+  blockBytes,
+  concatBytes,
+  lineBytesMax,
+  UnreadableLine,
+} from '../../../runtime/reading/lines.ts'
+import type { BadRecord } from '../bad-record.ts'
 import type { TextFile } from '../text-file.ts'
 
 type Texts = (string | BadRecord)[]
@@ -24,11 +29,9 @@ export async function* readValueTexts(file: TextFile): AsyncGenerator<Texts> {
   splitter.end()
 }
 
-function createValueSplitter({ path, encoding }: TextFile) {
-  const decode = createDecoder(encoding)
-  const unreadable = new BadRecord(
-    `the value is not ${describeEncoding(encoding)}; set the option encoding`,
-  )
+function createValueSplitter({ path, reject }: TextFile) {
+  const decode = strictDecode(utf8)
+  const unreadable = reject(new UnreadableLine('encoding', 'the value is not UTF-8'))
   let line = 1
   let isInArray = false
   /** The state of the current value: its first line (0 between values), its bytes from earlier blocks and its bracket depth. */
@@ -43,6 +46,12 @@ function createValueSplitter({ path, encoding }: TextFile) {
     new SchemaMismatchError(`${path}:${valueLine || line}: ${reason}`, {
       details: { file: path, line: valueLine || line },
     })
+
+  /** In a file of another encoding, the second byte of a character may have escaped the closing quote. */
+  function unclosedQuote(last: Uint8Array): Error {
+    const isText = decode(concatBytes([...pieces, last])) !== undefined
+    return fault(isText ? `a quote in line ${line - 1} is not closed` : unreadable.reason)
+  }
 
   function take(last: Uint8Array): Texts[number] {
     const bytes = pieces.length === 0 ? last : concatBytes([...pieces, last])
@@ -75,7 +84,7 @@ function createValueSplitter({ path, encoding }: TextFile) {
         from = at
       }
       if (isInString) {
-        if (byte === 10) throw fault(`a quote in line ${line - 1} is not closed`)
+        if (byte === 10) throw unclosedQuote(bytes.subarray(from, at))
         isInString = isEscaped || byte !== quote
         isEscaped = !isEscaped && byte === backslash
       } else if (byte === quote) isInString = true

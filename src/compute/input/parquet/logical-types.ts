@@ -5,7 +5,7 @@
  * values. A real date is a number, so the two cannot be confused.
  */
 import type { FileMetaData, SchemaElement } from 'hyparquet'
-import { createDecoder } from '../../../runtime/reading/encoding.ts'
+import { strictDecode, utf8 } from '../../../runtime/reading/encoding.ts'
 import { parseJson } from '../../../runtime/reading/json.ts'
 import type { ParquetOptions } from '../options.ts'
 import { intern } from '../row-builder.ts'
@@ -14,7 +14,7 @@ import type { Converter } from './conversion.ts'
 /** What the relabelled values of a top-level column are: decimals of this scale, or intervals. */
 export type RawKind = number | 'interval' | undefined
 
-const utf8 = createDecoder('utf-8')
+const decodeUtf8 = strictDecode(utf8)
 /** The first strings of a column are usually its dictionary, whose entries many rows share. */
 const dictionaryMax = 2_048
 
@@ -73,7 +73,7 @@ export function createParsers(
 
   const parsers = {
     stringFromBytes(bytes?: Uint8Array) {
-      const text = bytes && utf8(bytes)
+      const text = bytes && decodeUtf8(bytes)
       if (text === undefined) return bytes?.slice()
       return strings++ < dictionaryMax && text.length < 100 ? intern(text) : text
     },

@@ -21,7 +21,7 @@ export interface Column {
 
 export type CellParser = (cell: string) => unknown
 
-const usualMissing = /^(|#?n\/?a|null|nil|none|nan|\\N|-)$/i
+export const usualMissing: RegExp = /^(|#?n\/?a|null|nil|none|nan|\\N|-)$/i
 const booleans = new Map<string, boolean>([
   ...'true t yes y 1 wahr vrai'.split(' ').map((word) => [word, true] as const),
   ...'false f no n 0 falsch faux'.split(' ').map((word) => [word, false] as const),
