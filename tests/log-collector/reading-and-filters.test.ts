@@ -153,7 +153,7 @@ it(
     const { disk, write, stored } = collecting({ ...fixture, node })
     await write(['logged by the program: \uFFFD'])
     await append(disk, '/west.log', Buffer.from('ok\nM\xfcller\n', 'latin1'))
-    await append(disk, '/wide.log', Buffer.from('wide\n', 'utf16le'))
+    await append(disk, '/wide.log', Buffer.from('one\ntwo\n', 'utf16le'))
     expect(await stored()).toContain('M\uFFFDller')
     await append(disk, '/west.log', Buffer.from('K\xf6ln\n', 'latin1'))
     expect(await stored()).toContain('K\uFFFDln')
