@@ -6,8 +6,11 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { LeaseLostError } from '../../errors.ts'
 import type { Delivery, Inflow, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
+import { clampRemainingMs } from '../../runtime/clock-skew.ts'
+import type { Clock } from '../../runtime/index.ts'
 import { createDeadline, createDeadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { getHandlerScheduler } from '../../runtime/lifecycle/handler-scheduler.ts'
+import { dueHeader } from '../composed/internal-headers.ts'
 import type { ResolvedConsumerOptions } from './consume-options.ts'
 import { createDeliveryBuffer, type DeliveryBuffer } from './delivery-buffer.ts'
 import { attemptsExhaustedError, handleFailure, handlerTimeoutError } from './failure.ts'
@@ -167,7 +170,9 @@ export function trackInFlight(
     slowest: () => findSlowest(calls.values(), clock.monotonicMs() + holdMaxMs),
     delivered(delivery) {
       const { message, attempt, publishedAtMs } = delivery
-      if (!payloads.canDecode(message)) releaseUnreadable(delivery)
+      const delayMs = Math.min(delayMaxMs, remainingDelayMs(delivery, clock))
+      if (delayMs > 0) settle(delivery, { outcome: 'retry', delayMs, counts: false })
+      else if (!payloads.canDecode(message)) releaseUnreadable(delivery)
       else if (attempt > attemptsMax)
         fail(delivery, attemptsExhaustedError(attempt - 1, attemptsMax))
       else {
@@ -206,6 +211,17 @@ export function trackInFlight(
       }
     },
   }
+}
+
+/**
+ * No store delays a message with a key. Releases 0.1 to 0.6 have stored such a delay in a header, from `node.queue()`. It becomes
+ * the delay of a retry, which keeps the message's place within its key.
+ */
+function remainingDelayMs({ message, publishedAtMs }: Delivery, clock: Clock): number {
+  const due = message.key === undefined ? undefined : message.headers?.[dueHeader]
+  if (due === undefined) return 0
+  const dueMs = Number(due)
+  return clampRemainingMs(dueMs - clock.wallMs(), dueMs - publishedAtMs)
 }
 
 /** Only batches, rate limits and prefetching need a buffer. */

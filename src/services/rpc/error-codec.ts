@@ -7,7 +7,7 @@
 import { boundedDetails } from '../../errors/bounded-details.ts'
 import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
 import { type HoldfastError, isHoldfastError, type Outcome, Refusal } from '../../errors.ts'
-import { DeclaredOutcomeError, rebuildError } from './rpc-error.ts'
+import { rebuildError } from './rpc-error.ts'
 
 const messageLengthMax = 1_024
 const detailsLengthMax = 4_096
@@ -18,14 +18,7 @@ const decoder = new TextDecoder()
 
 /** @param isOutcomeTrusted the outcome of the error holds for the whole call. */
 export function encodeError(error: unknown, isOutcomeTrusted: boolean): Uint8Array {
-  return encoder.encode(
-    JSON.stringify(
-      describe(
-        error,
-        isOutcomeTrusted || (isHoldfastError(error) && error instanceof DeclaredOutcomeError),
-      ),
-    ),
-  )
+  return encoder.encode(JSON.stringify(describe(error, isOutcomeTrusted)))
 }
 
 function describe(error: unknown, isOutcomeTrusted: boolean): Record<string, unknown> {

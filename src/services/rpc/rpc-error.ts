@@ -10,7 +10,7 @@ import {
   DeadlineExceededError,
   type ErrorOptions,
   FormatTooNewError,
-  HoldfastError,
+  type HoldfastError,
   InvalidArgumentError,
   KeyReusedError,
   LeaseLostError,
@@ -34,9 +34,6 @@ export class OverloadedError extends LimitExceededError {}
 
 /** The server serves no such service, version or procedure. */
 export class UnimplementedError extends CapabilityMissingError {}
-
-/** Sent with its own outcome. Only for handlers of the API of 0.1, which declared the outcome of their failures. */
-export class DeclaredOutcomeError extends HoldfastError {}
 
 type ErrorClass = new (message: string, options: ErrorOptions) => HoldfastError
 

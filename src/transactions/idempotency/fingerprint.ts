@@ -32,7 +32,7 @@ interface Walk {
 
 const lengthMax = 1_048_576
 const hash = (bytes: Uint8Array): string => bytesToHex(sha256(bytes))
-const hashText = (text: string): string => hash(utf8ToBytes(text))
+export const hashText = (text: string): string => hash(utf8ToBytes(text))
 
 /**
  * Reads the request before it returns or waits. Warns once of an object whose content it cannot see.

@@ -2,7 +2,7 @@
  * Idempotency keys: a request that arrives twice takes effect once, and both callers get the same response.
  */
 
-import { CapabilityMissingError, type Refusal } from '../../errors.ts'
+import { CapabilityMissingError, outcomeOf, type Refusal } from '../../errors.ts'
 import {
   requireBoolean,
   requireFunction,
@@ -36,8 +36,9 @@ import {
   type IdempotentKeys,
 } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
-import { decodeResponse, isSameRequest } from './key-record.ts'
+import { decodeResponse, isSameRequest, keyPrefixOf } from './key-record.ts'
 import { limitAfterWork } from './limit-after-work.ts'
+import { conversionOf, type KeyTimes, keyTimes } from './operation-keys.ts'
 import { createResponseStore, type ResponseStore } from './response-store.ts'
 import { createUnscopedReader } from './unscoped-keys.ts'
 
@@ -203,6 +204,7 @@ function createIdempotency(
   { ttlMs, retainMs = 86_400_000, codec, database, refusalIsFinal = false }: IdempotencyOptions,
 ): Part & {
   readonly run: unknown
+  readonly [keyTimes]: KeyTimes
   readonly [hasId]: unknown
   readonly [findUnscoped]: FindUnscoped
   readonly [misuseContext]: MisuseContext
@@ -229,7 +231,9 @@ function createIdempotency(
     ttlMs,
     signal: lifecycle.signal,
   })
-  const keyOf = (id: string): string => `${name.length}:${name}/${id}` // the length keeps "a/b"+"c" from "a"+"b/c"
+  const prefix = keyPrefixOf(name)
+  const keyOf = (id: string): string => prefix + id
+  const conversion = conversionOf(node)
   let keys: IdempotentKeys | undefined
 
   async function open(): Promise<IdempotentKeys> {
@@ -247,6 +251,7 @@ function createIdempotency(
       holdMs: ttlMs,
       retainMs,
       values,
+      conversion,
       kept: responses,
       track: calls.run,
       refusalIsFinal,
@@ -293,7 +298,7 @@ function createIdempotency(
     }
   }
 
-  const readUnscoped = createUnscopedReader(node, { prefix: keyOf(''), retainMs })
+  const readUnscoped = createUnscopedReader(node, { prefix, retainMs })
   const findUnscopedKey: FindUnscoped = async (id, request, scope) => {
     const record = await readUnscoped(keyOf(id))
     if (record === undefined) return undefined
@@ -307,7 +312,14 @@ function createIdempotency(
   return {
     ...lifecycle.running,
     run,
-    start: () => open().then(() => {}),
+    async start() {
+      await open()
+      await conversion().catch((error: unknown) => {
+        // After an outage, the first claim tries again, and reports a failure.
+        if (outcomeOf(error) === 'invalid') throw error
+      })
+    },
+    [keyTimes]: { ttlMs, retainMs },
     [hasId]: async (id: string) => (await open()).has(keyOf(id)),
     [findUnscoped]: findUnscopedKey,
     [misuseContext]: node,
@@ -322,7 +334,7 @@ function toPublicAttempt(
   values: Serializer,
 ): IdempotentAttempt {
   return {
-    id,
+    id: attempt.record.attemptId ?? id,
     attempt: attempt.record.attempts,
     saved: values.decode(values.requireReadable(attempt.record.saved)),
     save: attempt.save,

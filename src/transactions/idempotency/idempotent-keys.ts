@@ -14,6 +14,7 @@ import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { createSerializer, type Serializer } from '../../ports/values/serializer.ts'
 import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
 import { type CallLimit, limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import type { OpenOnce } from '../../runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import { notifier, topicSubscribers } from '../../runtime/notifier.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -29,7 +30,6 @@ import {
   decodeKey,
   decodeResponse,
   encodeKey,
-  type encodeResponse,
   requireSameRequest,
   type StoredResponse,
 } from './key-record.ts'
@@ -70,8 +70,8 @@ export interface IdempotentKeysOptions {
   readonly retainMs: number
   /** How long after the last heartbeat another attempt may take over. 100 to 3_600_000. */
   readonly holdMs: number
-  /** What is stored for a response. The API of 0.1 has other limits and error codes. */
-  readonly toStoredResponse?: typeof encodeResponse
+  /** The conversion of stored keys. Every claim waits until it has succeeded once. */
+  readonly conversion?: OpenOnce<true>
   /** Default: JSON. */
   readonly values?: Serializer
   readonly kept?: CommittedResponses
@@ -139,6 +139,7 @@ export function createIdempotentKeys(
   const { clock, timers, random } = runtime
   const { name, observer = silentObserver, holdMs, retainMs, track = (turn) => turn() } = options
   const { values = createSerializer({ observer }, `a value of idempotency "${name}"`) } = options
+  const { conversion } = options
   const heartbeats = trackOutage(
     { runtime, observer },
     { task: `heartbeat of idempotency "${name}"` },
@@ -211,6 +212,7 @@ export function createIdempotentKeys(
     isFirst: boolean,
     unanswered: string[],
   ): Promise<ClaimResult> {
+    if (conversion !== undefined && !conversion.current) await conversion()
     let stored = isFirst ? undefined : await records.get(keySpace, key)
     for (let conflicts = 0; conflicts < conflictsMax; conflicts += 1) {
       const before = stored && decodeKey(key, stored.value)
@@ -230,6 +232,7 @@ export function createIdempotentKeys(
         attempts: (before?.attempts ?? 0) + (isOwn ? 0 : 1),
         owner,
         saved: before?.saved,
+        attemptId: before?.attemptId,
       }
       const sentMs = clock.monotonicMs()
       unanswered.push(owner)

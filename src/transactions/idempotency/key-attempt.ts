@@ -103,7 +103,7 @@ export function createKeyAttempt(
   const { runtime, records, space, holdMs, retainMs } = settings
   const { clock, tasks } = runtime
   const renewal = { dueInMs: holdMs, expiresInMs: openExpiryMs(settings) }
-  const { request, exact, attempts } = record
+  const { request, exact, attempts, attemptId } = record
   let text = encodeKey(record)
   let current = version
   let renewedAtMs = sentMs
@@ -199,7 +199,7 @@ export function createKeyAttempt(
       await last
       if (isCompleted) return true
       const { saved } = decodeKey(key, text)
-      const value = encodeKey({ request, exact, attempts, saved })
+      const value = encodeKey({ request, exact, attempts, saved, attemptId })
       return enqueueWrite({ value, dueInMs: 'never', expiresInMs: retainMs })
     },
     heartbeatIfDue() {

@@ -27,6 +27,8 @@ export interface KeyRecord {
   readonly owner?: string | undefined
   /** What the last attempt saved, as JSON. */
   readonly saved?: unknown
+  /** Set if the work began under another key. It has passed that to other services, so later attempts must do the same. */
+  readonly attemptId?: string | undefined
   /** The final response, which never changes. */
   readonly answer?: StoredResponse
 }
@@ -48,6 +50,9 @@ const errorLengthMax = 1_000
 const responseLengthMax = 65_536
 /** In UTF-8 it can be three times as long, and every store takes a million bytes. */
 const savedLengthMax = 262_144
+
+/** What the keys of an idempotency start with. The length keeps "a/b"+"c" from "a"+"b/c". */
+export const keyPrefixOf = (name: string): string => `${name.length}:${name}/`
 
 export function encodeKey(record: KeyRecord): string {
   return JSON.stringify({ v: formatVersion, ...record })

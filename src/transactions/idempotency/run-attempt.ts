@@ -32,7 +32,6 @@ export interface AttemptOptions {
   readonly values: Serializer
   readonly kept?: CommittedResponses
   readonly refusalIsFinal?: boolean
-  readonly toStoredResponse?: typeof encodeResponse
 }
 
 export interface AttemptResult {
@@ -47,7 +46,7 @@ export const superseded = 'superseded'
 
 /** @throws errors that are not stored, after which the key is released. */
 async function executeOrReplay<Response>(
-  { kept, values, refusalIsFinal, toStoredResponse = encodeResponse }: AttemptOptions,
+  { kept, values, refusalIsFinal }: AttemptOptions,
   key: string,
   attempt: KeyAttempt,
   work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
@@ -59,10 +58,7 @@ async function executeOrReplay<Response>(
   try {
     const response = await work(attempt)
     if (isRefusal(response)) throw response
-    result = {
-      status: 'executed',
-      response: toStoredResponse(key, response, values),
-    }
+    result = { status: 'executed', response: encodeResponse(key, response, values) }
   } catch (thrown) {
     if (attempt.committed !== undefined) return { status: 'replayed', response: attempt.committed }
     if (!isStorableError(thrown)) throw thrown

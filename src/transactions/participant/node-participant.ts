@@ -36,6 +36,7 @@ import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { trackRefusalMarker } from '../../runtime/lifecycle/refusal-markers.ts'
 import { schemaStatements } from '../../runtime/migrations/sql-statements.ts'
 import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
+import { bareScope } from './bare-scopes.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
 import { type MarkerOps, runLockedTransition, type Work } from './locked-transition.ts'
 import {
@@ -255,10 +256,12 @@ export function createParticipant(
   const onDatabase = databaseParticipant(scope, { ...retention, wallMs }, onRepeat)
   const subject = `the participant "${name}"`
   const running = trackCalls(node, subject)
+  const bare = bareScope(name, scope)
   let calls = 0
 
   /** Also purges two old markers for each call, so that finished ones cannot pile up. */
   function* lock(dialect: SqlDialect, id: string): TransactionPart<Marker> {
+    yield* bare.convertIn(dialect)
     const nowMs = wallMs()
     const every = dialect === 'sqlite' ? 1 : purgeEvery
     if (calls++ % every === 0) {
@@ -359,7 +362,7 @@ export function createParticipant(
     (operation: Operation) =>
     (target: Partial<SqlDatabase>, id: string, work: never, options?: UndoOptions): unknown =>
       typeof target?.dialect === 'string' && typeof target.run === 'function'
-        ? onDatabase[operation](target as never, id, work)
+        ? bare.after(target as SqlDatabase, () => onDatabase[operation](target as never, id, work))
         : inTransaction(operation, target as never, id, work, options)
 
   return {

@@ -79,8 +79,7 @@ export interface SagaPlan {
   readonly concurrency: number | undefined
   readonly ttlMs: number | undefined
   readonly retainMs?: number | undefined
-  /** Absent in the API of 0.1, where a parked saga always waits for an operator. */
-  readonly parkedRetryMs?: number
+  readonly parkedRetryMs: number
   readonly input?: Schema<unknown>
   readonly inputValues: Serializer
   readonly steps: readonly PlannedStep[]
@@ -98,8 +97,6 @@ export interface PlannedStep extends StepTarget {
   readonly timeoutMs: number
   readonly retry: Required<StepRetry>
   readonly refusalIsFinal: boolean
-  /** Only in the API of 0.1, where the outcome of a thrown error speaks for the whole step. */
-  readonly trustsErrorOutcome?: true
   readonly resultValues: Serializer
   /** For its items or its derived input. */
   readonly inputValues?: Serializer

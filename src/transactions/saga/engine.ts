@@ -55,7 +55,7 @@ type SagaKind = DecisionKind<SagaState, SagaEnd>
 export function createSagaEngine(
   runtime: Runtime,
   records: RecordStore,
-  options: SagaEngineOptions = {},
+  options: SagaEngineOptions,
 ): SagaEngine {
   const { observer = silentObserver, concurrency = 16, ttlMs = 10_000 } = options
   const { retainMs = retainMsDefault, parked = () => {}, namespace } = options
@@ -157,15 +157,13 @@ export function createSagaEngine(
     const key = keyOf(name, id)
     const checked =
       plan.input && (await validateInput(plan, text, () => readStoredInput(requestedId && key)))
-    const gid =
-      namespace &&
-      createGid(runtime, records, () => [
-        namespace,
-        'saga',
-        name,
-        id,
-        canonicalJson('input', JSON.parse(text), inputLengthMax),
-      ])
+    const gid = createGid(runtime, records, () => [
+      namespace,
+      'saga',
+      name,
+      id,
+      canonicalJson('input', JSON.parse(text), inputLengthMax),
+    ])
     const inputRef = await inputs.store(key, text)
     const attributes = { saga: name, id, version: plan.version }
     const opened = await observer.span(
@@ -175,7 +173,7 @@ export function createSagaEngine(
         const nowMs = runtime.clock.wallMs()
         const state = initialState(
           plan,
-          { ...inputRef, ...(gid && { gid }), ...(checked && { checked }), ...traceHeaders(span) },
+          { ...inputRef, gid, ...(checked && { checked }), ...traceHeaders(span) },
           nowMs,
         )
         // If this process owns the saga from the start, the first intent goes into the same write.
@@ -245,7 +243,7 @@ export function createSagaEngine(
         waiters: waiters.awaited,
         left: waiters.left,
       }
-      if (!kinds.has(name) && newest.parkedRetryMs !== undefined)
+      if (!kinds.has(name))
         resumeParked(
           { runtime, records, observer },
           runner,

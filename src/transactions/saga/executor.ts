@@ -180,7 +180,7 @@ async function park(
   const before = ownership.state.parked
   const current = state.parked as ParkedInfo
   const isSameStep = before?.step === current.step
-  const dueInMs = parkedMove(plan, state) && Math.max(plan.parkedRetryMs ?? 0, retryAfterMs)
+  const dueInMs = parkedMove(plan, state) && Math.max(plan.parkedRetryMs, retryAfterMs)
   const parked = {
     ...current,
     sinceMs: (isSameStep ? before : current).sinceMs,

@@ -109,7 +109,7 @@ export interface StepError {
   readonly outcome: 'not-applied' | 'unknown' | 'invalid'
   /** The stack traces of the error and its causes. */
   readonly stack?: string
-  /** The input could not be prepared, so the step was not called; or a step of 0.1 declared that it had no effect. */
+  /** The input could not be prepared, so the step was not called. In records of `node.saga()`, also set if the step declared that it had no effect. */
   readonly isBeforeCall?: true
 }
 

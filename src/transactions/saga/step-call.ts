@@ -4,7 +4,7 @@
  */
 
 import { retryAfterMsOf } from '../../errors/retry-after.ts'
-import { InvalidArgumentError, isHoldfastError, outcomeOf } from '../../errors.ts'
+import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import type { Observer, Span } from '../../observability/observer.ts'
 import { busyMsOf, isThrottled, rejectionOf } from '../../primitives/remote-branch/failures.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
@@ -141,7 +141,7 @@ export async function performStep(
   // A callee may forget its refusal, so that a duplicate of the request succeeds. The compensation prevents that.
   if (result.kind === 'refused' && step.compensate === 'remote' && attempt.isCalled)
     return { ...result, isInDoubt: !step.refusalIsFinal }
-  return isRun && step.trustsErrorOutcome ? withDeclaredOutcome(result) : result
+  return result
 }
 
 /** Turns a result that would make the saga outgrow its record into a failure. */
@@ -155,13 +155,6 @@ export function fitResult(state: SagaState, index: number, result: CallResult): 
   )
   const error = { ...toStepError(thrown, 'not-applied'), isBeforeCall: true } as const
   return { kind: 'failed', error, isFinal: true, thrown }
-}
-
-function withDeclaredOutcome(result: AttemptResult): AttemptResult {
-  if (result.kind !== 'failed') return result
-  const outcome = outcomeOf(result.thrown)
-  if (outcome === 'unknown') return result
-  return { ...result, error: { ...result.error, outcome, isBeforeCall: true } }
 }
 
 function isCancel({ body }: SagaOwnership['requests'][number]): boolean {

@@ -136,8 +136,7 @@ export interface SagaEngineOptions {
   /** A second definition of a name and version replaces the first, instead of throwing. */
   readonly replaces?: boolean | undefined
   readonly observer?: Observer
-  /** Absent in the API of 0.1, whose step ids have no unique part. */
-  readonly namespace?: string
+  readonly namespace: string
   /** The process's shared runner. By default the engine creates its own. */
   readonly runner?: DecisionRunner
   /** Makes the id of a saga that has none. */

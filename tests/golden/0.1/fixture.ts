@@ -39,7 +39,8 @@ export async function expectRecords(node, token: string): Promise<void> {
   expect(undone).toEqual(['reserved on 0.1'])
 
   const charges = idempotency(node, 'charge', { ttlMs: 10_000 })
-  const again = async ({ saved }) => ({ saved })
+  const ofTenants = idempotency(node, 'charge/tenants', { ttlMs: 10_000 })
+  const again = async ({ id, saved }) => ({ id, saved })
   expect(await charges.run('answered', 'cents=5', again)).toEqual({
     status: 'replayed',
     response: { receipt: 7 },
@@ -49,7 +50,11 @@ export async function expectRecords(node, token: string): Promise<void> {
   })
   expect(await charges.run('open', 'cents=5', again, { waitMs: 60_000 })).toEqual({
     status: 'executed',
-    response: { saved: { step: 2 } },
+    response: { id: '0:/open', saved: { step: 2 } },
+  })
+  expect(await ofTenants.run('4:acme/answered', 'cents=5', again)).toEqual({
+    status: 'replayed',
+    response: { receipt: 8 },
   })
 
   const records = await node.port('records')
@@ -57,7 +62,6 @@ export async function expectRecords(node, token: string): Promise<void> {
   expect(await stored('own', 'plain')).toBe('text')
   expect(await stored('counters-0.1', '3:own/count')).toBe(String(2n ** 60n))
   expect(await stored('counters-0.1', '3:own/plain')).toBe('3')
-  expect(await stored('idempotency', '4:acme/answered')).toContain('"receipt":8')
 
   const held = await lock(node, 'invoice', { ttlMs: 10_000 }).acquire('42')
   expect(held.token).toBeGreaterThan(BigInt(token))

@@ -12,7 +12,7 @@ export interface LockName {
   readonly kind: LockKind
   /** For an internal lease, the whole stored name. */
   readonly name: string
-  /** Absent for elections, internal leases, and locks of 0.1 whose name has no slash. */
+  /** Absent for elections and internal leases. */
   readonly key?: string | undefined
 }
 

@@ -16,7 +16,7 @@ export function parkedMove(
   plan: SagaPlan,
   { parked, steps, direction }: SagaState,
 ): Move | undefined {
-  if (parked === undefined || plan.parkedRetryMs === undefined) return undefined
+  if (parked === undefined) return undefined
   const index = steps.findIndex(({ name }) => name === parked.step.split('/')[0])
   const [step, planned] = [steps[index], plan.steps[index]]
   if (step === undefined || planned === undefined) return undefined
