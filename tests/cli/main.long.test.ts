@@ -79,3 +79,10 @@ it.each([
   const parameters = ['-c', script, process.execPath, program, ...words]
   expect(execFileSync('bash', parameters, { encoding: 'utf8' })).toBe(`${expected}\n`)
 })
+
+it('refuses HOLDFAST_EXIT_CODES, because the script that sets it would misread the exit code', () => {
+  const env = { ...process.env, HOLDFAST_EXIT_CODES: '0.1' }
+  const ran = spawnSync(process.execPath, [program, '--version'], { env, encoding: 'utf8' })
+  expect([ran.status, ran.stdout]).toEqual([1, ''])
+  expect(ran.stderr).toContain('HOLDFAST_EXIT_CODES was removed')
+})
