@@ -10,9 +10,17 @@
 import { createHash } from 'node:crypto'
 import { ClosedError } from '../../errors.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
-import type { RedisClient, RedisConnectionOptions, RedisListener } from './server/client-types.ts'
+import { sentinelLinks } from './sentinel/primary-link.ts'
+import { isSentinelClient } from './sentinel/settings.ts'
+import type {
+  RedisClient,
+  RedisConnectionOptions,
+  RedisListener,
+  ServerClient,
+} from './server/client-types.ts'
 import { createCommandSender } from './server/command-sender.ts'
 import { isMissingScript, isOutOfMemory } from './server/errors.ts'
+import type { LinkTarget } from './server/link.ts'
 import { toForcedScript } from './server/out-of-memory.ts'
 import { createSubscriber, type Subscriber } from './server/subscriber.ts'
 
@@ -23,6 +31,7 @@ export type {
   RedisClient,
   RedisConnectionOptions,
   RedisListener,
+  ServerClient,
 } from './server/client-types.ts'
 
 /** The connection that the stores use, to a single server or a Redis Cluster. */
@@ -75,12 +84,23 @@ export interface ServerConnection extends RedisConnection {
   drain(): void
 }
 
-/** @param reconnectCallbacks shared by all connections to this address, so that all reconnect when one finds a demoted primary. */
 export function createRedisConnection(
   client: RedisClient,
   options: RedisConnectionOptions,
-  reconnectCallbacks: Set<() => void> = new Set(),
 ): ServerConnection {
+  const target = isSentinelClient(client)
+    ? sentinelLinks(client, options)
+    : (client as ServerClient)
+  return connectTo(target, options, new Set())
+}
+
+/** @param reconnectCallbacks shared by all connections to this address, so that all reconnect when one finds a demoted primary. */
+function connectTo(
+  client: LinkTarget,
+  options: RedisConnectionOptions,
+  reconnectCallbacks: Set<() => void>,
+): ServerConnection {
+  const releaseSource = 'retain' in client ? client.retain() : undefined
   const { address, outages = unreported } = options
   const digests = new Map<string, string>()
   let subscriber: Subscriber | undefined
@@ -121,6 +141,7 @@ export function createRedisConnection(
     reconnectCallbacks.delete(reconnect)
     subscriber?.end()
     closeCommands()
+    releaseSource?.()
   }
 
   const connection: ServerConnection = {
@@ -139,8 +160,7 @@ export function createRedisConnection(
       )
       return subscriber.subscribe(channel, listener)
     },
-    duplicate: (overrides) =>
-      createRedisConnection(client, { ...options, ...overrides }, reconnectCallbacks),
+    duplicate: (overrides) => connectTo(client, { ...options, ...overrides }, reconnectCallbacks),
     primaries: async () => [connection],
     drain: () => end(commands.drain),
     close: () => end(commands.close),

@@ -8,7 +8,7 @@ import { UnavailableError } from '../../../errors.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
 import { scheduleTimeout } from '../../../runtime/sleep.ts'
-import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
+import type { IoredisClient, NodeRedisClient, ServerClient } from '../server/client-types.ts'
 import { toRedisError } from '../server/errors.ts'
 import { destroyNodeRedis } from '../server/link.ts'
 
@@ -118,7 +118,7 @@ export function createClientFor(
   cluster: ClusterEntry,
   seed: IoredisClient | NodeRedisClient,
   announced: Address,
-): RedisClient {
+): ServerClient {
   const { options, _options } = cluster as {
     readonly options?: { readonly natMap?: AddressMap }
     readonly _options?: { readonly nodeAddressMap?: AddressMap }

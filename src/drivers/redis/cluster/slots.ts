@@ -7,8 +7,8 @@ import { ClosedError, ConfigurationError, UnavailableError } from '../../../erro
 import { subscribers } from '../../../runtime/notifier.ts'
 import {
   createRedisConnection,
-  type RedisClient,
   type RedisConnectionOptions,
+  type ServerClient,
   type ServerConnection,
 } from '../client.ts'
 import { type ClusterEntry, createClientFor, findSeedClient } from './clients.ts'
@@ -16,7 +16,7 @@ import { type ClusterEntry, createClientFor, findSeedClient } from './clients.ts
 export interface ClusterServer {
   /** `host:port`, as the server announces it. */
   readonly address: string
-  readonly client: RedisClient
+  readonly client: ServerClient
 }
 
 export interface SlotMap {

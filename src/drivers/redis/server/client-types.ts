@@ -35,6 +35,9 @@ export interface NodeRedisSentinel extends Omit<NodeRedisClient, 'duplicate' | '
   getSentinelNode(): unknown
 }
 
+/** A client of one server. */
+export type ServerClient = IoredisClient | NodeRedisClient
+
 export type RedisClient = IoredisClient | NodeRedisClient | NodeRedisSentinel
 
 export interface RedisConnectionOptions {

@@ -8,9 +8,9 @@ import type { Timer } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
 import { sleep } from '../../../runtime/sleep.ts'
-import type { RedisClient, RedisConnectionOptions } from './client-types.ts'
+import type { RedisConnectionOptions } from './client-types.ts'
 import { isDemoted, toRedisError, valueTooLongError } from './errors.ts'
-import { type Link, openLink } from './link.ts'
+import { type Link, type LinkTarget, openLink } from './link.ts'
 import { createSizeProbe } from './size-probe.ts'
 
 type Recover = (error: unknown) => Promise<unknown>
@@ -49,7 +49,7 @@ const graceMs = 20
 const handshakeMsMax = 10_000
 
 export function createCommandSender(
-  client: RedisClient,
+  client: LinkTarget,
   options: RedisConnectionOptions,
   listener: CommandSenderListener,
 ): CommandSender {

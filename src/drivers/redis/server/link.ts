@@ -13,9 +13,8 @@ import { scheduleTimeout } from '../../../runtime/sleep.ts'
 import type {
   IoredisClient,
   NodeRedisClient,
-  NodeRedisSentinel,
-  RedisClient,
   RedisConnectionOptions,
+  ServerClient,
 } from './client-types.ts'
 import { toRedisError } from './errors.ts'
 
@@ -46,6 +45,17 @@ export interface LinkOptions extends RedisConnectionOptions {
   readonly stall?: { readonly withinMs: number; onStall(): void }
 }
 
+/** Opens links to a server whose address changes. */
+export interface LinkSource {
+  openLink(options: LinkOptions, listener?: LinkListener): Link
+  /** Keeps the source open until the returned function is called. */
+  retain(): () => void
+}
+
+export type LinkTarget = ServerClient | LinkSource
+
+export const defaultConnectWithinMs = 2_000
+
 const retryDelayMs = (attempt: number): number => Math.min(50 + attempt * 50, 500)
 
 type OwnedClient =
@@ -57,7 +67,7 @@ type OwnedClient =
  * the driver knows when a command was not sent.
  */
 function duplicate(
-  client: RedisClient,
+  client: ServerClient,
   { blocksMsMax }: RedisConnectionOptions,
   retryMs: (attempt: number) => number | false,
 ): OwnedClient {
@@ -83,10 +93,10 @@ function duplicate(
     io.on('connect', () => unref(Reflect.get(io, 'stream')))
     return { io }
   }
-  if ('getSentinelNode' in client) return { node: duplicateSentinel(client) }
   const node = client.duplicate({
     socket: { ...client.options?.socket, reconnectStrategy: retryMs },
     disableOfflineQueue: true,
+    legacyMode: false,
     keyPrefix: undefined,
     commandOptions: undefined,
     clientSideCache: undefined,
@@ -97,39 +107,14 @@ function duplicate(
   return { node }
 }
 
-/**
- * The Sentinel client rediscovers the primary when a command needs it. `maxCommandRediscovers: 0` stops it from resending
- * commands.
- */
-function duplicateSentinel(
-  client: NodeRedisSentinel,
-): Omit<NodeRedisClient, 'duplicate' | 'options'> {
-  const sentinel = client.duplicate({
-    maxCommandRediscovers: 0,
-    masterPoolSize: 1,
-    replicaPoolSize: 0,
-    keyPrefix: undefined,
-    commandOptions: undefined,
-    clientSideCache: undefined,
-    RESP: 2,
-  })
-  return {
-    connect: () => sentinel.connect(),
-    sendCommand: (args) => sentinel.sendCommand(false, [...args]),
-    subscribe: (channel, listener) => sentinel.subscribe(channel, listener),
-    unsubscribe: (channel) => sentinel.unsubscribe(channel),
-    on: (event, listener) => sentinel.on(event, listener),
-    destroy: () => sentinel.destroy?.(),
-  }
-}
-
 interface Waiter {
   succeed(): void
   fail(error: unknown): void
 }
 
-export function openLink(client: RedisClient, options: LinkOptions, listener?: LinkListener): Link {
-  const { timers, connectWithinMs = 2_000, stall } = options
+export function openLink(client: LinkTarget, options: LinkOptions, listener?: LinkListener): Link {
+  if ('openLink' in client) return client.openLink(options, listener)
+  const { timers, connectWithinMs = defaultConnectWithinMs, stall } = options
   const waiters = new Set<Waiter>()
   let isReady = false
   let isClosed = false
@@ -176,7 +161,7 @@ export function openLink(client: RedisClient, options: LinkOptions, listener?: L
     listener?.onReady()
   })
   events.connect().catch((error: unknown) => {
-    // ioredis keeps retrying, and has reported the cause in an event. The other clients have given up.
+    // ioredis keeps retrying, and has reported the cause in an event. node-redis has given up.
     if ('io' in owned) return
     failure = error
     closeWith(unreachableError(error))
@@ -262,7 +247,7 @@ function disconnect(owned: OwnedClient): void {
     owned.io.disconnect()
     return
   }
-  // node-redis 5 throws if it has given up already, and its Sentinel client returns a promise.
+  // node-redis 5 throws if it has given up already, and version 4 returns a promise.
   guardedCall(
     () => destroyNodeRedis(owned.node),
     () => {},

@@ -3,9 +3,9 @@
  * then resend the value forever. Hosted servers deny `CONFIG GET`, so this tests the limit with a command that has no effect.
  */
 import { settledWithin } from '../../../runtime/sleep.ts'
-import type { RedisClient, RedisConnectionOptions } from './client-types.ts'
+import type { RedisConnectionOptions } from './client-types.ts'
 import { toRedisError } from './errors.ts'
-import { openLink } from './link.ts'
+import { type LinkTarget, openLink } from './link.ts'
 
 /** Neither limit can be below 1 MiB, and the query buffer also holds some framing. */
 const alwaysAcceptedBytes = 1_000_000
@@ -17,7 +17,7 @@ export interface SizeProbe {
   isTooLong(args: readonly string[]): Promise<boolean> | undefined
 }
 
-export function createSizeProbe(client: RedisClient, options: RedisConnectionOptions): SizeProbe {
+export function createSizeProbe(client: LinkTarget, options: RedisConnectionOptions): SizeProbe {
   let probes = 0
 
   /** Uses a link of its own, so that the disconnect fails no other command. */

@@ -5,9 +5,9 @@ import type { Timer } from '../../../runtime/clock.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
 import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
-import type { RedisClient, RedisConnectionOptions, RedisListener } from './client-types.ts'
+import type { RedisConnectionOptions, RedisListener } from './client-types.ts'
 import { toRedisError } from './errors.ts'
-import { type Link, openLink } from './link.ts'
+import { type Link, type LinkTarget, openLink } from './link.ts'
 
 export interface Subscriber {
   /** Resolves when the server has confirmed the subscription. */
@@ -20,7 +20,7 @@ export interface Subscriber {
 const retryMs = 500
 
 export function createSubscriber(
-  nextClient: () => RedisClient,
+  nextClient: () => LinkTarget,
   options: RedisConnectionOptions,
   outage: Outage,
 ): Subscriber {
