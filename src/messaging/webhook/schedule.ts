@@ -2,7 +2,9 @@
  * The retry schedule of webhooks, as a pure function. Delays grow from seconds to days, because most receivers recover soon
  * and some only after a weekend.
  */
+
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
+import { retryAfterMs } from '../../runtime/http/retry-after.ts'
 import type { HttpClientResponse } from '../../runtime/network.ts'
 
 /** The stored state of a webhook. Its times are wall-clock times, because a schedule spans processes. */
@@ -76,7 +78,7 @@ export function decideNextStep(
   const { answer: _, ...rest } = before
   const attempts = before.attempts + 1
   if ('error' in result) return retryOrAbandon({ ...rest, attempts }, result.error)
-  const { status, headers } = result
+  const { status } = result
   const state = { ...rest, attempts, answer: status }
   if (status >= 200 && status < 300) return { kind: 'delivered', state }
   // Gone: the receiver wants no more of them.
@@ -84,13 +86,13 @@ export function decideNextStep(
   return retryOrAbandon(
     state,
     `the receiver answered ${status}`,
-    Number(headers['retry-after']) || 0,
+    retryAfterMs(result, nowMs, pauseMaxMs),
   )
 
-  function retryOrAbandon(state: WebhookState, reason: string, retryAfterSeconds = 0): NextStep {
+  function retryOrAbandon(state: WebhookState, reason: string, requestedMs = 0): NextStep {
     const plannedMs = delaysMs ? delaysMs[state.failures] : (pausesMs[state.failures] ?? pauseMaxMs)
     if (plannedMs === undefined) return abandon(state, reason)
-    const delayMs = Math.max(plannedMs, Math.min(retryAfterSeconds * secondMs, pauseMaxMs))
+    const delayMs = Math.max(plannedMs, requestedMs)
     // Jitter only lengthens the delay, to give a failing receiver time to recover.
     const pauseMs = Math.round(delayMs * (1 + 0.1 * spread))
     if (nowMs + pauseMs > state.sinceMs + timeoutMs) return abandon(state, reason)
