@@ -77,7 +77,7 @@ export async function gatewayServer(
 
   function accept(exchange: HttpExchange): void {
     const path = pathOf(exchange.target)
-    const match = path === undefined ? undefined : current.find(path)
+    const match = path?.startsWith('/') ? current.find(path) : undefined
     if (match !== undefined) match.counts.requests += 1
     exchange.onOver(requests.begin())
     void httpServerSpan(observer, exchange, (span) =>
@@ -120,6 +120,9 @@ export async function gatewayServer(
       const cors = 'status' in match ? defaultCors : match.cors
       cors?.apply(exchange)
       const admitted = admit(exchange, match)
+      // `OPTIONS *` asks about the server itself, so it has no route (RFC 9110, section 9.3.7).
+      if (exchange.target === '*' && admitted !== forbiddenHost)
+        return exchange.respond(204, {}, '')
       // A page can read a refusal only if its preflight has passed.
       if (cors !== undefined && admitted !== forbiddenHost && isPreflight(exchange)) {
         const preflight = cors.preflight(exchange)

@@ -17,6 +17,7 @@ import {
   front,
   holding,
   http2To,
+  raw,
   sendRequest,
   socketTo,
   until,
@@ -48,12 +49,37 @@ describe('DS-2: forwarding', () => {
         kept: '1',
         connection: 'keep-alive',
         'content-length': '4',
+        via: '1.1 holdfast',
         'x-forwarded-for': '127.0.0.1',
         'x-forwarded-host': 'shop.example',
         'x-forwarded-namespace': 'gateway',
         'x-forwarded-proto': 'http',
       },
     })
+  })
+
+  it('adds itself to the Via of earlier proxies', async () => {
+    const { url } = await front([await backend(echo)])
+    const { headers } = await json(url, undefined, { headers: { via: '1.0 edge' } })
+    expect(headers.via).toBe('1.0 edge, 1.1 holdfast')
+  })
+
+  it('keeps the Upgrade of a 426, except on HTTP/2', async () => {
+    const headers = { connection: 'upgrade', upgrade: 'websocket' }
+    const { url } = await front([
+      await backend((_, reply) => void reply.writeHead(426, headers).end()),
+    ])
+    expect(await sendRequest(url)).toMatchObject({ status: 426, headers })
+    const [head] = await once(http2To(url).request().end().resume(), 'response')
+    expect([head[':status'], head.upgrade]).toEqual([426, undefined])
+  })
+
+  it('answers OPTIONS * itself, and no other method with that target', async () => {
+    const { url } = await front([await backend(echo)])
+    const ask = (method: string) =>
+      raw(url, `${method} * HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n`)
+    expect(await ask('OPTIONS')).toMatch(/^HTTP\/1.1 204/)
+    expect(await ask('GET')).toMatch(/^HTTP\/1.1 400/)
   })
 
   it('IH-1: believes only what its own proxies have appended', async () => {

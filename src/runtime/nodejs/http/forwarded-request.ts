@@ -6,7 +6,12 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Readable } from 'node:stream'
 import { brotliDecompressSync, unzipSync } from 'node:zlib'
 import type { ForwardEnd, Forwarded, ForwardRequest, ResponseReader } from '../../http/exchange.ts'
-import { appendRequestHeaders, hasUnsupportedCoding, responseHeaders } from './proxy-headers.ts'
+import {
+  appendRequestHeaders,
+  hasUnsupportedCoding,
+  responseHeaders,
+  viaHeader,
+} from './proxy-headers.ts'
 import { bufferedBytesMax, type ReplayableBody } from './replayable-body.ts'
 
 export interface Downstream {
@@ -107,7 +112,7 @@ export abstract class ForwardedRequest implements Forwarded {
   protected requestHeaders(): string[] {
     const { request, host } = this.downstream
     const { headers: forwarding, trace } = this.attempt
-    const headers = ['host', host, ...forwarding]
+    const headers = ['host', host, ...forwarding, 'via', viaHeader(request)]
     if (trace === undefined) appendRequestHeaders(headers, request.headers)
     else {
       const { tracestate: _, ...others } = request.headers
@@ -200,6 +205,11 @@ export abstract class ForwardedRequest implements Forwarded {
     // HTTP/2 clients reject a 204 that declares a body.
     if (status === 204) delete outgoing['content-length']
     if (status === 101) Object.assign(outgoing, { connection: 'upgrade', upgrade: 'websocket' })
+    // A 426 must name the protocol (RFC 9110, section 15.5.22). HTTP/2 has no such header.
+    const canUpgrade = this.downstream.request.httpVersionMajor === 1
+    if (status === 426 && canUpgrade && headers.upgrade !== undefined) {
+      Object.assign(outgoing, { connection: 'upgrade', upgrade: headers.upgrade })
+    }
     this.#isResponding = this.downstream.writeHead(status, outgoing, isWhole)
     if (this.#isResponding) this.attempt.responded(status)
     else this.end('failed', new Error('the response headers could not be sent to the client'))

@@ -117,7 +117,8 @@ function isWellFormed({ request, method, target, host, version }: NodeExchange):
   // A target in absolute form overrides Host (RFC 9112, section 3.2.2).
   if (target === request.url && (headers.host ?? host) !== host) return false
   if (hasUnsupportedCoding(headers) || headers.host?.includes(',')) return false
-  return methods.has(method) && /^\/[!"$-~]*$/.test(target) && /^[\w.:[\]-]*$/.test(host)
+  const isTarget = /^\/[!"$-~]*$/.test(target) || (method === 'OPTIONS' && target === '*')
+  return methods.has(method) && isTarget && /^[\w.:[\]-]*$/.test(host)
 }
 
 /** Detects HTTP/2 by its stream, because an HTTP/1 request line can claim any version. */

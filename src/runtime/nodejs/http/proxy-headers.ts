@@ -2,7 +2,7 @@
  * Selects the headers that are forwarded to the next hop (RFC 9110, section 7.6.1). The framing of a request is always
  * regenerated, never copied, which prevents request smuggling.
  */
-import type { IncomingHttpHeaders } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { overridesCacheControl, privateCacheControl } from '../../http/shared-caches.ts'
 
 const hopByHop: ReadonlySet<string> = new Set([
@@ -23,7 +23,7 @@ const hopByHop: ReadonlySet<string> = new Set([
  * own proxy's address. Some frameworks take `x-original-url` for the path, which would bypass all routes.
  */
 const replacedHeaders =
-  /^(?::|x[-_]forwarded[-_]|(?:host|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip|x[-_](?:original|rewrite)[-_]url)$)/
+  /^(?::|x[-_]forwarded[-_]|(?:host|via|expect|forwarded|proxy|content[-_]length|transfer_encoding|x[-_]real[-_]ip|x[-_](?:original|rewrite)[-_]url)$)/
 
 function namedByConnection({ connection }: IncomingHttpHeaders): ReadonlySet<string> | undefined {
   if (connection === undefined || connection === 'keep-alive') return undefined
@@ -37,6 +37,12 @@ export function appendRequestHeaders(target: string[], source: IncomingHttpHeade
     if (hopByHop.has(name) || replacedHeaders.test(name) || named?.has(name)) continue
     target.push(name, String(source[name]))
   }
+}
+
+/** Adds this hop to those that the request has passed (RFC 9110, section 7.6.3). */
+export function viaHeader({ headers, httpVersion }: IncomingMessage): string {
+  const hop = `${httpVersion === '2.0' ? '2' : httpVersion} holdfast`
+  return headers.via ? `${headers.via}, ${hop}` : hop
 }
 
 export function responseHeaders(
