@@ -20,7 +20,8 @@ import {
   requireObject,
   requireText,
 } from '../../ports/arguments.ts'
-import { isDenied, requireS3Client, type S3Client, s3Objects } from './client.ts'
+import { isDenied, requireS3Client, type S3Client, type S3Objects, s3Objects } from './client.ts'
+import { checkPreconditions } from './probe.ts'
 
 export interface FencedObjectOptions {
   /** The bucket that holds the object. */
@@ -51,10 +52,12 @@ interface Content {
 
 const format = 1
 const triesMax = 10
+/** The buckets in which a client has passed the probe. */
+const probedBuckets = new WeakMap<S3Client, Set<string>>()
 
 /**
  * Reads and writes a small S3 object under a fencing token. The object stores the largest token that it has seen, and
- * a call with a smaller one fails with `lease-lost`.
+ * a call with a smaller one fails with `lease-lost`. The first call refuses a store or an SDK that ignores preconditions.
  */
 export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
   requireS3Client('client of fencedObject()', client)
@@ -71,6 +74,10 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
     newText?: string,
     onUnknownOutcome?: () => void,
   ): Promise<string | undefined> {
+    if (!probedBuckets.get(client)?.has(bucket)) {
+      await probeBucket(objects, bucket, key)
+      probedBuckets.set(client, new Set(probedBuckets.get(client)).add(bucket))
+    }
     let isKnownToExist = false
     for (let tries = 0; tries < triesMax; tries += 1) {
       // A denial may stand for a missing key. Creating the object shows whether it does.
@@ -113,6 +120,20 @@ export function fencedObject(client: S3Client, options: FencedObjectOptions): Fe
         )
       }
     },
+  }
+}
+
+/** A caller whose policy allows only its own key probes with that object, by writing what it already holds. */
+async function probeBucket(objects: S3Objects, bucket: string, key: string): Promise<void> {
+  try {
+    await checkPreconditions(objects, bucket)
+  } catch (error) {
+    if (!isDenied(error)) throw error
+    const object = await objects.get(key).catch((cause: unknown) => {
+      if (!isDenied(cause)) throw cause
+    })
+    const text = object?.text ?? JSON.stringify({ format, token: '0' })
+    await checkPreconditions(objects, bucket, { key, text })
   }
 }
 

@@ -1,10 +1,12 @@
 /**
  * An object store in a bucket of S3, for backups and for the files of jobs.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import type { FileSource, ObjectStore, SourceFile } from '../../ports/data/object-store.ts'
 import { globExpression } from '../../runtime/text/glob.ts'
 import { isDenied, type S3Client } from './client.ts'
+import { ignoredPreconditionError } from './probe.ts'
 import { type CallOptions, read, type Timing, write } from './requests.ts'
 
 type Request<Reply> = (input: object, options: CallOptions) => Promise<Reply>
@@ -62,6 +64,22 @@ export function s3ObjectStore(
       return undefined
     }
   }
+  async function put(Key: string, Body: Uint8Array): Promise<boolean> {
+    const request = { action: 'PutObject', bucket: Bucket, key: Key } as const
+    const input = { Bucket, Key, Body, IfNoneMatch: '*' }
+    return 'response' in (await write(request, timing, [client, 'putObject', input]))
+  }
+  let obeysPreconditions = false
+  /** A policy may allow no other key, so the first new object is the probe: writing it again must fail. */
+  async function createAndProbe(key: string, body: Uint8Array): Promise<boolean> {
+    const existing = await get(key)
+    if (existing !== undefined) return false
+    const isCreated = await put(key, body)
+    const isOverwritten = isCreated && (await put(key, body))
+    if (isOverwritten) throw ignoredPreconditionError(Bucket, 'If-None-Match')
+    obeysPreconditions = true
+    return isCreated
+  }
   /** Lists the bucket once, from what precedes the first `*` of `start`. */
   async function* findAny(start: string, patterns: readonly string[]): AsyncGenerator<SourceFile> {
     const expressions = patterns.map(globExpression)
@@ -72,11 +90,7 @@ export function s3ObjectStore(
   }
   return {
     location: `s3://${Bucket}`,
-    async create(Key, Body) {
-      const request = { action: 'PutObject', bucket: Bucket, key: Key } as const
-      const input = { Bucket, Key, Body, IfNoneMatch: '*' }
-      return 'response' in (await write(request, timing, [client, 'putObject', input]))
-    },
+    create: (key, body) => (obeysPreconditions ? put(key, body) : createAndProbe(key, body)),
     get: (key) => get(key),
     async *list(folder) {
       for await (const { Key } of listObjects(`${folder}/`)) yield Key.slice(folder.length + 1)

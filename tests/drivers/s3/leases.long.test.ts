@@ -71,9 +71,11 @@ engineSuiteWith(describe, { controlled: true })('s3', 'the S3 driver', () => {
     async (fault) => {
       await using server = await s3Server()
       await using proxy = await cutter(server.url)
-      beforeWrite = () => proxy.hold('replies')
+      const client = watched(s3Client(proxy.url))
       const place = { bucket: 'holdfast', key: 'a' }
-      const old = fencedObject(watched(s3Client(proxy.url)), { ...place, token: 1n })
+      await fencedObject(client, { ...place, key: 'after the probe', token: 1n }).get()
+      beforeWrite = () => proxy.hold('replies')
+      const old = fencedObject(client, { ...place, token: 1n })
       const heard = old.set('one').catch((error: unknown) => error)
       const direct = s3Client(server.url)
       await expect

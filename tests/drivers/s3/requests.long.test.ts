@@ -175,7 +175,8 @@ describe.each([
 ])('a store that stops %s', (_, fault) => {
   it('misses the deadline of every kind of call', async () => {
     const { faults, store, files, reports, fenced, node } = await bucket(1_500)
-    await node.port('leases')
+    // Each of these probes the bucket first.
+    await Promise.all([node.port('leases'), fenced(1n).get(), store.create('first', byte)])
     faults.GET.push(...times(5, fault))
     faults.PUT.push(silent)
     faults.DELETE.push(silent)
