@@ -1,7 +1,9 @@
 /**
  * The part of `@platformatic/kafka` that is used.
  */
+
 import { ConfigurationError } from '../../errors.ts'
+import { tooOldError } from '../shared/connection/versions.ts'
 
 export interface Address {
   readonly host: string
@@ -95,12 +97,37 @@ export interface Platformatic {
   compressionsAlgorithms: Record<'snappy' | 'zstd', Codec>
   /** The method of a client that picks the version of a request. */
   kGetApi: symbol
+  /** Every call of the library that returns a promise begins with this. */
+  createPromisifiedCallback?(): unknown
   fetchV12: Request<{ responses: { partitions: FetchedPartition[] }[] }>
   listOffsetsV5: Request<{ topics: [{ partitions: { partitionIndex: number; offset: bigint }[] }] }>
 }
 
+const name = '@platformatic/kafka' // in a variable: it has WebAssembly and native files, so bundlers must leave it external
+
 export async function loadPlatformatic(): Promise<Platformatic> {
-  const name = '@platformatic/kafka' // in a variable: it has WebAssembly and native files, so bundlers must leave it external
+  const library = await importLibrary()
+  requireUsableLibrary(library)
+  return library
+}
+
+/** The package does not export its version, so this goes by what it has. @throws {ConfigurationError} */
+export function requireUsableLibrary(library: Platformatic): void {
+  const subject = `the package "${name}"`
+  if (!('connections' in Object(library.Admin?.prototype))) {
+    throw tooOldError({ subject, found: 'does not expose its connections', versionMin: '1.35' })
+  }
+  try {
+    library.createPromisifiedCallback?.()
+  } catch (cause) {
+    throw new ConfigurationError(
+      `${subject} does not run on this version of Node; expected Node 22.22 or newer for its version 2: upgrade Node, or run "npm install ${name}@1"`,
+      { cause },
+    )
+  }
+}
+
+async function importLibrary(): Promise<Platformatic> {
   try {
     return (await import(/* webpackIgnore: true */ name)) as Platformatic
   } catch (cause) {

@@ -5,6 +5,7 @@
 import type { Driver } from '../../ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
+import { requireVersion } from '../shared/connection/versions.ts'
 import { natsClient, reportConnection } from './client.ts'
 import type { NatsConnection } from './connection.ts'
 import { destination } from './existing/destination.ts'
@@ -38,6 +39,12 @@ export function nats(
     async open(context) {
       checkNames(context, options, existingOptions)
       const { connection, close: disconnect } = await connect(context.runtime.timers)
+      try {
+        requireVersion('this NATS server', connection.info?.version ?? '', '2.9')
+      } catch (error) {
+        await disconnect()
+        throw error
+      }
       const { outages, close: endReports } = driverOutages(context)
       const client = natsClient(connection, context.runtime, outages)
       const unwatch = reportConnection(client, outages('the connection to NATS'))

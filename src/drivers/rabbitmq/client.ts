@@ -2,10 +2,12 @@
  * AMQP 0-9-1 client port: the part of amqplib that is used here, and connections and channels that are opened again
  * after they were lost.
  */
+
 import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
 import { unref } from '../../runtime/lifecycle/process-hold.ts'
 import { scheduleTimeout, settledWithin } from '../../runtime/sleep.ts'
+import { requireVersion } from '../shared/connection/versions.ts'
 import { amqpError } from './errors.ts'
 
 export type AmqpTable = Readonly<Record<string, unknown>>
@@ -112,7 +114,13 @@ export function reconnectingConnection(
   const connections = reconnecting(async () => {
     const connection = await withConnectTimeout(timers, connect(heartbeat))
     connection.on('error', () => {}) // 'close' follows
-    requireHeartbeat(connection, heartbeat)
+    try {
+      requireRecentServer(connection)
+      requireHeartbeat(connection, heartbeat)
+    } catch (error) {
+      connection.close().catch(() => {}) // gone already
+      throw error
+    }
     unrefConnection(connection)
     onOpen?.(connection)
     last = connection
@@ -251,12 +259,32 @@ function withConnectTimeout<Value extends Closable>(
   })
 }
 
+function requireRecentServer(connection: AmqpConnection): void {
+  const { product, version } = Object(
+    Object(Reflect.get(connection, 'connection')).serverProperties,
+  )
+  if (product === 'RabbitMQ') requireVersion('this RabbitMQ', String(version), '3.10')
+}
+
+/** The frame size that was agreed with the server. */
+export function frameBytesOf(connection: AmqpConnection): number {
+  return Object(Reflect.get(connection, 'connection')).frameMax ?? Number.POSITIVE_INFINITY
+}
+
+/**
+ * RabbitMQ delivers a message's headers in one frame, whatever size was agreed, and older versions of amqplib then end the
+ * connection. amqplib also splits bodies by this number, so this is only for connections that do not publish.
+ */
+export function acceptLargeFrames(connection: AmqpConnection): void {
+  const inner: { frameMax?: number } = Object(Reflect.get(connection, 'connection'))
+  inner.frameMax = 2 ** 32 - 1
+}
+
 /** Without it a dead consumer would keep its messages for the two minutes that servers wait by default. */
 function requireHeartbeat(connection: AmqpConnection, requested: number): void {
   const inner: unknown = Reflect.get(connection, 'connection')
   const agreed: unknown = typeof inner === 'object' && inner && Reflect.get(inner, 'heartbeat')
   if (typeof agreed !== 'number' || (agreed > 0 && agreed <= requested)) return
-  connection.close().catch(() => {}) // gone already
   throw new ConfigurationError(
     `the connection for rabbitmq() has a heartbeat of ${agreed} s; expected ${requested} s: pass on what your function is given`,
   )

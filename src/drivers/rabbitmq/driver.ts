@@ -67,6 +67,9 @@ function connectTo(address: string): ConnectAmqp {
   return async (heartbeat) => {
     const withHeartbeat = new URL(href)
     withHeartbeat.searchParams.set('heartbeat', String(heartbeat))
+    // All headers must fit into one frame, and older versions of amqplib ask for 4,096 bytes. This is the server's default.
+    if (!withHeartbeat.searchParams.has('frameMax'))
+      withHeartbeat.searchParams.set('frameMax', '131072')
     try {
       return await (await loadAmqplib()).connect(withHeartbeat.href)
     } catch (error) {

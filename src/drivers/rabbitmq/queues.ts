@@ -24,6 +24,7 @@ import {
 } from '../shared/queue-arguments.ts'
 import {
   type AmqpConnection,
+  acceptLargeFrames,
   type ConnectAmqp,
   closeWithinMs,
   openChannel,
@@ -86,7 +87,12 @@ export function rabbitmqQueues(
   { runtime, namespace, outages = unreported, existing, rawBodies = false }: RabbitmqQueuesOptions,
 ): ClosableQueueStore {
   const { timers } = runtime
-  const commandConnection = reconnectingConnection(connect, commandHeartbeat, timers)
+  const commandConnection = reconnectingConnection(
+    connect,
+    commandHeartbeat,
+    timers,
+    acceptLargeFrames,
+  )
   const consumerConnections = new Map<number, Reconnecting<AmqpConnection>>()
   const broker: Broker = {
     runtime,
@@ -114,7 +120,8 @@ export function rabbitmqQueues(
   function connectionFor(ttlMs: number): Reconnecting<AmqpConnection> {
     const heartbeat = heartbeatOf(ttlMs)
     const connection =
-      consumerConnections.get(heartbeat) ?? reconnectingConnection(connect, heartbeat, timers)
+      consumerConnections.get(heartbeat) ??
+      reconnectingConnection(connect, heartbeat, timers, acceptLargeFrames)
     consumerConnections.set(heartbeat, connection)
     return connection
   }

@@ -31,6 +31,7 @@ import { redissonFormat } from './redisson/format.ts'
 import { redissonLeases } from './redisson/leases.ts'
 import { redisRegistry } from './registry.ts'
 import { createClientSource } from './server/client-source.ts'
+import { requireRecentClient } from './server/client-versions.ts'
 import { withReplicaAcks } from './server/confirmed-leases.ts'
 
 export interface RedisOptions extends MigrateOption {
@@ -82,6 +83,7 @@ export function redis(
   options: RedisOptions = {},
 ): ServerDriver {
   const candidate: Partial<RedisClient> = Object(client)
+  requireRecentClient(candidate)
   if (typeof client !== 'string' && (!candidate.duplicate || !candidate.subscribe)) {
     throw noClientError(
       'client of redis()',

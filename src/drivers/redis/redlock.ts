@@ -42,6 +42,7 @@ import { createRedisConnection, type RedisClient, type RedisConnection } from '.
 import { extendScript, readScript, releaseScript, voteScript } from './redlock-scripts.ts'
 import { isVoteDecided, quorumOf, type Tally, vote } from './redlock-votes.ts'
 import { createClientSource } from './server/client-source.ts'
+import { requireRecentClient } from './server/client-versions.ts'
 import { checkIndependence, checkRestartDelay, reportWarmingUp } from './server/redlock-checks.ts'
 
 const capabilities: LeaseCapabilities = {
@@ -84,6 +85,7 @@ export function redlock(
 ): Driver<'leases'> {
   requireList('clients of redlock()', clients, mastersMax)
   for (const client of clients) {
+    requireRecentClient(Object(client))
     if (typeof client === 'string' || typeof client?.duplicate === 'function') continue
     throw noClientError(
       'a client of redlock()',

@@ -26,7 +26,10 @@ type Listener = (connection: CoreConnection) => void
 export interface CoreConnection {
   /** The id given at login. A proxy invents one, so it differs from `connection_id()`. */
   readonly threadId?: number
-  readonly stream?: { ref?(): void }
+  readonly stream?: { readonly writable?: boolean; ref?(): void }
+  readonly _closing?: boolean
+  /** Sends `COM_QUIT`. The `end` of a pooled connection may only release it. */
+  _realEnd?(): void
   readonly config?: { readonly typeCast?: unknown }
   on(event: 'error', listener: () => void): void
 }
@@ -55,6 +58,15 @@ export function corePool(pool: Mysql2Pool): CorePool | undefined {
 
 export const coreConnection = (connection: object): Partial<CoreConnection> =>
   (connection as { readonly connection?: CoreConnection }).connection ?? connection
+
+/**
+ * Call this before `destroy`. MySQL counts a connection that ends without it as aborted, and sends an error that mysql2 2.x
+ * prints as "packets out of order".
+ */
+export function sendQuit(connection: object): void {
+  const core = coreConnection(connection)
+  if (core.stream?.writable && !core._closing) core._realEnd?.()
+}
 
 const plainRows = { rowsAsArray: false, nestTables: false, typeCast: true } as const
 /** Only a function overrides a pool's `typeCast` function. */

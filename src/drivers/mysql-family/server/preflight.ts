@@ -1,7 +1,9 @@
 /**
  * The settings of a MariaDB or MySQL server that matter for Holdfast's guarantees. Reading them needs no privileges.
  */
+
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import { isOlderThan } from '../../shared/connection/versions.ts'
 import type { ServerKind } from '../sql.ts'
 import { type Mysql2PoolConnection, queryRows } from './mysql2.ts'
 
@@ -21,11 +23,13 @@ interface Rule {
 export const serverKindOf = (version = ''): ServerKind =>
   /mariadb/i.test(version) ? 'mariadb' : 'mysql'
 
+/** They show the version of a MySQL that they imitate, but have no stored procedures. */
+const imitations = /TiDB|Vitess/i
+
 /** MySQL 8.0.29 added `CREATE PROCEDURE IF NOT EXISTS` and detached XA transactions. */
 export function isSupportedVersion(version: string): boolean {
-  const [major = 0, minor = 0, patch = 0] = version.match(/\d+/g)?.map(Number) ?? []
-  const versionMin = serverKindOf(version) === 'mariadb' ? 10_06_000 : 8_00_029
-  return (major * 100 + minor) * 1_000 + patch >= versionMin
+  if (imitations.test(version) || !/^\d/.test(version)) return false
+  return !isOlderThan(version, serverKindOf(version) === 'mariadb' ? '10.6' : '8.0.29')
 }
 
 const isOff = (found?: string): boolean => found === 'OFF'

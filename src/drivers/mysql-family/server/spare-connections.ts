@@ -14,7 +14,13 @@ import {
   overflowSlots,
   overflowSlotsMax,
 } from '../../shared/connection/overflow.ts'
-import { type CorePool, corePool, type Mysql2Pool, type Mysql2PoolConnection } from './mysql2.ts'
+import {
+  type CorePool,
+  corePool,
+  type Mysql2Pool,
+  type Mysql2PoolConnection,
+  sendQuit,
+} from './mysql2.ts'
 
 export interface Checkout {
   readonly connection: Mysql2PoolConnection
@@ -95,7 +101,13 @@ export function withSpareConnections(
   async function checkOutExtra(template: CorePool, onRelease?: () => void): Promise<Checkout> {
     spares ??= createSparePool(template)
     const { connection, release } = await checkOut(spares, onRelease)
-    return { connection, release: () => release(false) }
+    return {
+      connection,
+      release() {
+        sendQuit(connection)
+        release(false)
+      },
+    }
   }
 
   function serveOverdue(template: CorePool): void {

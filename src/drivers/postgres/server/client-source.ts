@@ -8,7 +8,7 @@ import { guardClient } from '../../shared/connection/client-errors.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { noClientError } from '../../shared/connection/url.ts'
 import type { PgPool, PostgresClient, PostgresJs } from '../client.ts'
-import { createUrlPool } from './url-pool.ts'
+import { createUrlPool, requireRecentPool } from './url-pool.ts'
 
 export interface ClientSource {
   /** The client for features that need no node: transactions, two-phase commit branches and backups. */
@@ -36,6 +36,7 @@ export function createClientSource(
     const expected = 'a pool of pg, what postgres() of postgres.js gives, or a postgres:// URL'
     throw noClientError(name, server, expected)
   }
+  requireRecentPool(server)
   const reportErrors = guardClient(server, 'acquire')
   return {
     client: server,

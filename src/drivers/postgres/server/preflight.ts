@@ -2,8 +2,10 @@
  * Checks whether a server can uphold the stores' guarantees. It needs no monitoring privileges, and reads only what managed
  * services support.
  */
+
 import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import { tooOldError } from '../../shared/connection/versions.ts'
 import type { PostgresConnection, SessionDefaults } from '../client.ts'
 
 /** The oldest version that runs the statements, in the format of `server_version_num`. */
@@ -62,10 +64,13 @@ export function findServerError(facts: StartupFacts): HoldfastError | undefined 
   const details = { version, read_only, is_replica, has_primary }
   const toError = (message: string) => new ConfigurationError(message, { details })
   if (version < versionMin) {
-    const [actual, needed] = [version, versionMin].map(majorOf)
-    return toError(
-      `this Postgres is version ${actual}; expected ${needed} or newer: upgrade the server`,
-    )
+    const found = `is version ${majorOf(version)}`
+    return tooOldError({
+      subject: 'this Postgres',
+      found,
+      versionMin: `${majorOf(versionMin)}`,
+      details,
+    })
   }
   if (is_replica && has_primary) {
     return toError(

@@ -8,6 +8,7 @@ import { guardClient } from '../../shared/connection/client-errors.ts'
 import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
 import { type ConnectionUrl, parseConnectionUrl } from '../../shared/connection/url.ts'
+import { tooOldError } from '../../shared/connection/versions.ts'
 import type { PgPool } from '../client.ts'
 import {
   type Candidate,
@@ -52,6 +53,7 @@ export function createUrlPool(driver: string, url: string): UrlPool {
       connectionTimeoutMillis: connectWithinMs,
       allowExitOnIdle: true,
     })
+    requireRecentPool(newPool)
     guardClient(newPool, 'acquire')
     return withGracefulEnd(newPool)
   })
@@ -102,6 +104,17 @@ function withGracefulEnd(pool: ClosablePool): ClosablePool {
 /** Returns the pg pool behind a `UrlPool`, or any other pool unchanged. */
 export async function unwrapPool(pool: PgPool): Promise<PgPool> {
   return 'retain' in pool ? (pool as UrlPool).pool() : pool
+}
+
+/** pg 7 never finishes connecting on Node 14 or newer. Only its pool has no default for `maxUses`. */
+export function requireRecentPool(pool: object): void {
+  const { Client, options } = pool as { readonly Client?: unknown; readonly options?: object }
+  if (Client === undefined || options === undefined || 'maxUses' in options) return
+  throw tooOldError({
+    subject: 'the package "pg"',
+    found: 'is version 7 or older',
+    versionMin: '8.0.3',
+  })
 }
 
 async function loadPg(driver: string): Promise<Pg> {

@@ -25,9 +25,11 @@ type Message = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 export interface EncodedMessage {
   readonly content: Uint8Array
   readonly properties: AmqpProperties
+  /** It is for one of Holdfast's own queues, and is not a copy. */
+  readonly isNew?: true
 }
 
-interface Envelope {
+export interface Envelope {
   readonly id: string
   /** Wall time of the first sender. */
   readonly at: number
@@ -71,6 +73,7 @@ export function encodeOwn(
   const hasCapacity = headers === undefined || Buffer.byteLength(holdfast) < tableBytesMax / 2
   const properties = buildProperties(body, hasCapacity ? headers : undefined)
   return {
+    isNew: true,
     content: bytes ? toBuffer(body) : Buffer.from(body),
     properties: {
       ...properties,
@@ -173,7 +176,7 @@ function normalizeId(messageId: unknown): string | undefined {
 }
 
 /** `undefined`: another program sent it, perhaps with the headers of a message that it had received. */
-function parseEnvelope({ headers, messageId }: AmqpProperties): Envelope | undefined {
+export function parseEnvelope({ headers, messageId }: AmqpProperties): Envelope | undefined {
   if (typeof headers?.holdfast !== 'string') return undefined
   let parsed: Envelope | null
   try {

@@ -3,6 +3,7 @@
  * connection, because a memory or disk alarm blocks it, and one channel for each exchange, because an error closes the
  * channel.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -11,6 +12,7 @@ import type { Outages } from '../../shared/connection/outages.ts'
 import {
   type AmqpConnection,
   type ConnectAmqp,
+  frameBytesOf,
   openConfirmChannel,
   type Reconnecting,
   reconnectingConnection,
@@ -23,6 +25,7 @@ import {
   type Target,
   trackConfirms,
 } from './confirm-channel.ts'
+import { fitToFrame } from './frame.ts'
 import type { EncodedMessage } from './message.ts'
 
 export interface SendOptions {
@@ -66,11 +69,13 @@ export function publisher(
   let alarm: string | undefined
   const waiting = new Set<() => void>()
   let size = { bytesMax: Number.POSITIVE_INFINITY, untilMs: 0 }
+  let frameBytes = Number.POSITIVE_INFINITY
   let isWatching = false
   const alarmText = (): string => `RabbitMQ blocks publishers during a resource alarm (${alarm})`
   const pending = (): Publication[] => [...open].flatMap((channel) => [...channel.pending])
 
   const connection = reconnectingConnection(connect, commandHeartbeat, timers, (opened) => {
+    frameBytes = frameBytesOf(opened)
     const publishing = outages('publishing to RabbitMQ')
     opened.on('blocked', (reason) => {
       alarm = typeof reason === 'string' ? reason : 'no reason given'
@@ -201,7 +206,8 @@ export function publisher(
     return new Promise((resolve, reject) => {
       const { expiresInMs, blocked } = options ?? {}
       const sentMs = clock.monotonicMs()
-      channel.publish({ target, message, expiresInMs, blocked, sentMs, resolve, reject })
+      const fitted = fitToFrame(message, frameBytes)
+      channel.publish({ target, message: fitted, expiresInMs, blocked, sentMs, resolve, reject })
     })
   }
 

@@ -4,6 +4,7 @@
  *
  * Nothing is guaranteed once Redis has lost the fence's key in a failover or an eviction.
  */
+
 import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
 import {
@@ -13,6 +14,7 @@ import {
   requireText,
   shownValue,
 } from '../../../ports/arguments.ts'
+import { requireRecentClient } from '../server/client-versions.ts'
 import { toRedisError } from '../server/errors.ts'
 
 /** A connected client of ioredis or node-redis, for a server, a Sentinel group or a cluster. */
@@ -72,6 +74,7 @@ export async function fencedCommands(
       `client is ${shownValue(client)}; expected a client of ioredis or node-redis`,
     )
   }
+  requireRecentClient(client)
   requireObject('the fence', fence)
   const { key, token } = fence
   requireText('key of the fence', key, 512)
@@ -85,7 +88,7 @@ export async function fencedCommands(
   const request =
     'call' in client
       ? client.eval(script, keys.length, ...keys, ...values)
-      : client.eval(script, { keys, arguments: values })
+      : withPromises(client).eval(script, { keys, arguments: values })
   const [status, ...replies] = (await request.catch((cause: unknown) => {
     if (!errorText(cause).includes('CROSSSLOT')) throw toRedisError(cause)
     const message = `the keys are in several slots; expected the hash tag of "${key}" in each`
@@ -100,6 +103,15 @@ export async function fencedCommands(
   throw new LeaseLostError(`a newer holder has accessed "${key}", so token ${token} is refused`, {
     details: { name: key, token: String(token) },
   })
+}
+
+/** With `legacyMode`, the methods of node-redis 4 take callbacks, and those with promises are under `v4`. */
+function withPromises<Client extends object>(client: Client): Client {
+  const legacy = client as {
+    readonly options?: { readonly legacyMode?: boolean }
+    readonly v4: Client
+  }
+  return legacy.options?.legacyMode ? legacy.v4 : client
 }
 
 function requireCommand(command: KeyCommand, fenceKey: string): void {

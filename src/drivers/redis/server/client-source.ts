@@ -2,10 +2,12 @@
  * Provides the client that the driver duplicates for its connections. It is the user's client, or one created from a URL,
  * which never connects itself. A URL uses ioredis if it is installed, and node-redis otherwise.
  */
+
 import { guardClient, type ReportErrors } from '../../shared/connection/client-errors.ts'
 import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { parseConnectionUrl } from '../../shared/connection/url.ts'
 import type { IoredisClient, NodeRedisClient, RedisClient } from '../client.ts'
+import { requireRecentLibrary } from './client-versions.ts'
 
 interface Ioredis {
   readonly Redis: new (url: string, options: object) => IoredisClient
@@ -42,9 +44,9 @@ export function createClientSource<Client extends object>(
   return {
     async load() {
       const library = await loadLibrary(driver)
-      return 'Redis' in library
-        ? new library.Redis(href, { lazyConnect: true })
-        : library.createClient({ url: href })
+      if ('Redis' in library) return new library.Redis(href, { lazyConnect: true })
+      requireRecentLibrary(library)
+      return library.createClient({ url: href })
     },
     keyPrefix: query.get('keyPrefix') ?? '',
     reportErrors: () => () => {},
@@ -58,7 +60,9 @@ function keyPrefixOf(client: { options?: { keyPrefix?: unknown }; _keyPrefix?: u
 
 async function loadLibrary(driver: string): Promise<Ioredis | NodeRedis> {
   try {
-    return unwrapExports<Ioredis>(await import('ioredis' as string), 'Redis')
+    const loaded = unwrapExports<Ioredis>(await import('ioredis' as string), 'Redis')
+    // Older versions export only the class.
+    return typeof loaded === 'function' ? { Redis: loaded } : loaded
   } catch (cause) {
     try {
       return unwrapExports<NodeRedis>(await import('redis' as string), 'createClient')

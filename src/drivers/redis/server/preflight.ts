@@ -2,8 +2,10 @@
  * Checks whether a server can uphold the stores' guarantees. A setting that cannot work is refused with an error that names
  * it, before a lock or a message is lost. Other problems become findings, for startup warnings and `holdfast doctor`.
  */
+
 import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import { isOlderThan, tooOldError } from '../../shared/connection/versions.ts'
 import type { RedisConnection } from '../client.ts'
 import { isCommandDisabled } from './errors.ts'
 
@@ -21,7 +23,7 @@ export interface ServerUse {
 }
 
 /** The oldest version that runs the scripts. Valkey reports the Redis version that it is compatible with. */
-const versionMin = [6, 2] as const
+const versionMin = '6.2'
 
 export function parseInfo(info: string): Map<string, string> {
   return new Map(info.split(/\r?\n/).map((line) => line.split(/:(.*)/) as [string, string]))
@@ -58,10 +60,8 @@ export async function readFacts(server: RedisConnection): Promise<ServerFacts> {
   return facts
 }
 
-function isTooOld(facts: ServerFacts): boolean {
-  const [major = 0, minor = 0] = (facts.get('redis_version') ?? '').split('.').map(Number)
-  return major > 0 && (major < versionMin[0] || (major === versionMin[0] && minor < versionMin[1]))
-}
+const isTooOld = (facts: ServerFacts): boolean =>
+  isOlderThan(facts.get('redis_version') ?? '', versionMin)
 
 const evictsKeys = (facts: ServerFacts): boolean =>
   Number(facts.get('maxmemory')) > 0 &&
@@ -70,9 +70,8 @@ const evictsKeys = (facts: ServerFacts): boolean =>
 /** Returns the error with which the driver refuses this server, if any. */
 export function findServerError(facts: ServerFacts, mayEvict = false): HoldfastError | undefined {
   if (isTooOld(facts)) {
-    return new ConfigurationError(
-      `this Redis is version ${facts.get('redis_version')}; expected ${versionMin.join('.')} or newer: upgrade the server`,
-    )
+    const found = `is version ${facts.get('redis_version')}`
+    return tooOldError({ subject: 'this Redis', found, versionMin })
   }
   if (facts.get('role') === 'slave') {
     // In a failover the same address may lead to a primary in a moment.
@@ -111,7 +110,7 @@ export function serverFindings(facts: ServerFacts, use: ServerUse): readonly Ser
   }
   check('version', 'redis_version', (found) => {
     const valkey = facts.get('valkey_version')
-    const upgrade = `upgrade to ${versionMin.join('.')} or newer`
+    const upgrade = `upgrade to ${versionMin} or newer`
     const problem: Problem = ['error', 'the driver refuses the server', upgrade]
     return finding('version', valkey ? `Valkey ${valkey}` : found, isTooOld(facts) && problem)
   })

@@ -1,6 +1,6 @@
 /**
  * The refusal of a client or server that is too old. Peer ranges are wide so that they break nobody's install, so each
- * driver checks at its start. The least versions are listed in `docs/engines/README.md`.
+ * driver checks at its start. The least versions are listed in `docs/engines/connecting.md`.
  */
 import { ConfigurationError } from '../../../errors.ts'
 
@@ -10,14 +10,13 @@ export interface VersionRequirement {
   readonly versionMin: string
   /** What is wrong with it, such as `is version 6.0.9` or `has no promises`. */
   readonly found: string
+  readonly details?: Readonly<Record<string, unknown>>
 }
 
-export function tooOldError({
-  subject,
-  versionMin,
-  found,
-}: VersionRequirement): ConfigurationError {
-  return new ConfigurationError(`${subject} ${found}; expected ${versionMin} or newer: upgrade it`)
+export function tooOldError(requirement: VersionRequirement): ConfigurationError {
+  const { subject, found, versionMin, details } = requirement
+  const message = `${subject} ${found}; expected ${versionMin} or newer: upgrade it`
+  return new ConfigurationError(message, details && { details })
 }
 
 /** Compares dotted numbers, and ignores a suffix. A version that cannot be read is not older. */

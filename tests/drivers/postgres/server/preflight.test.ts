@@ -15,6 +15,6 @@ test('the oldest version that works, and the one before it', () => {
   expect(findServerError({ ...good, version: 120_022 })).toMatchObject({
     code: 'configuration',
     outcome: 'invalid',
-    message: 'this Postgres is version 12; expected 13 or newer: upgrade the server',
+    message: 'this Postgres is version 12; expected 13 or newer: upgrade it',
   })
 })

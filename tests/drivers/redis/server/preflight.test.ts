@@ -17,7 +17,7 @@ describe('a server', () => {
     expect(findServerError(info('6.0.16'))).toMatchObject({
       code: 'configuration',
       outcome: 'invalid',
-      message: 'this Redis is version 6.0.16; expected 6.2 or newer: upgrade the server',
+      message: 'this Redis is version 6.0.16; expected 6.2 or newer: upgrade it',
     })
   })
 
