@@ -6,6 +6,7 @@ export const baseEngines = ['redis', 'postgres', 'pgbouncer']
 /** CI has no time to run every test on these. */
 export const extraEngines = ['mariadb', 'mysql']
 
+/** `mysql` includes the conformance cases of every port. They run on MySQL alone, because both servers have the same routines. */
 const onExtraEngines =
   /contract\/|job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
 

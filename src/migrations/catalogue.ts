@@ -8,10 +8,7 @@ import { auditLogSchema } from '../data/audit-log/audit-table.ts'
 import { eventSchema } from '../data/event-sourcing/event-tables.ts'
 import { projectionSchema } from '../data/event-sourcing/projection/checkpoint-table.ts'
 import { changeSchema } from '../data/table-changes/tables.ts'
-import { mysqlCacheSchemas } from '../drivers/mysql-family/cache/schema.ts'
-import { mysqlJobSchemas } from '../drivers/mysql-family/jobs/schema.ts'
-import { mysqlRegistrySchemas } from '../drivers/mysql-family/registry/schema.ts'
-import { mariadbStoreSchema, mysqlStoreSchema } from '../drivers/mysql-family/schema.ts'
+import { mysqlSchemas } from '../drivers/mysql-family/schema.ts'
 import { postgresJobSchema } from '../drivers/postgres/jobs/schema.ts'
 import {
   advisoryLockSchema,
@@ -35,18 +32,8 @@ import type { JoinedTables } from './joined-names.ts'
 /** The tables and routines behind a driver's ports. */
 export const storeSchemas: Readonly<Record<Dialect | 'mariadb', readonly SqlSchema[]>> = {
   postgres: [postgresStoreSchema, advisoryLockSchema, searchSchema, cacheSchema, postgresJobSchema],
-  mariadb: [
-    mariadbStoreSchema,
-    mysqlJobSchemas.mariadb,
-    mysqlCacheSchemas.mariadb,
-    mysqlRegistrySchemas.mariadb,
-  ],
-  mysql: [
-    mysqlStoreSchema,
-    mysqlJobSchemas.mysql,
-    mysqlCacheSchemas.mysql,
-    mysqlRegistrySchemas.mysql,
-  ],
+  mariadb: Object.values(mysqlSchemas.mariadb),
+  mysql: Object.values(mysqlSchemas.mysql),
   sqlite: [sqliteStoreSchema, sqliteJobSchema],
 }
 

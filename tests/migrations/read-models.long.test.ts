@@ -1,7 +1,9 @@
 /** `holdfast migrate` and `holdfast doctor` for followed tables, search indexes and events, with a role without DDL rights. */
+
 import { describe, expect, test } from 'vitest'
 import { election } from '../../src/coordination/index.ts'
 import { afterRestore, aggregate, searchIndex, tableChanges } from '../../src/data/index.ts'
+import { procedureName } from '../../src/drivers/mysql-family/schema.ts'
 import { holdfast } from '../../src/index.ts'
 import { topic } from '../../src/messaging/index.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
@@ -108,10 +110,14 @@ for (const engine of sqlEngines) {
     if (isPostgres) return
     test('doctor finds a migration that was applied without --grant', async () => {
       const { sql, service, grantee } = await migratedDatabase()
-      await sql(`REVOKE EXECUTE ON PROCEDURE holdfast_lease_exchange_v2 FROM ${grantee};
+      await sql(`REVOKE EXECUTE ON PROCEDURE ${procedureName('holdfast_cache_claim')} FROM ${grantee};
         REVOKE ALL ON holdfast_shard_row FROM ${grantee}`)
       const { of } = await report([service.url])
-      expect(of('privileges').found).toBe('missing for stores/lease-waiters, shards/row-log')
+      expect(of('privileges').found).toBe('missing for shards/row-log')
+      expect(of('migrations')).toMatchObject({
+        found: 'pending: cache/routines',
+        remedy: expect.stringContaining('--grant'),
+      })
       expect(of('TRIGGER privilege').found).toContain('`products`')
     })
   })

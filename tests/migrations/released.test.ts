@@ -1,6 +1,6 @@
 /**
- * Released migrations never change: stores that applied them would not get the change, and release 0.2 reinstalls its own
- * functions and procedures. `released.json` has a digest of each. Append to it; never edit it.
+ * Released migrations never change, because stores that applied them would not get the change. `released.json` has a digest
+ * of each. Append to it; never edit it.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -10,7 +10,11 @@ import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts
 import { redisMigrations } from '../../src/drivers/redis/server/migrations.ts'
 import { migrations as sqliteFormats } from '../../src/drivers/sqlite/migrations.ts'
 import { joinedSchemas, storeSchemas } from '../../src/migrations/catalogue.ts'
-import { findCreatedObjects, migrationNames } from '../../src/runtime/migrations/sql-schema.ts'
+import {
+  findCreatedObjects,
+  migrationNames,
+  recordedNames,
+} from '../../src/runtime/migrations/sql-schema.ts'
 import { schemaStatements } from '../../src/runtime/migrations/sql-statements.ts'
 
 const dialects = ['postgres', 'mysql', 'sqlite'] as const
@@ -47,6 +51,29 @@ test('no recorded migration was changed, removed or reordered; append a new one 
   const today = current()
   for (const [schema, migrations] of Object.entries<string[]>(recorded)) {
     expect(today[schema]?.slice(0, migrations.length), schema).toEqual(migrations)
+  }
+})
+
+/** These had only routines. Stores list them as applied, so a new migration with such a name would be skipped. */
+const retired = {
+  mysql: {
+    stores: [
+      'queue-cancel-frees-id',
+      'detect-reset',
+      'queue-pause-and-discard',
+      'rate-changes',
+      'byte-limits',
+      'saved-rates',
+      'rate-steps',
+    ],
+  },
+}
+
+test.each(dialects)('no migration on %s has a name that stores already list', (dialect) => {
+  for (const schema of schemasOf(dialect)) {
+    const names = schema.migrations.flatMap(recordedNames)
+    const all = [...names, ...(retired[dialect]?.[schema.name] ?? [])]
+    expect(all, schema.name).toEqual([...new Set(all)])
   }
 })
 

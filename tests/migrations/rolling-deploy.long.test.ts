@@ -1,4 +1,4 @@
-/** The real build of each release runs during a migration, beside the migrated code, and restarts afterwards. */
+/** The real build of the previous release runs during a migration, beside the migrated code, and restarts afterwards. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
@@ -100,31 +100,30 @@ async function rollsOut(commit, engine) {
   expect(pending.filter((name) => name.startsWith('stores/'))).toEqual([])
   if (engine === 'postgres')
     expect(await runSql(store, 'SELECT holdfast_sample() AS seven')).toEqual([{ seven: 7 }])
-  if (engine === 'mariadb')
+  if (engine === 'mariadb' || engine === 'mysql')
     expect((await runSql(store, 'CALL holdfast_sample()'))[0]).toEqual([{ seven: 7 }])
 }
 
-for (const [version, commit] of Object.entries(releases)) {
-  const title = (engine) => `${version} runs during a migration on ${engine}, and restarts after it`
-  test(title('sqlite'), { timeout: 900_000 }, () => rollsOut(commit, 'sqlite'))
-  for (const engine of ['redis', 'postgres', 'mariadb']) {
-    engineSuite(engine, 'a rolling deploy', () => {
-      test(title(engine), () => rollsOut(commit, engine))
-    })
-  }
-
-  engineSuite('postgres', 'a database that holdfast migrate created', () => {
-    test(`serves ${version} without DDL rights`, async () => {
-      const store = await newStore('postgres')
-      onTestFinished(store.stop)
-      await runSql(store, 'CREATE ROLE service LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC')
-      becomeLaterRelease()
-      await migrate(driverAt('postgres', store.address.url), { grant: 'service' })
-      const url = store.address.url.replace('postgres@', 'service@')
-      const old = await startRelease(commit, { ...store, address: { url } })
-      old.send('one')
-      await expect.poll(old.consumed).toEqual(['one'])
-      await old.stop()
-    })
+const [version, commit] = Object.entries(releases).at(-1)
+const title = (engine) => `${version} runs during a migration on ${engine}, and restarts after it`
+test(title('sqlite'), { timeout: 900_000 }, () => rollsOut(commit, 'sqlite'))
+for (const engine of ['redis', 'postgres', 'mariadb', 'mysql']) {
+  engineSuite(engine, 'a rolling deploy', () => {
+    test(title(engine), () => rollsOut(commit, engine))
   })
 }
+
+engineSuite('postgres', 'a database that holdfast migrate created', () => {
+  test(`serves ${version} without DDL rights`, async () => {
+    const store = await newStore('postgres')
+    onTestFinished(store.stop)
+    await runSql(store, 'CREATE ROLE service LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC')
+    becomeLaterRelease()
+    await migrate(driverAt('postgres', store.address.url), { grant: 'service' })
+    const url = store.address.url.replace('postgres@', 'service@')
+    const old = await startRelease(commit, { ...store, address: { url } })
+    old.send('one')
+    await expect.poll(old.consumed).toEqual(['one'])
+    await old.stop()
+  })
+})

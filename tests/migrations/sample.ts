@@ -1,6 +1,6 @@
 /** Additive migrations as a later release would have them: a column, an index and a routine. */
 import { onTestFinished } from 'vitest'
-import { mariadbStoreSchema, mysqlStoreSchema } from '../../src/drivers/mysql-family/schema.ts'
+import { mysqlSchemas } from '../../src/drivers/mysql-family/schema.ts'
 import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts'
 import { sqliteStoreSchema } from '../../src/drivers/sqlite/schema.ts'
 import { outboxSchema } from '../../src/messaging/outbox/outbox-table.ts'
@@ -44,8 +44,8 @@ const ofOutbox: SqlMigration = {
 export function becomeLaterRelease(): () => void {
   const added = [
     postgresStoreSchema,
-    mariadbStoreSchema,
-    mysqlStoreSchema,
+    mysqlSchemas.mariadb.stores,
+    mysqlSchemas.mysql.stores,
     sqliteStoreSchema,
     outboxSchema,
   ].map((schema) => {

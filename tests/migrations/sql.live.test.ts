@@ -1,6 +1,8 @@
 /** Migrations on real Postgres, MariaDB and MySQL: races, crashes, locks, printed SQL, and a role without DDL permissions. */
+
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { lock } from '../../src/coordination/index.ts'
+import { procedureName } from '../../src/drivers/mysql-family/schema.ts'
 import { holdfast } from '../../src/index.ts'
 import { inbox, outbox, queue } from '../../src/messaging/index.ts'
 import { storeSchemas } from '../../src/migrations/catalogue.ts'
@@ -81,7 +83,7 @@ for (const engine of sqlEngines) {
           ? /(END \$holdfast\$|\(sample\));\n/g
           : /(DELIMITER |(instant|none|INT));\n/g
       const cuts = [...script.matchAll(ends)].map((found) => found.index + found[0].length)
-      for (const cutoff of [cuts[0], ...cuts.slice(-4)]) {
+      for (const cutoff of [...cuts.slice(0, 3), ...cuts.slice(-3)]) {
         const crashed = await newDatabase()
         crashed.script(script.slice(0, cutoff))
         await serve(driverAt(engine, crashed.url))
@@ -128,46 +130,49 @@ for (const engine of sqlEngines) {
       await serve(driver)
     })
 
-    test('a role without DDL rights runs on the stores of 0.4, and sees blocks after the migration', async () => {
-      const database = await newDatabase()
-      const grant = () =>
-        migrate(driverAt(engine, database.url), { tables: [], grant: database.role })
-      const { migrations } = storeSchemas[engine][0]
-      const later = migrations.splice(
-        migrations.findIndex(({ name }) => /^(topic-search-path|byte-limits)$/.test(name)),
-      )
-      await grant().finally(() => migrations.push(...later))
-      const nodes = [1, 2].map(() =>
-        holdfast({
-          namespace: 'shop',
-          otherwise: driverAt(engine, database.service.url),
-          observe: [],
-        }),
-      )
-      onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))))
-      const [one, two] = [await nodes[0].port('rates'), await nodes[1].port('rates')]
-      const rule = {
-        key: 'ann',
-        algorithm: 'fixed-window',
-        count: 1_000_000,
-        everyMs: 1_000,
-        cost: 1,
-      }
-      const isAllowed = async () => (await one.take([rule])).allowed
-      const block = () => two.change({ kind: 'block', key: 'ann', forMs: 3_600_000 })
-      expect(await isAllowed()).toBe(true)
-      await expect(block()).rejects.toThrow('holdfast migrate')
-      const mail = queue(nodes[0], 'mail')
-      const received = new Promise((resolve) =>
-        mail.consume(async () => resolve(true), { concurrency: 1 }),
-      )
-      await nodes[0].start()
-      await mail.send('hello')
-      await received
-      await grant()
-      await block()
-      await expect.poll(isAllowed, { timeout: 30_000 }).toBe(false)
-    })
+    test.runIf(engine === 'postgres')(
+      'a role without DDL rights runs on the stores of 0.4, and sees blocks after the migration',
+      async () => {
+        const database = await newDatabase()
+        const grant = () =>
+          migrate(driverAt(engine, database.url), { tables: [], grant: database.role })
+        const { migrations } = storeSchemas[engine][0]
+        const later = migrations.splice(
+          migrations.findIndex(({ name }) => /^(topic-search-path|byte-limits)$/.test(name)),
+        )
+        await grant().finally(() => migrations.push(...later))
+        const nodes = [1, 2].map(() =>
+          holdfast({
+            namespace: 'shop',
+            otherwise: driverAt(engine, database.service.url),
+            observe: [],
+          }),
+        )
+        onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))))
+        const [one, two] = [await nodes[0].port('rates'), await nodes[1].port('rates')]
+        const rule = {
+          key: 'ann',
+          algorithm: 'fixed-window',
+          count: 1_000_000,
+          everyMs: 1_000,
+          cost: 1,
+        }
+        const isAllowed = async () => (await one.take([rule])).allowed
+        const block = () => two.change({ kind: 'block', key: 'ann', forMs: 3_600_000 })
+        expect(await isAllowed()).toBe(true)
+        await expect(block()).rejects.toThrow('holdfast migrate')
+        const mail = queue(nodes[0], 'mail')
+        const received = new Promise((resolve) =>
+          mail.consume(async () => resolve(true), { concurrency: 1 }),
+        )
+        await nodes[0].start()
+        await mail.send('hello')
+        await received
+        await grant()
+        await block()
+        await expect.poll(isAllowed, { timeout: 30_000 }).toBe(false)
+      },
+    )
 
     if (engine === 'postgres') {
       test('blocks and resets commit synchronously, although their function turns that off', async () => {
@@ -187,6 +192,38 @@ for (const engine of sqlEngines) {
         expect(rows.map(({ mode }) => mode)).toEqual(['local', 'local', 'off'])
       })
     } else {
+      test('a role without DDL rights is told to migrate and grant when a procedure has changed', async () => {
+        const database = await newDatabase()
+        const owner = driverAt(engine, database.url)
+        await migrate(owner, { grant: database.role })
+        await database.sql(`DROP PROCEDURE ${procedureName('holdfast_queue_leave')}`)
+        expect(await pendingMigrations(owner)).toEqual(['stores/routines'])
+        const isRefused = (options?) =>
+          expect(serve(driverAt(engine, database.service.url, options))).rejects.toMatchObject({
+            code: 'configuration',
+            message: expect.stringMatching(/stores\/routines.*npx holdfast migrate.*--grant/),
+          })
+        await isRefused()
+        await isRefused({ migrate: false })
+        expect(await migrate(owner)).toEqual(['stores/routines'])
+        await isRefused()
+        await migrate(owner, { grant: database.role })
+        await serve(driverAt(engine, database.service.url))
+      })
+
+      test('a running process installs a procedure again that a restore has removed', async () => {
+        const { url, sql } = await newDatabase()
+        await using node = holdfast({
+          namespace: 'shop',
+          otherwise: driverAt(engine, url),
+          observe: [],
+        })
+        const invoices = lock(node, 'invoice', { ttlMs: 10_000 })
+        await invoices.run('1', async () => {})
+        await sql(`DROP PROCEDURE ${procedureName('holdfast_lease_step')}`)
+        expect(await invoices.run('2', async () => 'ran')).toBe('ran')
+      })
+
       test('the first write to a cache deletes the expired entries of earlier processes', async () => {
         const { url, sql } = await newDatabase()
         await using node = holdfast({

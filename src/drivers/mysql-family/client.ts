@@ -13,6 +13,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { noteMissingSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { requireFits } from './packets.ts'
+import { procedureName } from './schema.ts'
 import {
   type CheckedConnections,
   type CheckedConnectionsOptions,
@@ -40,8 +41,6 @@ export interface MysqlConnectionOptions extends Pick<CheckedConnectionsOptions, 
   readonly product?: Product
   /** Brings the schema up to date, before the first query or call. */
   readonly prepare?: (server: ServerKind) => Promise<unknown>
-  /** Asked after `prepare`, for each call. */
-  readonly fallback?: () => CallFallback | undefined
   /** Created after `prepare`, for a store that is used without the driver. */
   readonly tables?: readonly string[]
   /** A statement without a response for this long is cancelled. Default: 5_000. */
@@ -54,17 +53,12 @@ export interface MysqlConnectionOptions extends Pick<CheckedConnectionsOptions, 
 
 export type MysqlValue = string | number | bigint | null
 
-type Call = [procedure: string, values: readonly MysqlValue[]]
-
-/** Replaces a call whose procedure does not exist yet. */
-export type CallFallback = (...call: Call) => Promise<Call>
-
 /** @throws {UnavailableError} the statement had no effect. @throws {OutcomeUnknownError} it may have. */
 export interface MysqlStatements {
   /** One statement, with autocommit. */
   query<Row>(text: string, values?: readonly MysqlValue[]): Promise<readonly Row[]>
   /**
-   * Calls a procedure, and retries it after a deadlock.
+   * Calls a procedure by its name in `routines/`, and retries it after a deadlock.
    * @returns a list of rows for each of its result sets.
    */
   call(procedure: string, values: readonly MysqlValue[]): Promise<readonly (readonly unknown[])[]>
@@ -85,8 +79,6 @@ export interface MysqlConnection extends MysqlStatements {
    * disappear.
    */
   prepareLater(prepare: (server: ServerKind) => Promise<unknown>): OpenOnce<void>
-  /** `false` if a pending migration makes calls fall back to the procedure's predecessor. */
-  hasProcedure(procedure: string): Promise<boolean>
   /** Reports that something which this process had seen is no longer stored. */
   reportReset(lost: string): void
   readonly sized: SizedBatch
@@ -180,12 +172,10 @@ export function createMysqlConnection(
         execute({ ...statementOptions, kind: text, isAtomic: true }, text, values) as Promise<
           readonly Row[]
         >,
-      async call(...call) {
-        await ensureReady()
-        const [procedure, values] = (await options.fallback?.()?.(...call)) ?? call
+      async call(procedure, values) {
         const result = await execute(
           { ...statementOptions, kind: procedure },
-          `call ${procedure}(${values.map(() => '?')})`,
+          `call ${procedureName(procedure)}(${values.map(() => '?')})`,
           values,
         )
         // Without a select there is only a header.
@@ -206,11 +196,6 @@ export function createMysqlConnection(
     ),
     outages,
     prepare: async () => void (await ensureReady()),
-    async hasProcedure(procedure) {
-      await ensureReady()
-      const [called] = (await options.fallback?.()?.(procedure, [])) ?? [procedure]
-      return called === procedure
-    },
     prepareLater: (step) =>
       openOnce(async () => {
         await step(await ensureReady())

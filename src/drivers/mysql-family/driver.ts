@@ -1,5 +1,5 @@
 /**
- * The driver behind both `mysql()` and `mariadb()`. `migrations/` has the tables and procedures of each engine.
+ * The driver behind both `mysql()` and `mariadb()`. `migrations/` has its tables, and `routines/` its procedures.
  */
 
 import { requireOptions } from '../../ports/arguments.ts'
@@ -10,6 +10,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { owningPools } from '../../ports/options/pool-holds.ts'
 import type { Database } from '../../ports/transaction.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
 import { locationOf } from '../shared/connection/location.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
@@ -18,7 +19,7 @@ import { publishPool } from '../shared/pool-snapshot.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { mysqlBranches } from './branches.ts'
 import { mysqlCache } from './cache/cache.ts'
-import { type CallFallback, createMysqlConnection, type Mysql2Pool } from './client.ts'
+import { createMysqlConnection, type Mysql2Pool } from './client.ts'
 import { type Mysql2Transaction, mysqlDatabase, mysqlTransactions } from './database.ts'
 import { mysqlJobs } from './jobs/jobs.ts'
 import { mysqlLeases } from './leases/leases.ts'
@@ -27,12 +28,11 @@ import { mysqlQueues } from './queues.ts'
 import { mysqlRates } from './rates/rates.ts'
 import { mysqlRecords } from './records.ts'
 import { mysqlRegistry } from './registry/registry.ts'
-import { mariadbStoreSchema, mysqlStoreSchema } from './schema.ts'
+import { mysqlSchemas } from './schema.ts'
 import { diagnoseServer } from './server/diagnose.ts'
 import { type Product, toMysqlError } from './server/errors.ts'
 import { createMoveGuard } from './server/move-marker.ts'
 import { corePool } from './server/mysql2.ts'
-import { ensureStoreSchema } from './server/pending-migrations.ts'
 import { createUrlPool } from './server/url-pool.ts'
 
 const knownOptions = optionNames<MigrateOption>({ migrate: true })
@@ -99,19 +99,15 @@ export function createMysql2Driver(
       const { pool, release } = await retain(timers)
       const { outages, close: closeOutages } = driverOutages(context)
       const moveGuard = createMoveGuard(context, owned !== undefined)
-      let fallback: CallFallback | undefined
       const connection = createMysqlConnection(pool, {
         runtime,
         product,
         outages,
         context,
-        fallback: () => fallback,
         beforeStatement: moveGuard.beforeStatement,
         async prepare(kind) {
           await moveGuard.ensureChecked(database)
-          const schema = kind === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema
-          const { query } = connection
-          fallback = await ensureStoreSchema(context, database, schema, { driver: name, query })
+          await ensureSchema(context, database, mysqlSchemas[kind].stores)
         },
       })
       const database: DatabaseStore = {

@@ -60,7 +60,7 @@ export function mysqlQueues(
   async function redrive(queue: SqlQueue, ids: string | null, last: string): Promise<number> {
     const id = await verifyId(queue)
     const row = await connection.sized([`dead letters ${id}`], (bytes) =>
-      callForRow<{ moved: number }>('holdfast_queue_redrive_v2', [id, ids, last, bytes]),
+      callForRow<{ moved: number }>('holdfast_queue_redrive', [id, ids, last, bytes]),
     )
     return row.moved
   }
@@ -168,7 +168,7 @@ export function mysqlQueues(
       for (let total = 0; ; ) {
         const { gone, more } = await connection
           .sized([`dead letters ${queue.id}`], (bytes) =>
-            callForRow<{ gone: number; more: number }>('holdfast_queue_discard_v2', [
+            callForRow<{ gone: number; more: number }>('holdfast_queue_discard', [
               ...values,
               bytes,
             ]),

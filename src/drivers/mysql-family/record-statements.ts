@@ -1,5 +1,5 @@
 /**
- * The queries for records in MySQL and MariaDB. `migrations/001-baseline-records.*.sql` has the tables and procedures.
+ * The queries for records in MySQL and MariaDB. `routines/records.sql` has the procedures.
  */
 import { nowUs } from './sql.ts'
 

@@ -74,7 +74,7 @@ export function mysqlRecords(
     () => connection.outages(`the sweep of expired records in ${connection.product}`),
     async () => {
       const [rows = []] = await connection.sized(['expired records'], (bytes) =>
-        connection.call('holdfast_record_sweep_v2', [bytes]),
+        connection.call('holdfast_record_sweep', [bytes]),
       )
       return Number((rows[0] as { readonly more: number } | undefined)?.more) === 1
     },

@@ -1,67 +1,110 @@
 /**
- * The schema of the MariaDB and MySQL drivers. To change it, append a migration: CONTRIBUTING.md has the rules.
- *
- * Release 0.2 replaces its procedures at every start, so a changed procedure gets a new name.
+ * The schemas of the MySQL and MariaDB drivers. To change a table, append a migration. To change a procedure, edit it in
+ * `routines/`. CONTRIBUTING.md has the rules.
  */
 
+import {
+  type InstalledNames,
+  installedNames,
+  type Routine,
+} from '../../runtime/migrations/sql-routines.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
-import { statements as mariadbLeases } from './migrations/001-baseline-leases.mariadb.sql'
-import { statements as mysqlLeases } from './migrations/001-baseline-leases.mysql.sql'
-import { statements as mariadbLogs } from './migrations/001-baseline-logs.mariadb.sql'
-import { statements as mysqlLogs } from './migrations/001-baseline-logs.mysql.sql'
-import { statements as mariadbQueues } from './migrations/001-baseline-queues.mariadb.sql'
-import { statements as mysqlQueues } from './migrations/001-baseline-queues.mysql.sql'
-import { statements as mariadbRates } from './migrations/001-baseline-rates.mariadb.sql'
-import { statements as mysqlRates } from './migrations/001-baseline-rates.mysql.sql'
-import { statements as mariadbRecords } from './migrations/001-baseline-records.mariadb.sql'
-import { statements as mysqlRecords } from './migrations/001-baseline-records.mysql.sql'
-import { statements as mariadbCancel } from './migrations/002-queue-cancel-frees-id.mariadb.sql'
-import { statements as mysqlCancel } from './migrations/002-queue-cancel-frees-id.mysql.sql'
-import { statements as mariadbDetectReset } from './migrations/003-detect-reset.mariadb.sql'
-import { statements as mysqlDetectReset } from './migrations/003-detect-reset.mysql.sql'
-import { statements as mariadbPause } from './migrations/004-queue-pause-and-discard.mariadb.sql'
-import { statements as mysqlPause } from './migrations/004-queue-pause-and-discard.mysql.sql'
-import { statements as mariadbRateChanges } from './migrations/005-rate-changes.mariadb.sql'
-import { statements as mysqlRateChanges } from './migrations/005-rate-changes.mysql.sql'
-import { statements as mariadbByteLimits } from './migrations/006-byte-limits.mariadb.sql'
-import { statements as mysqlByteLimits } from './migrations/006-byte-limits.mysql.sql'
-import { statements as mariadbSavedRates } from './migrations/007-saved-rates.mariadb.sql'
-import { statements as mysqlSavedRates } from './migrations/007-saved-rates.mysql.sql'
-import { statements as mariadbRateSteps } from './migrations/008-rate-steps.mariadb.sql'
-import { statements as mysqlRateSteps } from './migrations/008-rate-steps.mysql.sql'
-import { statements as mariadbLeaseWaiters } from './migrations/009-lease-waiters.mariadb.sql'
-import { statements as mysqlLeaseWaiters } from './migrations/009-lease-waiters.mysql.sql'
+import { statements as cacheTables } from './cache/migrations/001-baseline.sql'
+import { statements as jobTables } from './jobs/migrations/001-baseline.sql'
+import { statements as jobBatches } from './jobs/migrations/002-batches.sql'
+import { statements as jobByteLimits } from './jobs/migrations/003-byte-limits.sql'
+import { statements as jobTimedPauses } from './jobs/migrations/004-timed-pauses.sql'
+import { statements as leaseTables } from './migrations/001-baseline-leases.sql'
+import { statements as logTables } from './migrations/001-baseline-logs.sql'
+import { statements as positionSequence } from './migrations/001-baseline-queue-position.mariadb.sql'
+import { statements as positionTable } from './migrations/001-baseline-queue-position.mysql.sql'
+import { statements as queueTables } from './migrations/001-baseline-queues.sql'
+import { statements as rateTables } from './migrations/001-baseline-rates.sql'
+import { statements as recordTables } from './migrations/001-baseline-records.sql'
+import { statements as leaseWaiters } from './migrations/009-lease-waiters.sql'
+import { statements as registryTables } from './registry/migrations/001-baseline.sql'
+import { routines as cacheRoutines } from './routines/cache.sql'
+import { routines as jobRoutines } from './routines/jobs.sql'
+import { routines as leaseRoutines } from './routines/leases.sql'
+import { routines as logRoutines } from './routines/logs.sql'
+import { routines as queueRoutines } from './routines/queues.sql'
+import { routines as rateRoutines } from './routines/rates.sql'
+import { routines as recordRoutines } from './routines/records.sql'
+import { routines as registryRoutines } from './routines/registry.sql'
+import type { ServerKind } from './sql.ts'
 
-export const mariadbStoreSchema: SqlSchema = {
-  name: 'stores',
-  baseline: {
-    mysql: [...mariadbLeases, ...mariadbRecords, ...mariadbQueues, ...mariadbLogs, ...mariadbRates],
-  },
-  migrations: [
-    { name: 'queue-cancel-frees-id', mysql: mariadbCancel },
-    { name: 'detect-reset', mysql: mariadbDetectReset },
-    { name: 'queue-pause-and-discard', mysql: mariadbPause },
-    { name: 'rate-changes', mysql: mariadbRateChanges },
-    { name: 'byte-limits', mysql: mariadbByteLimits },
-    { name: 'saved-rates', mysql: mariadbSavedRates },
-    { name: 'rate-steps', mysql: mariadbRateSteps },
-    { name: 'lease-waiters', mysql: mariadbLeaseWaiters },
-  ],
+/** Each is created at the first use of one of its ports. */
+export type MysqlSchemas = Readonly<Record<'stores' | 'jobs' | 'cache' | 'registry', SqlSchema>>
+
+const storeRoutines = [
+  ...leaseRoutines,
+  ...recordRoutines,
+  ...queueRoutines,
+  ...logRoutines,
+  ...rateRoutines,
+]
+
+/**
+ * The SQL files are written for MySQL. MariaDB has another name for the collation that compares byte by byte, including
+ * trailing spaces, and before 11.1 for the variable.
+ */
+const forMariadb = (statement: string): string =>
+  statement
+    .replaceAll('utf8mb4_0900_bin', 'utf8mb4_nopad_bin')
+    .replaceAll('@@transaction_isolation', '@@tx_isolation')
+
+function schemasFor(server: ServerKind): MysqlSchemas {
+  const adapt = (statement: string): string =>
+    server === 'mariadb' ? forMariadb(statement) : statement
+  const tables = (...files: readonly (readonly string[])[]) => ({ mysql: files.flat().map(adapt) })
+  const routines = (source: readonly Routine[]) => ({
+    mysql: source.map((routine) => ({ ...routine, statement: adapt(routine.statement) })),
+  })
+  const position = server === 'mariadb' ? positionSequence : positionTable
+  return {
+    stores: {
+      name: 'stores',
+      baseline: tables(leaseTables, recordTables, position, queueTables, logTables, rateTables),
+      // The numbers 2 to 8 had only procedures. Their names stay reserved, because stores list them as applied.
+      migrations: [{ name: 'lease-waiters', hadRoutines: true, ...tables(leaseWaiters) }],
+      routines: routines(storeRoutines),
+    },
+    jobs: {
+      name: 'jobs',
+      baseline: tables(jobTables),
+      migrations: [
+        { name: 'batches', hadRoutines: true, ...tables(jobBatches) },
+        { name: 'byte-limits', hadRoutines: true, ...tables(jobByteLimits) },
+        { name: 'timed-pauses', hadRoutines: true, ...tables(jobTimedPauses) },
+      ],
+      routines: routines(jobRoutines),
+    },
+    cache: {
+      name: 'cache',
+      baseline: tables(cacheTables),
+      migrations: [],
+      routines: routines(cacheRoutines),
+    },
+    registry: {
+      name: 'registry',
+      baseline: tables(registryTables),
+      migrations: [],
+      routines: routines(registryRoutines),
+    },
+  }
 }
 
-export const mysqlStoreSchema: SqlSchema = {
-  name: 'stores',
-  baseline: {
-    mysql: [...mysqlLeases, ...mysqlRecords, ...mysqlQueues, ...mysqlLogs, ...mysqlRates],
-  },
-  migrations: [
-    { name: 'queue-cancel-frees-id', mysql: mysqlCancel },
-    { name: 'detect-reset', mysql: mysqlDetectReset },
-    { name: 'queue-pause-and-discard', mysql: mysqlPause },
-    { name: 'rate-changes', mysql: mysqlRateChanges },
-    { name: 'byte-limits', mysql: mysqlByteLimits },
-    { name: 'saved-rates', mysql: mysqlSavedRates },
-    { name: 'rate-steps', mysql: mysqlRateSteps },
-    { name: 'lease-waiters', mysql: mysqlLeaseWaiters },
-  ],
+export const mysqlSchemas: Readonly<Record<ServerKind, MysqlSchemas>> = {
+  mysql: schemasFor('mysql'),
+  mariadb: schemasFor('mariadb'),
 }
+
+const names: InstalledNames = installedNames([
+  ...storeRoutines,
+  ...jobRoutines,
+  ...cacheRoutines,
+  ...registryRoutines,
+])
+
+/** The name in the database of a procedure of `routines/`. It is the same on both servers. */
+export const procedureName = (sourceName: string): string => names.get(sourceName) ?? sourceName

@@ -1,5 +1,5 @@
 /**
- * The SQL types and expressions that the statements for MySQL and MariaDB share with the procedures in `migrations/`.
+ * The SQL types and expressions that the statements for MySQL and MariaDB share with the procedures in `routines/`.
  */
 import { errnoOf } from './server/errors.ts'
 

@@ -1,6 +1,6 @@
 /**
  * MySQL as a driver for `holdfast()`: `otherwise: mysql('mysql://localhost/shop')`. The implementation is shared with
- * MariaDB; `mysql-family/migrations/` has the SQL of each.
+ * MariaDB, in `mysql-family`.
  */
 import type { MigrateOption } from '../../ports/options/migrate-option.ts'
 import type { Mysql2Pool } from '../mysql-family/client.ts'

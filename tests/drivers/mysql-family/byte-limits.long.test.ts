@@ -1,7 +1,9 @@
 /** Large values on a server that limits the size of a transaction, and what steps write to its binary log. */
+
 import { createConnection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { mysql } from '../../../src/drivers/mysql/index.ts'
+import { procedureName } from '../../../src/drivers/mysql-family/schema.ts'
 import { holdfast } from '../../../src/index.ts'
 import { job, workflow } from '../../../src/jobs/index.ts'
 import { queue } from '../../../src/messaging/index.ts'
@@ -119,19 +121,19 @@ function otherCases(app: App): void {
     [
       'holdfast_record',
       "(space, name, version, value, expires) values ('', ?, 1, ?, 1)",
-      'record_sweep_v2(500000)',
+      `${procedureName('holdfast_record_sweep')}(500000)`,
     ],
     [
       'holdfast_log_entry',
       "(log, part, seq, appended, id, body) values (1, 0, ?, 1, '', ?)",
-      'log_sweep_v2(1, 500000)',
+      `${procedureName('holdfast_log_sweep')}(1, 500000)`,
     ],
   ])('expired rows of %s are deleted', async (table, row, sweep) => {
-    await app.query("call holdfast_log_declare('old', 1, null, null)")
+    await app.query(`call ${procedureName('holdfast_log_declare')}('old', 1, null, null)`)
     await app.query('update holdfast_log_partition set newest = 30')
     for (const id of many) await app.query(`insert into ${table} ${row}`, id, large)
     const before = await app.count(table)
-    while ((await app.query(`call holdfast_${sweep}`))[0][0].more === 1);
+    while ((await app.query(`call ${sweep}`))[0][0].more === 1);
     expect(await app.count(table)).toBe(before - 30)
   })
 }
@@ -162,7 +164,7 @@ function paddingCases(app: App): void {
     await store.add(name, [newJob('x', { input: 'x'.repeat(8_000) })])
     await store.exchange(name, { writes: [], take: takeOf(1, { ttlMs: 0 }) })
     for (const value of 'ab') await step(value)
-    /** The journal as this release reads it, and as earlier ones do. */
+    /** The journal as it is read, and as it is stored. */
     async function views(): Promise<string[]> {
       const [journal, [stored]] = [
         await store.journal(name, 'x', 0, 99),
@@ -179,14 +181,7 @@ function paddingCases(app: App): void {
       ])
       return [journal, rows].map((list) => list.map(({ value }) => value).join(''))
     }
-    const exchangeAs04 = (writes, maintains = 0) =>
-      app.query(
-        'call holdfast_job_exchange_batch(?, ?, null, 1, 0)',
-        ...[writes, [{ maintains }]].map((list) =>
-          JSON.stringify(list.map((item) => ({ scope: `1:n:${name}`, ...item }))),
-        ),
-      )
-    return { write, step, views, exchangeAs04 }
+    return { write, step, views }
   }
 
   test('padding is hidden, keeps receipts, and is removed by a signal or a crash', async () => {
@@ -201,19 +196,17 @@ function paddingCases(app: App): void {
     expect(await views()).toEqual(['abScdefghij', 'abScdefghij'])
   })
 
-  test('padding stays once release 0.4 has appended, and is not added again', async () => {
-    const { step, views, exchangeAs04 } = await padded('signalled')
-    await exchangeAs04([{ id: 'x', job: 0, move: 'none', appended: 1, entries: '[{"value":"S"}]' }])
+  test('padding that a stored entry follows stays, and is not added again', async () => {
+    const { step, views } = await padded('signalled')
+    const ofJob = "where scope = '1:n:signalled'"
+    // Stores of 0.4 can have an entry that was appended without regard to the padding.
+    await app.query(`update holdfast_job set entries = entries + 1 ${ofJob}`)
+    await app.query(
+      `insert into holdfast_job_entry (job, position, value) select seq, entries, 'S' from holdfast_job ${ofJob}`,
+    )
     expect(await step('b')).toMatchObject({ outcome: 'repeated', entries: 7 })
     await step('c')
     expect(await step('c')).toMatchObject({ outcome: 'repeated', entries: 8 })
     expect(await views()).toEqual(['ab....Sc', 'ab....Sc'])
-  })
-
-  test('release 0.4 reclaims a padded job with all its entries', async () => {
-    const { step, views, exchangeAs04 } = await padded('reclaimed')
-    await exchangeAs04([], 1)
-    expect(await step('c')).toMatchObject({ outcome: 'refused' })
-    expect(await views()).toEqual(['ab....', 'ab....'])
   })
 }

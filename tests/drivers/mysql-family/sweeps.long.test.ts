@@ -3,10 +3,9 @@ import mysql from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
 import { mysqlLeases } from '../../../src/drivers/mysql-family/leases/leases.ts'
-import { statements as leaseTables } from '../../../src/drivers/mysql-family/migrations/001-baseline-leases.mariadb.sql'
-import { statements as recordTables } from '../../../src/drivers/mysql-family/migrations/001-baseline-records.mariadb.sql'
-import { statements as waiterTables } from '../../../src/drivers/mysql-family/migrations/009-lease-waiters.mariadb.sql'
 import { mysqlRecords } from '../../../src/drivers/mysql-family/records.ts'
+import { mysqlSchemas } from '../../../src/drivers/mysql-family/schema.ts'
+import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
 import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import {
   type EngineServer,
@@ -29,7 +28,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
   })
   function open(options: mysql.PoolOptions = {}) {
     const pool = mysql.createPool({ uri: server.url, ...options })
-    const tables = [...leaseTables, ...waiterTables, ...recordTables]
+    const tables = schemaStatements(mysqlSchemas.mariadb.stores, 'mysql')
     const connection = createMysqlConnection(pool, { runtime, tables })
     const column = async (statement: string): Promise<unknown[]> => {
       const [rows] = await pool.query<mysql.RowDataPacket[]>(statement)
@@ -47,7 +46,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
       if (lease && name !== 'held') await leases.release(lease)
     }
     await pool.query("update holdfast_lease set token = 1 where name not like '%fresh'")
-    await connection.call('holdfast_lease_sweep_v2', ['', 1_000])
+    await connection.call('holdfast_lease_sweep', ['', 1_000])
     expect(await column('select name from holdfast_lease order by name')).toEqual([
       '5:sweep:fresh',
       '5:sweep:held',
@@ -66,7 +65,7 @@ engineSuite('mariadb', 'the sweeps in MariaDB', () => {
     await records.add('s', 'sum', { by: 1, id: 'long', retainMs: 604_800_000 })
     await pool.query(`update holdfast_record set expires = expires - ${twoHours}`)
     await pool.query(`update holdfast_record_addition set forget = forget - ${twoHours}`)
-    await connection.call('holdfast_record_sweep', [])
+    await connection.call('holdfast_record_sweep', [1_000_000])
     expect(await column('select name from holdfast_record order by name')).toEqual([
       'kept',
       'later',

@@ -12,7 +12,7 @@ import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
 import { mysqlQueues } from '../../../src/drivers/mysql-family/queues.ts'
-import { mariadbStoreSchema } from '../../../src/drivers/mysql-family/schema.ts'
+import { mysqlSchemas } from '../../../src/drivers/mysql-family/schema.ts'
 import { createPostgresConnection } from '../../../src/drivers/postgres/client.ts'
 import { postgresQueues } from '../../../src/drivers/postgres/queues.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
@@ -60,7 +60,7 @@ const engines: Readonly<Record<'redis' | 'postgres' | 'mariadb', Engine>> = {
     start: () => mariadbServer(),
     async open(url) {
       const pool = mysql.createPool(url)
-      const tables = schemaStatements(mariadbStoreSchema, 'mysql')
+      const tables = schemaStatements(mysqlSchemas.mariadb.stores, 'mysql')
       const connection = createMysqlConnection(pool, { runtime, tables })
       const store = mysqlQueues(connection, { runtime, namespace: 'test' })
       await store.declare(queue, {})

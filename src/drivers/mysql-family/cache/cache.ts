@@ -24,8 +24,8 @@ import {
 import { type CacheEngine, type CacheKey, cacheStore } from '../../shared/cache/cache-store.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
+import { mysqlSchemas } from '../schema.ts'
 import { longText, nowUs, varchar, withMysqlCollation } from '../sql.ts'
-import { mysqlCacheSchemas } from './schema.ts'
 
 const capabilities: CacheCapabilities = {
   // With its quotes escaped, a value still fits into MariaDB's default packet of 16 MiB.
@@ -92,7 +92,7 @@ export function mysqlCache(
   let statements = mariadbStatements
   const prepare = connection.prepareLater((server) => {
     if (server === 'mysql') statements = mysqlStatements
-    return ensureSchema(context, database, mysqlCacheSchemas[server])
+    return ensureSchema(context, database, mysqlSchemas[server].cache)
   })
   const ensureTables = () =>
     prepare().catch((cause: unknown) => {

@@ -14,6 +14,7 @@ import type { TransactionPart } from '../../../ports/transaction.ts'
 import { locationSql } from '../../../runtime/text/database-location.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import type { MysqlStatements } from '../client.ts'
+import { procedureName } from '../schema.ts'
 import { callProcedure, isLockTimeout } from './call-procedure.ts'
 import { outcomesVariable } from './sql.ts'
 import { encodeTags, type TagDigests } from './tags.ts'
@@ -158,7 +159,7 @@ function* callAddIn(
   const fields = { ...encodeJob(digestsOf, scope, job), ...holder }
   const base64 = Buffer.from(JSON.stringify([fields])).toString('base64')
   yield {
-    text: 'call holdfast_job_add_in(?, ?, ?)',
+    text: `call ${procedureName('holdfast_job_add_in')}(?, ?, ?)`,
     values: [base64, Number(checksSnapshot), path],
   }
   // Some clients return a text with a binary collation as bytes. The table makes a pool of shards send it where the call went.

@@ -56,7 +56,7 @@ export function mysqlJobAdmin(context: AdminContext): JobAdmin {
     async trim(name, status, keep) {
       const values = [scopeOf(namespace, name), status, keep]
       const results = await statements.sized([`trim ${name}`], (bytes) =>
-        statements.call('holdfast_job_trim_v2', [...values, bytes]),
+        statements.call('holdfast_job_trim', [...values, bytes]),
       )
       const [row] = results.flat() as Rows
       return Number(row?.has_more) === 1

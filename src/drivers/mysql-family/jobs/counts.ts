@@ -2,7 +2,8 @@
  * Counts the jobs of a name by status. For a name with many ended jobs, readers store how many ended before a watermark.
  *
  * The current number of those jobs is the stored one, minus the removals logged at or after the watermark. Each stored row is
- * computed from one snapshot, so readers need no lock. Release 0.3 logs no removals, so all jobs are recounted periodically.
+ * computed from one snapshot, so readers need no lock. The log expires and misses deletions by hand, so all jobs are
+ * recounted periodically.
  */
 import { endStatuses, hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
 import { unfinishedStatuses, watermarkLagMs } from '../../shared/jobs/counts.ts'
@@ -13,7 +14,7 @@ import { nowMs } from './sql.ts'
 
 /** A stored count is used for at most this long after all jobs were counted. */
 const recountMaxMs = 600_000
-/** Must agree with `migrations/002-batches.*.sql`. */
+/** Must agree with `../routines/jobs.sql`. */
 const removalKeptMs: number = 2 * recountMaxMs
 
 const sqlList = (statuses: readonly string[]): string =>

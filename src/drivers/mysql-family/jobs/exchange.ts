@@ -1,5 +1,5 @@
 /**
- * Encodes the exchanges of many job names as arguments of `holdfast_job_exchange_batch_v2`, and parses its rows.
+ * Encodes the exchanges of many job names as arguments of `holdfast_job_exchange_batch`, and parses its rows.
  */
 
 import type {
@@ -63,7 +63,7 @@ export async function exchangeBatch(
       requests.some(({ exchange }) => exchange.writes.some(({ move }) => move?.to === 'retry'))
     if (waits || mayInsertKeys)
       return exchangeBatch({ ...context, skipsNewKeys: true }, requests, false)
-    // Promoting a debounced job can meet a gap lock, which a transaction of release 0.3 may hold.
+    // Promoting a debounced job can meet a gap lock, which a user's transaction holds after it has added a job with that key.
     if (!requests.some(({ exchange }) => exchange.tends)) throw error
     const withoutMaintenance = requests.map((request) => ({
       ...request,
@@ -95,7 +95,7 @@ async function callExchange(
     unsorted.some(({ exchange }) => exchange.tends) && sweep.dueAtMs <= clock.monotonicMs()
   if (sweeps) sweep.dueAtMs = clock.monotonicMs() + sweepEveryMs
   const procedure =
-    checked.length > 0 ? 'holdfast_job_exchange_unless_paused' : 'holdfast_job_exchange_batch_v2'
+    checked.length > 0 ? 'holdfast_job_exchange_unless_paused' : 'holdfast_job_exchange_batch'
   const rows = await callProcedure(statements, procedure, [
     encodeWrites(context, requests),
     JSON.stringify(requests.map(encodeRequest)),

@@ -15,6 +15,7 @@ import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'
 import { possibleNotifications } from '../../shared/jobs/write-rules.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { MysqlConnection } from '../client.ts'
+import { mysqlSchemas } from '../schema.ts'
 import type { Rows } from '../server/mysql2.ts'
 import { isReset } from '../sql.ts'
 import { addInTransaction, createBatchAdd } from './add.ts'
@@ -23,7 +24,6 @@ import { callProcedure } from './call-procedure.ts'
 import { countStatuses } from './counts.ts'
 import { exchangeBatch } from './exchange.ts'
 import { type ListSource, listJobs } from './list.ts'
-import { mysqlJobSchemas } from './schema.ts'
 import { mysqlJobSearch } from './search.ts'
 import {
   exactDue,
@@ -66,7 +66,7 @@ export function mysqlJobs(
   const { runtime, namespace } = context
   const scope = (name: string): string => scopeOf(namespace, name)
   const ensureTables = connection.prepareLater((server) =>
-    ensureSchema(context, database, mysqlJobSchemas[server]),
+    ensureSchema(context, database, mysqlSchemas[server].jobs),
   )
   const kinds = new Map<string, JobKind>()
   const watchers = topicSubscribers()
@@ -86,7 +86,7 @@ export function mysqlJobs(
     includesExpired = false,
   ): Promise<readonly StoredJob[]> {
     const values = [scope(name), JSON.stringify([...new Set(ids)]), Number(includesExpired)]
-    return (await callProcedure(connection, 'holdfast_job_read_v2', values)).map(toStoredJob)
+    return (await callProcedure(connection, 'holdfast_job_read', values)).map(toStoredJob)
   }
 
   /** Returns whether the tables exist, and migrates them if so. */

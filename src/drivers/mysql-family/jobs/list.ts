@@ -1,7 +1,7 @@
 /**
  * `JobStore.list` on MySQL and MariaDB.
  *
- * The tag index has neither status nor time, because release 0.3 would not update them. A page with tags therefore either
+ * The tag index has neither status nor time, so a job's changes need not update it. A page with tags therefore either
  * sorts all jobs of the rarest tag, or filters the jobs of the status in order. The first is cheap for a rare tag, and the
  * second for a common one. Both are tried with a growing limit on the rows they read, until one fits.
  */

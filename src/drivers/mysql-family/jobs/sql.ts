@@ -1,5 +1,5 @@
 /**
- * SQL fragments and constants that the statements of jobs share. They must agree with the procedures in `migrations/`.
+ * SQL fragments and constants that the statements of jobs share. They must agree with the procedures in `../routines/jobs.sql`.
  */
 import { nowUs, varchar } from '../sql.ts'
 
@@ -17,7 +17,7 @@ export const exactDue: string = `if(state = 'running', coalesce(${leaseExpiry}, 
 export const runningJobs =
   "holdfast_job force index (holdfast_job_due) where scope = ? and state = 'running'"
 
-/** The number of a job's entries without their padding: see `migrations/003-byte-limits.*.sql`. */
+/** The number of a job's entries without their padding: see `migrations/003-byte-limits.sql`. */
 export const journalLength =
   'coalesce((select used from holdfast_job_padding as p where p.job = seq and job_lease = lease and job_entries = entries), entries)'
 
@@ -32,7 +32,7 @@ export const storedJobColumns: string = jobColumns('entries')
 
 /**
  * A key is kept after its last job's delay, until InnoDB has purged the delete-marked entries of the column.
- * Must agree with `migrations/002-batches.*.sql`.
+ * Must agree with `../routines/jobs.sql`.
  */
 export const keyRetentionMs = 3_600_000
 

@@ -23,10 +23,6 @@ export interface StepReply extends LeaseReply {
   readonly held: boolean
 }
 
-/** `false` while the migration `lease-waiters` is pending. */
-export const hasWaitQueue = (connection: MysqlConnection): Promise<boolean> =>
-  connection.hasProcedure('holdfast_lease_exchange_v2')
-
 export function createExchange(
   connection: MysqlConnection,
 ): (step: LeaseStep) => Promise<StepReply> {
@@ -34,7 +30,7 @@ export function createExchange(
     const { name, oldAttempt, oldToken, attempt, ttlMs, holder, capacity, isFair } = step
     const values = [name, oldAttempt, oldToken, attempt, ttlMs, holder, capacity, isFair]
     const [rows = []] = await connection.call(
-      'holdfast_lease_exchange_v2',
+      'holdfast_lease_exchange',
       values.map((value) => value ?? null),
     )
     const { held, token, ms } = rows[0] as { held: number; token: string; ms: number }
@@ -45,7 +41,7 @@ export function createExchange(
     steps: readonly LeaseStep[],
   ): Promise<readonly (StepReply | Promise<StepReply>)[]> {
     // A single step can wait for its row, so it is not awaited here, where it would hold up later batches.
-    if (steps.length === 1 || !(await hasWaitQueue(connection))) return steps.map(sendAlone)
+    if (steps.length === 1) return steps.map(sendAlone)
     const sorted = steps.toSorted(byName)
     const [rows = []] = await connection.call('holdfast_lease_exchange_many', [
       JSON.stringify(sorted),

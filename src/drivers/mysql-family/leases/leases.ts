@@ -18,10 +18,9 @@ import {
 } from '../../shared/lease-arguments.ts'
 import { toLeaseResult, toRenewedLease } from '../../shared/lease-replies.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { leasePolls } from '../../shared/polling/lease-polls.ts'
 import { leaseSweeps } from '../../shared/polling/sweeps.ts'
 import type { MysqlConnection } from '../client.ts'
-import { createExchange, hasWaitQueue, type LeaseStep, type StepReply } from './exchange.ts'
+import { createExchange, type LeaseStep, type StepReply } from './exchange.ts'
 import {
   listMax,
   listStatement,
@@ -41,8 +40,7 @@ const capabilities: LeaseCapabilities = {
   ttlStepMs: 1,
   capacityMax: 100,
   shared: true,
-  // Waiters of 0.5 are not in the queue, so a busy process must still pause for them.
-  preventsStarvation: false,
+  preventsStarvation: true,
   forgets: 'never',
   notes:
     'Waiters poll, so a handover between processes takes up to a tenth of the wait, and at most 200 ms. With an ' +
@@ -52,7 +50,7 @@ const capabilities: LeaseCapabilities = {
 
 export interface MysqlLeasesOptions {
   readonly namespace: string
-  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
+  readonly runtime: Pick<Runtime, 'clock' | 'timers'>
 }
 
 interface WaiterRow {
@@ -70,12 +68,10 @@ export function mysqlLeases(
   connection: MysqlConnection,
   { namespace, runtime }: MysqlLeasesOptions,
 ): LeaseStore & { close(): void } {
-  const { clock, random } = runtime
+  const { clock } = runtime
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const exchange = createExchange(connection)
   const polls = createWaiterPolls(connection, runtime)
-  /** For a database that has no wait queue yet. */
-  const backoff = leasePolls(random)
 
   function prepareStep(request: LeaseRequest): LeaseStep {
     const { attemptId, ttlMs, holder = '', capacity = 1, shared, line } = request
@@ -91,26 +87,14 @@ export function mysqlLeases(
     }
   }
 
-  function forget(attemptId: string): void {
-    polls.forget(attemptId)
-    backoff.forget(attemptId)
-  }
-
-  async function toResult(
-    request: LeaseRequest,
-    sentMs: number,
-    reply: StepReply,
-  ): Promise<LeaseAnswer> {
+  function toResult(request: LeaseRequest, sentMs: number, reply: StepReply): LeaseAnswer {
     const result = toLeaseResult(request, sentMs, reply)
     if (result.lease) {
-      forget(request.attemptId)
+      polls.forget(request.attemptId)
       sweep(keyOf(request.name))
       return result
     }
-    // The request has been applied, so a failed check must not fail the call.
-    const isQueued = request.line && (await hasWaitQueue(connection).catch(() => false))
-    if (!isQueued) return { askAgainInMs: backoff.nextInMs(request, result.askAgainInMs) }
-    polls.start(request.attemptId)
+    if (request.line) polls.start(request.attemptId)
     return result
   }
 
@@ -123,7 +107,7 @@ export function mysqlLeases(
   const sweep = leaseSweeps(
     () => connection.outages(`the sweep of expired leases in ${connection.product}`),
     async (after) => {
-      const [rows = []] = await connection.call('holdfast_lease_sweep_v2', [after, listMax])
+      const [rows = []] = await connection.call('holdfast_lease_sweep', [after, listMax])
       return (rows[0] as { readonly last: string | null } | undefined)?.last
     },
   )
@@ -157,13 +141,13 @@ export function mysqlLeases(
       const step = next ? prepareStep(next) : { name: keyOf(name) }
       const reply = await free({ ...step, oldAttempt: attemptId, oldToken: String(token) })
       const { held } = reply
-      return next ? { held, next: await toResult(next, sentMs, reply) } : { held }
+      return next ? { held, next: toResult(next, sentMs, reply) } : { held }
     },
 
     async withdraw(name, attemptId) {
       requireLeaseName(name)
       requireAttempt(attemptId)
-      forget(attemptId)
+      polls.forget(attemptId)
       await free({ name: keyOf(name), oldAttempt: attemptId })
     },
 
@@ -193,7 +177,6 @@ export function mysqlLeases(
       },
       async waiters(name) {
         requireLeaseName(name)
-        if (!(await hasWaitQueue(connection))) return []
         const rows = await connection.query<WaiterRow>(waitersStatement, [keyOf(name)])
         return rows.map(({ holder, ms }) => ({ holder, waitedMs: Math.max(0, ms) }))
       },

@@ -1,16 +1,16 @@
 /**
- * The queries for leases in MySQL and MariaDB. None takes a lock. `../migrations/*lease*.sql` has the tables and procedures.
+ * The queries for leases in MySQL and MariaDB. None takes a lock. `../routines/leases.sql` has the procedures.
  */
 import { nowUs, varchar } from '../sql.ts'
 
 /** The number of names in one page of a listing or a sweep. */
 export const listMax = 1_000
-/** How long a free name is reserved for the first waiter. Must agree with `009-lease-waiters.*.sql`. */
+/** How long a free name is reserved for the first waiter. Must agree with `../routines/leases.sql`. */
 export const turnMs = 1_000
-/** The capacity that stands for a read lease. Must agree with `009-lease-waiters.*.sql`. */
+/** The capacity that stands for a read lease. Must agree with `../routines/leases.sql`. */
 export const readerCapacity = 2_147_483_647
 
-/** A token is the time of its grant in ms × 1,024, so it also gives the age of a lease that an earlier release holds. */
+/** A token is the time of its grant in ms × 1,024, so it also gives the age of the lease. */
 export const readStatement: string = `select cast(token as char) as token, holder,
     cast((ends - ${nowUs}) / 1000 as double) as ms, cast(${nowUs} / 1000 - token / 1024 as double) as held_ms
   from holdfast_lease_holder where name = ? and ends > ${nowUs} order by holdfast_lease_holder.token desc`

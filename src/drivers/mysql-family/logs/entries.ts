@@ -55,7 +55,11 @@ export function mysqlLogEntries({
     })
     const values = [JSON.stringify(rows), JSON.stringify([...counts])]
     const [ends] = await logs.use(log, (handle) =>
-      handle.call<[{ part: number; newest: NumericColumn }[]]>(connection, 'append', ...values),
+      handle.call<[{ part: number; newest: NumericColumn }[]]>(
+        connection,
+        'holdfast_log_append_verified',
+        ...values,
+      ),
     )
     const before = new Map(ends.map(({ part, newest }) => [part, newest]))
     notify(log)
@@ -69,7 +73,10 @@ export function mysqlLogEntries({
   ): Promise<Position> =>
     logs.use(log, async (handle) => {
       const [row] = await connection.query<{ seq: NumericColumn }>(statement, values(handle.id))
-      const [[latest]] = await handle.call<[Watermark[]]>(connection, 'latest')
+      const [[latest]] = await handle.call<[Watermark[]]>(
+        connection,
+        'holdfast_log_latest_verified',
+      )
       handle.advanceWatermark(latest)
       return formatPosition(row?.seq ?? 0)
     })
@@ -103,7 +110,7 @@ export function mysqlLogEntries({
       return logs.use(log, async (handle) => {
         const resultSets = await handle.call<unknown[]>(
           connection,
-          'read',
+          'holdfast_log_read_verified',
           JSON.stringify(requestRows),
         )
         const pages = new Map<number, readonly EntryRow[]>()
@@ -128,7 +135,7 @@ export function mysqlLogEntries({
       for (let hasMore = true; hasMore; ) {
         const [rows] = await connection.sized([`log ${log}`], (bytes) =>
           logs.use(log, (handle) =>
-            handle.call<[[{ more: number }]?]>(connection, 'sweep_v2', bytes),
+            handle.call<[[{ more: number }]?]>(connection, 'holdfast_log_sweep_verified', bytes),
           ),
         )
         hasMore = Number(rows?.[0].more) === 1

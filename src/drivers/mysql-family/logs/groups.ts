@@ -1,5 +1,5 @@
 /**
- * The consumer groups of logs in MySQL and MariaDB. Each method calls one procedure of `001-baseline-logs.*.sql`.
+ * The consumer groups of logs in MySQL and MariaDB. Each method calls one procedure of `../routines/logs.sql`.
  */
 import type { Position } from '../../../ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
@@ -48,7 +48,7 @@ export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGrou
         ]
         const [[{ due }], kept, ...rest] = await handle.call<HeartbeatRows>(
           urgent,
-          'attend',
+          'holdfast_log_attend_verified',
           ...values,
         )
         handle.advanceWatermark((rest.at(-1) as Watermark[])[0])
@@ -63,14 +63,19 @@ export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGrou
     commit: (log, group, checkpoints) =>
       logs.use(log, async (handle) => {
         const json = encodeClaims(currentClaims(handle, group, checkpoints))
-        const [committed] = await handle.call<[Partitions]>(urgent, 'commit', group, json)
+        const [committed] = await handle.call<[Partitions]>(
+          urgent,
+          'holdfast_log_commit_verified',
+          group,
+          json,
+        )
         return checkpoints.map(({ number }) => committed.some(({ part }) => part === number))
       }),
     async release(log, group, claims) {
       await logs.use(log, (handle) =>
         handle.call(
           connection,
-          'release',
+          'holdfast_log_release_verified',
           group,
           encodeClaims(currentClaims(handle, group, claims)),
         ),
@@ -78,12 +83,14 @@ export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGrou
       notify(log)
     },
     async leave(log, group, member) {
-      await logs.use(log, (handle) => handle.call(connection, 'leave', group, member))
+      await logs.use(log, (handle) =>
+        handle.call(connection, 'holdfast_log_leave_verified', group, member),
+      )
       notify(log)
     },
     async stats(log, group) {
       const [[row]] = await logs.use(log, (handle) =>
-        handle.call<StatsRows>(connection, 'stats', group),
+        handle.call<StatsRows>(connection, 'holdfast_log_stats_verified', group),
       )
       const { waiting, oldest_ms, members } = row
       return { waiting: Number(waiting), oldestMs: Number(oldest_ms), members: Number(members) }

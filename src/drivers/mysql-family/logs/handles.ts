@@ -1,5 +1,5 @@
 /**
- * A handle holds this process's state for one log: its id, its watermark (see `003-detect-reset.*.sql`) and the partitions that it owns.
+ * A handle holds this process's state for one log: its id, its watermark (see `../routines/logs.sql`) and the partitions that it owns.
  * If the server has lost that history, the handle is dropped. Groups then lose their partitions, and claim them again at the
  * server's checkpoints.
  */
@@ -21,7 +21,7 @@ export interface LogHandle {
   readonly id: number
   /** The epoch with which a partition was taken, by `partition:group`. */
   readonly epochs: Map<string, number>
-  /** Calls `holdfast_log_NAME_verified`. */
+  /** Calls a procedure that first checks the watermark. */
   call<Result>(statements: MysqlStatements, name: string, ...values: MysqlValue[]): Promise<Result>
   /** Advances the watermark to this entry, if it is newer. */
   advanceWatermark(entry: Watermark | undefined): void
@@ -95,7 +95,7 @@ function createLogHandle(id: number, name: string): LogHandle {
     id,
     epochs: new Map(),
     call: <Result>(statements: MysqlStatements, procedure: string, ...values: MysqlValue[]) =>
-      statements.call(`holdfast_log_${procedure}_verified`, [
+      statements.call(procedure, [
         id,
         name,
         watermark.part,

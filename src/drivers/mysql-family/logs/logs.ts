@@ -5,7 +5,7 @@
  *
  * The store is weaker than the port's contract in one case. After a failover to an asynchronous replica, entries can be
  * missing, new entries reuse their positions, and a group can read committed entries again. Groups skip no new entry (see
- * `003-detect-reset.*.sql`).
+ * `../routines/logs.sql`).
  */
 import type { LogCapabilities } from '../../../ports/log-store.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'

@@ -59,7 +59,7 @@ export function mysqlConsumer(options: MysqlConsumerOptions): SqlConsumerEngine 
       const values = [id, consumer, ttlMs, take, left, `[${done}]`, others, known && `[${known}]`]
       const [[state] = [], rows = []] = await connection.sized(
         [`queue ${id}`],
-        (bytes) => connection.urgent.call('holdfast_queue_exchange_v2', [...values, bytes]),
+        (bytes) => connection.urgent.call('holdfast_queue_exchange', [...values, bytes]),
         done.length + (others === null ? 0 : JSON.parse(others).length),
       )
       const { alive, more } = state as { readonly alive: number; readonly more: number }

@@ -36,7 +36,7 @@ export function mysqlRates(
         ]),
       )
       const values = [[...keys], encoded, blockKeys].map((value) => JSON.stringify(value))
-      const resultSets = await connection.call('holdfast_rate_take_v4', values)
+      const resultSets = await connection.call('holdfast_rate_take', values)
       const [[row], blocked] = resultSets as [
         [{ now_ms: number | string; answers: string }],
         { blocks: string }[]?,

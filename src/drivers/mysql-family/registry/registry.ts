@@ -11,8 +11,8 @@ import { topicSubscribers } from '../../../runtime/notifier.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'
+import { mysqlSchemas } from '../schema.ts'
 import { nowUs } from '../sql.ts'
-import { mysqlRegistrySchemas } from './schema.ts'
 
 const pollEveryMs = 500
 
@@ -43,7 +43,7 @@ export function mysqlRegistry(
   const registry = scopeOf(context.namespace, '')
   const watchers = topicSubscribers()
   const prepare = connection.prepareLater((server) =>
-    ensureSchema(context, database, mysqlRegistrySchemas[server]),
+    ensureSchema(context, database, mysqlSchemas[server].registry),
   )
   const ensureTables = (): Promise<void> =>
     prepare().catch((cause: unknown) => {

@@ -5,11 +5,8 @@ import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { sqlTarget } from '../../../runtime/migrations/sql-target.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { unreported } from '../../shared/connection/outages.ts'
-import { mysqlCacheSchemas } from '../cache/schema.ts'
 import { mysqlDatabase } from '../database.ts'
-import { mysqlJobSchemas } from '../jobs/schema.ts'
-import { mysqlRegistrySchemas } from '../registry/schema.ts'
-import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
+import { mysqlSchemas } from '../schema.ts'
 import { createCheckedConnections } from './checked-connections.ts'
 import type { Product } from './errors.ts'
 import { type Mysql2Pool, type Mysql2PoolConnection, queryRows } from './mysql2.ts'
@@ -26,12 +23,7 @@ export async function diagnoseServer(
     const server = serverKindOf(settings.version)
     const database = mysqlDatabase(connections)
     const pending: string[] = []
-    for (const schema of [
-      server === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
-      mysqlJobSchemas[server],
-      mysqlCacheSchemas[server],
-      mysqlRegistrySchemas[server],
-    ]) {
+    for (const schema of Object.values(mysqlSchemas[server])) {
       const names = await sqlTarget({ runtime }, database, schema).pending()
       pending.push(...names.map((name) => `${schema.name}/${name}`))
     }

@@ -43,7 +43,7 @@ const jobSizes = `status, changed, id, 1 + entries + ${outputs} as items,
       + ${aggregateParts('output', 'j.output_id is not null', 'sum(length(value))')} as bytes`
 
 /**
- * A job has its debounce key in its own column or in `holdfast_job_debounce`: see `002-batches.*.sql`. If two jobs have one
+ * A job has its debounce key in its own column or in `holdfast_job_debounce`: see `002-batches.sql`. If two jobs have one
  * key, the later keeps it. The clock plays no part, so that source and target agree.
  */
 const debounceKey = `case

@@ -174,7 +174,7 @@ export function createJobWriter({
       for (;;) {
         const values = [scope, local.sequenceMax + 1]
         const [row] = await connection.sized([scope], (bytes) =>
-          callProcedure(connection, 'holdfast_job_reserve_v2', [...values, bytes]),
+          callProcedure(connection, 'holdfast_job_reserve', [...values, bytes]),
         )
         if (row?.first_seq != null) return Number(row.first_seq)
       }

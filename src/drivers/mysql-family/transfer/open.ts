@@ -17,8 +17,7 @@ import { sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
 import { createMysqlConnection, type Mysql2Pool } from '../client.ts'
 import { mysqlDatabase } from '../database.ts'
-import { mysqlJobSchemas } from '../jobs/schema.ts'
-import { mariadbStoreSchema, mysqlStoreSchema } from '../schema.ts'
+import { mysqlSchemas } from '../schema.ts'
 import type { Product } from '../server/errors.ts'
 import { presenceLock } from '../server/move-marker.ts'
 import { coreConnection } from '../server/mysql2.ts'
@@ -187,12 +186,8 @@ export async function mysqlTransfer(
     ...sqlMark(store, 'holdfast_record'),
     async prepare(kinds) {
       const server = serverKindOf(settings.version)
-      await ensureSchema(
-        context,
-        database,
-        server === 'mysql' ? mysqlStoreSchema : mariadbStoreSchema,
-      )
-      if (kinds.includes('jobs')) await ensureSchema(context, database, mysqlJobSchemas[server])
+      await ensureSchema(context, database, mysqlSchemas[server].stores)
+      if (kinds.includes('jobs')) await ensureSchema(context, database, mysqlSchemas[server].jobs)
     },
     rates: sqlRates(store),
     clearCache: () => clearSqlCache(store),

@@ -1,4 +1,4 @@
-/** Tags and output: their rows, open transactions, and the procedures of release 0.3. */
+/** Tags and output: their rows, and open transactions. */
 import { expect, test } from 'vitest'
 import {
   begin,
@@ -56,29 +56,15 @@ function deletionCases({ open, connect }: JobsOnServer): void {
     expect(await rowCounts(pool)).toEqual([0, 0, 0])
   })
 
-  test('survive the moves of release 0.3, and are swept after it has deleted their job', async () => {
+  test('are swept if they have outlived their job', async () => {
     const { store, add, exchange, get, pool, scope } = await openEmpty('swept')
-    const writeAs03 = (...writes: object[]) =>
-      pool.query(`call holdfast_job_exchange(?, ?, 1${', null'.repeat(12)})`, [
-        scope,
-        JSON.stringify(writes),
-      ])
-    const ended = (id: string, ms: number) => ({
-      id,
-      move: 'end',
-      ms,
-      end_status: 'failed',
-      result: '',
-    })
     const many = texts(1_500)
     for (const some of [['kept', 'discarded'], many.slice(0, 750), many.slice(750)])
       await add(some.map((id) => newJob(id, { tags: red })))
     await exchange({ take: takeOf(2) })
     await exchange({ writes: [emit('kept', 2), emit('discarded', 12_000)] })
-    await writeAs03({ id: 'kept', clears: 1, move: 'release', ms: 0 }, ended('kept', 60_000))
-    await writeAs03(ended('discarded', 60_000), { id: 'discarded', move: 'delete' })
-    for (const some of [many.slice(0, 750), many.slice(750)])
-      await writeAs03(...some.map((id) => ended(id, 0)))
+    await exchange({ writes: [end('kept')] })
+    await pool.query("delete from holdfast_job where scope = ? and id <> 'kept'", [scope])
     await add([newJob('discarded')])
     expect([(await get('discarded')).tags, await store.output('a', 'discarded', 0, 9)]).toEqual([
       undefined,
@@ -92,7 +78,7 @@ function deletionCases({ open, connect }: JobsOnServer): void {
     for (const _ of [1, 2]) await exchange({ tends: true })
     expect(await rowCounts(pool)).toEqual([1, 1, 2])
     expect([
-      await listed(store, { status: 'failed', tags: red }),
+      await listed(store, { status: 'completed', tags: red }),
       await store.output('a', 'kept', 0, 9),
     ]).toEqual([['kept'], texts(2)])
   })

@@ -1,5 +1,7 @@
 /** How many rows the server reads for output, a page by tags, unique keys and retention. */
+
 import { expect, test } from 'vitest'
+import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
 import {
   emit,
   end,
@@ -75,7 +77,8 @@ function costCases({ open }: JobsOnServer): void {
     })
     expect([reads < 500, (await store.counts('a')).statuses.completed]).toEqual([true, 20])
     await pool.query("set @scope = ?, @name = '8.0', @more = false", [scope])
-    const sweep = () => pool.query('call holdfast_job_sweep_unique(@scope, @name, @more)')
+    const sweep = () =>
+      pool.query(`call ${procedureName('holdfast_job_sweep_unique')}(@scope, @name, @more)`)
     expect(await readsOf(pool, sweep)).toBeLessThan(6_000)
   })
 }

@@ -1,6 +1,8 @@
 /** What the job store does that depends on InnoDB: locks, snapshots, modes of a session, and the binary log. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
 import {
   begin,
   debounced,
@@ -66,7 +68,7 @@ function lockCases({ open, connect }: JobsOnServer): void {
     expect(ids((await exchange({ take })).taken)).toEqual(['new'])
   })
 
-  test('moves the due time that 0.3 reads with a write, if a renewal found the row locked', async () => {
+  test("moves the job's own due time with a write, if a renewal found the row locked", async () => {
     const [{ add, exchange, scope }, tx] = [await open(), await connect()]
     await add([newJob('x')])
     const [{ lease, dueAtMs }] = (await exchange({ take: takeOf(1) })).taken
@@ -106,9 +108,12 @@ function lockCases({ open, connect }: JobsOnServer): void {
     await add([newJob('due', { delayMs: 1 }), newJob('later', { delayMs: 60_000 })])
     await sleep(5)
     await begin(tx, 'read committed')
-    await tx.query("set @budget = 9, @cut = false, @seqs = ''")
+    await tx.query("set @budget = 9, @cut = false, @seqs = '', @bytes = 1000000")
     const now = 'unix_timestamp(now(3)) * 1000'
-    await tx.query(`call holdfast_job_promote(?, ${now}, @budget, @cut, @seqs)`, [scope])
+    await tx.query(
+      `call ${procedureName('holdfast_job_promote')}(?, ${now}, @budget, @cut, @seqs, @bytes)`,
+      [scope],
+    )
     expect((await tx.query('select @budget as budget'))[0]).toEqual([{ budget: 8 }])
     const writes = [{ id: 'later', from: ['delayed'], move: { to: 'promote' } }]
     expect(outcomes((await exchange({ writes })).written)).toEqual(['applied'])
@@ -383,15 +388,12 @@ function leaseCases({ open, connect }: JobsOnServer): void {
     expect((await get('x')).dueAtMs).toBeGreaterThanOrEqual(taken.dueAtMs + 30_000)
   })
 
-  test('expires on time, and for release 0.3 never early', async () => {
+  test("expires on time, although the job's own due time is later", async () => {
     const { store, add, exchange, get, pool, scope } = await open()
-    const maintainAs03 = () =>
-      pool.query(`call holdfast_job_exchange(?, null, 1${', null'.repeat(12)})`, [scope])
     await add(['renewed', 'crashed', 'done'].map((id) => newJob(id, { input: large })))
     await exchange({ take: takeOf(3, { ttlMs: 30 }) })
     await exchange({ writes: [renew('renewed', 7_200_000), end('done')] })
     await sleep(50)
-    await maintainAs03()
     expect(await store.counts('a')).toMatchObject({ ready: 1, leased: 1, statuses: { running: 2 } })
     const { taken, nextInMs } = await exchange({ tends: true, take: takeOf(3, { lease: 'M' }) })
     expect([ids(taken), nextInMs > 30_000]).toEqual([['crashed'], true])

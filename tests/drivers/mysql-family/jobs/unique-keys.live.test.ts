@@ -1,4 +1,4 @@
-/** Unique keys: races, the locks and snapshots of InnoDB, and the procedures of release 0.3. */
+/** Unique keys: races, and the locks and snapshots of InnoDB. */
 import type { Connection } from 'mysql2/promise'
 import { expect, test } from 'vitest'
 import {
@@ -21,13 +21,6 @@ const added = { outcome: 'added' }
 const joined = (id: string) => ({ outcome: 'joined', id })
 const discard = (id: string) => ({ id, move: { to: 'delete' } })
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable']
-
-const writeAs03 = ({ pool, scope }, ...writes: object[]) =>
-  pool.query(`call holdfast_job_exchange(?, ?, 1${', null'.repeat(12)})`, [
-    scope,
-    JSON.stringify(writes),
-  ])
-const endAs03 = (id: string, ms: number) => ({ id, move: 'end', ms, end_status: 'failed' })
 
 /** Sets the level of the session, which the driver can see. */
 async function beginAt(tx: Connection, level: string): Promise<void> {
@@ -88,40 +81,44 @@ function batchCases({ open, connect }: JobsOnServer): void {
     expect(await add(jobs.slice(0, 2))).toEqual([joined('1'), added])
   })
 
-  test('do not return to a debounced job that 0.3 has ended, when it is delayed again', async () => {
+  test('do not return to an ended job that its debounce key still names, when it is delayed again', async () => {
     const jobs = await open()
     await jobs.add([debounced('1', 'k')])
-    await writeAs03(jobs, endAs03('1', 60_000))
+    await jobs.pool.query(
+      "update holdfast_job set state = 'ended', status = 'failed', debounce = null where scope = ?",
+      [jobs.scope],
+    )
     const delay = { from: ['delayed', 'waiting'], move: { to: 'reschedule', inMs: 60_000 } }
     const writes = [{ move: { to: 'retry' } }, delay].map((write) => ({ id: '1', ...write }))
     expect(outcomes((await jobs.exchange({ writes })).written)).toEqual(['applied', 'applied'])
     expect(await jobs.add([debounced('2', 'k')])).toEqual([added])
   })
 
-  test('follow the moves of release 0.3, and leave no row behind', async () => {
+  test('are free once their job is gone, and leave no row behind', async () => {
     await (await connect()).query('create database swept')
     const jobs = await open({ database: 'swept' })
     const { add, exchange, pool } = jobs
     const stored = async () =>
       (await pool.query('select name from holdfast_job_unique'))[0].map(({ name }) => name)
-    await add(['discarded', 'expired', 'retried', 'reused'].map((id) => keyed(id, id)))
-    await writeAs03(jobs, endAs03('retried', 60_000), { id: 'retried', move: 'retry' })
-    await writeAs03(jobs, endAs03('reused', 0))
+    await add(['discarded', 'expired', 'waiting', 'reused'].map((id) => keyed(id, id)))
+    const deleteRows = (...ids: string[]) =>
+      pool.query('delete from holdfast_job where id in (?)', [ids])
+    await deleteRows('reused')
     await add([newJob('reused')])
-    expect(await add([keyed('1', 'retried'), keyed('2', 'reused')])).toEqual([
-      joined('retried'),
+    expect(await add([keyed('1', 'waiting'), keyed('2', 'reused')])).toEqual([
+      joined('waiting'),
       added,
     ])
     expect(outcomes(await add([keyed('2', 'unused')]))).toEqual(['exists'])
     const many = texts(1_000).map((at) => keyed(`many ${at}`, `many ${at}`))
     await add(many)
-    await writeAs03(jobs, ...many.map(({ id }) => endAs03(id, 0)), endAs03('2', 0))
+    await deleteRows(...many.map(({ id }) => id), '2')
     for (const _ of [1, 2]) await exchange({ tends: true })
-    expect(await stored()).toEqual(['discarded', 'expired', 'retried'])
+    expect(await stored()).toEqual(['discarded', 'expired', 'waiting'])
     await exchange({ take: takeOf(9) })
     const writes = [end('discarded'), discard('discarded'), end('expired', 0)]
     await exchange({ writes, tends: true })
-    expect(await stored()).toEqual(['retried'])
+    expect(await stored()).toEqual(['waiting'])
   })
 }
 
@@ -136,7 +133,10 @@ function transactionCases({ open, connect }: JobsOnServer, level: string): void 
     await exchange({ writes: [end('ends'), { id: 'retried', move: { to: 'retry' } }] })
     // At SERIALIZABLE, looking for a job that is gone locks its gap.
     if (level === 'serializable') await exchange({ writes: [end('deleted'), discard('deleted')] })
-    else await writeAs03(jobs, endAs03('deleted', 0))
+    else
+      await jobs.pool.query("delete from holdfast_job where scope = ? and id = 'deleted'", [
+        jobs.scope,
+      ])
     await add([keyed('waits', 'waits'), keyed('later', 'later')])
 
     for (const [job, expected] of [

@@ -1,8 +1,10 @@
-/** What the conformance cases leave open on MySQL and MariaDB: batches, polls, sweeps, and the schema and calls of 0.5. */
+/** What the conformance cases leave open on MySQL and MariaDB: batches, polls and sweeps. */
+
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createPool, type Pool } from 'mysql2/promise'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
 import { holdfast } from '../../../../src/node/holdfast.ts'
 import {
   type EngineServer,
@@ -38,7 +40,7 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
     })
     const sql = async (text: string, values = []) => (await admin.query(text, values))[0]
 
-    async function open(options = {}) {
+    async function open() {
       const pool = createPool(server.url)
       const sent: string[] = []
       pool.pool.on('connection', (connection) => {
@@ -50,7 +52,7 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
       })
       const node = holdfast({
         namespace: 'n',
-        otherwise: driverOn(engine)(pool, options),
+        otherwise: driverOn(engine)(pool),
         observe: [],
       })
       stops.push(() => node.stop().then(() => pool.end()))
@@ -137,27 +139,6 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
       await session.close()
     })
 
-    test('LK-1, LK-2: the procedure of 0.5 excludes and is excluded, with growing tokens', async () => {
-      const { store, take } = await open()
-      const callOld = async (old: string | null, attempt: string | null) =>
-        BigInt(
-          (
-            await sql("call holdfast_lease_exchange('1:n:mixed', ?, null, ?, 60000, '', 1)", [
-              old,
-              attempt,
-            ])
-          )[0][0].token,
-        )
-      const first = await callOld(null, 'a')
-      expect(await take('mixed')).toBeUndefined()
-      await callOld('a', null)
-      const second = await take('mixed')
-      expect(second.token).toBeGreaterThan(first)
-      expect(await callOld(null, 'b')).toBe(0n)
-      await store.release(second)
-      expect(await callOld(null, 'b')).toBeGreaterThan(second.token)
-    })
-
     test('G-11: the sweep deletes unused names with their dead waiters', async () => {
       const { take } = await open()
       for (const name of ['old/dead', 'old/dead', 'old/held', 'old/too-dead'])
@@ -165,34 +146,10 @@ export function leaseCases(engine: 'mariadb' | 'mysql'): void {
       await sql("update holdfast_lease set token = 1 where name like '1:n:old/%'")
       for (const table of ['holder', 'waiter'])
         await sql(`update holdfast_lease_${table} set ends = 1 where name like '%dead'`)
-      await sql("call holdfast_lease_sweep_v2('', 1000)")
+      await sql(`call ${procedureName('holdfast_lease_sweep')}('', 1000)`)
       const left = (table: string) => sql(`select name from ${table} where name like '1:n:old/%'`)
       await expect.poll(() => left('holdfast_lease'), patient).toEqual([{ name: '1:n:old/held' }])
       expect(await left('holdfast_lease_waiter')).toEqual([])
-    })
-
-    test('with migrate: false, leases work on the schema of 0.5, and queue once it is migrated', async () => {
-      await open()
-      await sql("delete from holdfast_migration where name = 'lease-waiters'")
-      await sql('drop table if exists holdfast_lease_waiter, holdfast_registry')
-      for (const name of ['step', 'exchange_v2', 'exchange_many', 'sweep_v2'])
-        await sql(`drop procedure holdfast_lease_${name}`)
-      const { node, store, take } = await open({ migrate: false })
-      expect(await Promise.all([take('a'), take('b')])).toMatchObject([
-        { name: 'a' },
-        { name: 'b' },
-      ])
-      const waiting = request('a', { line })
-      const join = async () => {
-        expect((await store.acquire(waiting)).lease).toBeUndefined()
-        return store.inspection.waiters('a')
-      }
-      expect(await join()).toEqual([])
-      // Its own migration is not pending.
-      await (await node.port('rates')).change({ kind: 'reset', key: 'a' })
-      await expect((await node.port('registry')).list('')).rejects.toThrow(/holdfast migrate/)
-      await open()
-      await expect.poll(join, patient).toHaveLength(1)
     })
   })
 }

@@ -1,4 +1,4 @@
-/** The long tests run the same cases on MySQL, and the conformance cases on both engines. */
+/** The long tests run the same cases on MySQL. */
 import { leaseCases } from './cases.ts'
 
 leaseCases('mariadb')

@@ -28,23 +28,14 @@ function cases({ engine, open, connect }: JobsOnServer): void {
 
   test('gives each debounce key to one job, whichever release added it', async () => {
     const [source, target] = [await side(), await side()]
-    const addAs03 = (id: string, debounce: string) =>
-      source.pool.query('call holdfast_job_add(?, ?)', [
-        source.scope,
-        JSON.stringify([
-          {
-            id,
-            input: '',
-            meta: '{}',
-            grp: '',
-            priority: 0,
-            child: 0,
-            debounce,
-            delay: 60_000,
-            delay_max: 90_000,
-          },
-        ]),
-      ])
+    /** Release 0.3 stored the key only in the job's row. */
+    async function addAs03(id: string, debounce: string): Promise<void> {
+      await source.add([newJob(id, { delayMs: 60_000 })])
+      await source.pool.query(
+        'update holdfast_job set debounce = ?, latest = due + 30000 where scope = ? and id = ?',
+        [debounce, source.scope, id],
+      )
+    }
     const promote = (id: string) => ({ id, from: ['delayed'], move: { to: 'promote' } })
     await addAs03('old', 'k1')
     await source.add([{ ...debounced('overdue', 'k2'), delayMs: 1 }])

@@ -4,10 +4,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { createMysqlConnection } from '../../../../src/drivers/mysql-family/client.ts'
 import { mysqlQueues } from '../../../../src/drivers/mysql-family/queues.ts'
-import {
-  mariadbStoreSchema,
-  mysqlStoreSchema,
-} from '../../../../src/drivers/mysql-family/schema.ts'
+import { mysqlSchemas } from '../../../../src/drivers/mysql-family/schema.ts'
 import { createPostgresConnection } from '../../../../src/drivers/postgres/client.ts'
 import { postgresQueues } from '../../../../src/drivers/postgres/queues.ts'
 import { sqlStateOf } from '../../../../src/drivers/postgres/server/errors.ts'
@@ -66,7 +63,7 @@ async function open(url: string, { createsTables = false, isMysql = false } = {}
     return { store, sent, errors, close, query }
   }
   const pool = mysql2.createPool(url)
-  const schema = isMysql ? mysqlStoreSchema : mariadbStoreSchema
+  const schema = mysqlSchemas[isMysql ? 'mysql' : 'mariadb'].stores
   const tables = createsTables ? schemaStatements(schema, 'mysql') : []
   const connection = createMysqlConnection(pool, { runtime, tables })
   await connection.query('select 1')

@@ -1,0 +1,215 @@
+-- Records: versioned values with a due time and an expiry. Times are in microseconds, by the server's clock.
+--
+-- A version is derived from the clock, as ms × 1,024 (`t * 128 div 125`), so that those of a new store start above
+-- those of its predecessor. A deleted or expired record stays for an hour as a tombstone, so that the next one with its
+-- key gets a larger version even if the clock is set back.
+
+-- Writes a record if it has the version `in_expected`, or if that is null and the record is absent. Returns the new
+-- version, or null. A null value, due time or expiry stays as it is. A negative `in_due_ms` clears the due time, and an
+-- `in_expires_ms` of 0 deletes the record.
+create procedure if not exists holdfast_record_put(
+  in_space varchar(210) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_expected bigint,
+  in_value longtext character set utf8mb4 collate utf8mb4_0900_bin,
+  in_due_ms bigint,
+  in_expires_ms bigint,
+  in_wakes boolean
+) modifies sql data sql security invoker
+begin
+  declare t, old, ends, new_version bigint;
+  declare is_there boolean default false;
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  if in_expected is null then
+    -- A missing row cannot be locked, so a creation upserts one first.
+    insert into holdfast_record (space, name, version)
+      values (in_space, in_name, 0)
+      on duplicate key update version = holdfast_record.version;
+  end if;
+
+  select version, expires, value is not null into old, ends, is_there
+    from holdfast_record
+    where space = in_space and name = in_name for update;
+  set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)); -- after the wait for the lock
+  set is_there = is_there and (ends is null or ends > t);
+  if old is not null and if(in_expected is null, not is_there, is_there and old = in_expected) then
+    set new_version = greatest(old + 1, (t * 128 div 125));
+    update holdfast_record
+      set version = new_version,
+        value = if(in_expires_ms = 0, null, coalesce(in_value, value)),
+        due = case
+          when in_expires_ms = 0 or in_due_ms < 0 then null
+          when in_due_ms is not null then t + in_due_ms * 1000
+          when is_there then due
+        end,
+        expires = case when in_expires_ms is not null then t + in_expires_ms * 1000 when is_there then expires end,
+        woke = if(in_wakes, new_version, woke)
+      where space = in_space and name = in_name;
+  end if;
+
+  commit;
+  select cast(new_version as char) as answer;
+end
+;
+
+-- Adds to a counter. A repeated `in_id` gets its first answer. Returns the sum, null if it is out of bounds, or an
+-- empty string if the record is not a number.
+create procedure if not exists holdfast_record_add(
+  in_space varchar(210) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_by bigint,
+  in_min bigint,
+  in_max bigint,
+  in_id varchar(200) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_retain_ms bigint
+) modifies sql data sql security invoker
+begin
+  declare t, old, ends bigint;
+  declare old_value longtext character set utf8mb4 collate utf8mb4_0900_bin;
+  declare total decimal(22, 0) default 0;
+  declare result varchar(22);
+  declare is_there, is_done boolean default false;
+  declare id_hash binary(32) default unhex(sha2(concat_ws(char(0), in_space, in_name, in_id), 256));
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  insert into holdfast_record (space, name, version, expires)
+    values (in_space, in_name, 0, timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)))
+    on duplicate key update version = holdfast_record.version;
+  select version, expires, value into old, ends, old_value
+    from holdfast_record
+    where space = in_space and name = in_name;
+  set t = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)); -- after the wait for the lock
+  if in_id is not null then
+    select answer, true into result, is_done from holdfast_record_addition where id = id_hash and forget > t;
+  end if;
+  if not is_done then
+    set is_there = old_value is not null and (ends is null or ends > t);
+    if is_there then
+      if char_length(old_value) < 21 and old_value regexp '^(0|-?[1-9][0-9]{0,18})$'
+          and old_value not regexp '[^-0-9]' then
+        set total = cast(old_value as decimal(22, 0));
+      else
+        set result = '';
+      end if;
+      if abs(total) > 9223372036854775807 then set result = ''; end if;
+    end if;
+
+    set total = total + in_by;
+    if result is null and total >= coalesce(in_min, -9223372036854775807)
+        and total <= coalesce(in_max, 9223372036854775807) then
+      set result = cast(total as char);
+      update holdfast_record
+        set version = greatest(old + 1, (t * 128 div 125)),
+          value = result,
+          due = if(is_there, due, null),
+          expires = if(is_there, expires, null)
+        where space = in_space and name = in_name;
+      if in_id is not null then
+        insert into holdfast_record_addition (id, answer, forget)
+          values (id_hash, result, t + in_retain_ms * 1000)
+          on duplicate key update answer = result, forget = t + in_retain_ms * 1000;
+      end if;
+    end if;
+  end if;
+
+  commit;
+  select result as answer;
+end
+;
+
+-- Returns a result set for each record that it takes, and then the milliseconds until the next record is due. The index
+-- is forced, because a sort would lock all due rows, even those past the limit, and other callers would skip them.
+create procedure if not exists holdfast_record_take(
+  in_space varchar(210) character set utf8mb4 collate utf8mb4_0900_bin,
+  in_limit int,
+  in_hold_ms bigint
+) modifies sql data sql security invoker
+begin
+  declare t bigint default timestampdiff(microsecond, '1970-01-01', utc_timestamp(6));
+  declare new_version bigint;
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  begin
+    declare taken_name varchar(512) character set utf8mb4 collate utf8mb4_0900_bin;
+    declare taken_version bigint;
+    declare taken_is_over boolean default false;
+    declare taken_cursor cursor for
+      select name, version
+      from holdfast_record force index (holdfast_record_due)
+      where space = in_space and due <= t and value is not null and (expires is null or expires > t)
+      order by due limit in_limit for update skip locked;
+    open taken_cursor;
+    taken_loop: loop
+      begin
+        declare continue handler for not found set taken_is_over = true;
+        fetch taken_cursor into taken_name, taken_version;
+      end;
+      if taken_is_over then leave taken_loop; end if;
+      set new_version = greatest(taken_version + 1, (t * 128 div 125));
+      update holdfast_record
+        set version = new_version, due = t + in_hold_ms * 1000
+        where space = in_space and name = taken_name;
+      select name, value, cast(version as char) as version
+        from holdfast_record
+        where space = in_space and name = taken_name;
+    end loop;
+    close taken_cursor;
+  end;
+
+  commit;
+  select cast((min(due) - t) / 1000 as double) as next from holdfast_record where space = in_space and due > t;
+end
+;
+
+-- Deletes records until it has used `io_bytes` of the binary log. The server reads a whole value to measure it, so this
+-- works in pages. Each record counts at least 16,000 bytes, which limits a call to 1,000 of them.
+create procedure if not exists holdfast_record_delete_expired(in_before bigint, inout io_bytes bigint)
+modifies sql data sql security invoker
+begin
+  declare page_size, page_rows int default 100;
+  declare page_bytes bigint;
+
+  while io_bytes > 0 and page_rows >= page_size do
+    select count(*), coalesce(sum(bytes), 0) into page_rows, page_bytes
+      from (
+        select greatest(16000, coalesce(length(value), 0)) as bytes
+        from holdfast_record
+        where expires < in_before
+        order by expires limit page_size
+      ) as measured;
+
+    if page_bytes > io_bytes and page_rows > 1 then
+      set page_size = page_rows div 2;
+    elseif page_rows > 0 then
+      delete from holdfast_record where expires < in_before order by expires limit page_rows;
+      set io_bytes = io_bytes - page_bytes;
+    end if;
+  end while;
+end
+;
+
+-- Deletes a batch of records that expired over an hour ago, and of expired addition ids. Returns whether more are left.
+create procedure if not exists holdfast_record_sweep(in_bytes bigint)
+modifies sql data sql security invoker
+begin
+  declare t bigint default timestampdiff(microsecond, '1970-01-01', utc_timestamp(6));
+  declare more boolean default false;
+  declare exit handler for sqlexception begin rollback; resignal; end;
+
+  set transaction isolation level read committed;
+  start transaction;
+  call holdfast_record_delete_expired(t - 3600000000, in_bytes);
+  set more = in_bytes <= 0;
+  delete from holdfast_record_addition where forget < t order by forget limit 1000;
+  set more = more or row_count() = 1000;
+  commit;
+  select more;
+end
+;
