@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { defineConfig, type UserConfig } from 'tsdown'
 import { licences } from './scripts/build/licences.mjs'
 
@@ -21,6 +22,11 @@ const shopExternals = [
   'prom-client',
   '@photostructure/sqlite',
 ]
+
+const browserSha256 = {
+  name: 'browser-sha256',
+  resolveId: (id: string) => (id.endsWith('/sha256.ts') ? resolve('src/lab/page/sha256.ts') : null),
+}
 
 /** The pages and the shop. `scripts/build/transpile.mjs` compiles the library. */
 const config: UserConfig[] = defineConfig([
@@ -48,6 +54,7 @@ const config: UserConfig[] = defineConfig([
     dts: false,
     minify: true,
     deps: { alwaysBundle: [/.*/] },
+    plugins: [browserSha256],
     logLevel: 'warn',
   },
   {

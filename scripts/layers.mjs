@@ -55,12 +55,12 @@ export const areas = {
   ports: {
     about: 'interfaces of engines',
     layer: 'contracts',
-    imports: ['errors', 'runtime:types', 'observability:types'],
+    imports: ['errors', 'runtime:types', 'runtime/bytes', 'observability:types'],
   },
   protocols: {
     about: 'pure state machines',
     layer: 'contracts',
-    imports: ['errors', 'runtime:types', 'observability:types'],
+    imports: ['errors', 'runtime:types', 'runtime/bytes', 'observability:types'],
   },
   'log-collector': {
     about: 'log collection',
@@ -268,18 +268,23 @@ export const driverBases = { mysql: 'mysql-family', mariadb: 'mysql-family' }
 /** Protocols and checkers are pure and synchronous. */
 export const pureFolders = ['src/protocols/', 'src/verification/']
 
+/** What Node computes without time, randomness or I/O. Every area may import these names. */
+export const pureNodeImports = {
+  'node:crypto': ['createHash', 'createHmac', 'hash', 'hkdfSync', 'timingSafeEqual'],
+  'node:zlib': ['crc32', 'deflateSync', 'gunzipSync', 'gzipSync', 'inflateSync'],
+}
+
 /** Packages that a folder depends on. */
 export const packagesOf = {
-  'src/drivers/shared/format-1/': /^@noble\/hashes\//,
-  'src/drivers/shared/transfer/': /^@noble\/hashes\//,
   'src/codecs/': /^devalue$/,
   'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
+  'src/runtime/framing/': /^@bufbuild\/protobuf\/wire$/,
+  'src/runtime/text/ipv6.ts': /^ipaddr\.js$/,
   'src/runtime/dns/': /^dns-packet$/,
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
   'src/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // Node 20 has no zstd, and misreads Windows-1252
-  'src/messaging/webhook/': /^standardwebhooks$/, // docs/internals/design/messaging.md
-  'src/services/api-endpoints/': /^@(noble\/hashes|connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
-  'src/services/gateway/': /^@noble\/hashes\//,
+  'src/messaging/webhook/': /^(standardwebhooks|ipaddr\.js)$/, // docs/internals/design/messaging.md
+  'src/services/api-endpoints/': /^@(connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
   'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
   'src/sharding/sql/pool/pool.ts': /^(pg|mysql2\/promise)$/, // types only
   'src/data/cache/': /^lru-cache$/,
@@ -290,13 +295,7 @@ export const packagesOf = {
   'src/services/access/': /^jose$/,
   'src/compute/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
   'src/primitives/cron/': /^croner$/,
-  'src/primitives/leased-row/': /^@noble\/hashes\//,
-  'src/data/store/': /^@noble\/hashes\//,
-  'src/primitives/remote-branch/': /^@noble\/hashes\//,
-  'src/data/sessions/': /^(jose$|@noble\/hashes\/)/,
-  'src/transactions/joins/': /^@noble\/hashes\//,
-  'src/transactions/two-phase-commit/': /^@noble\/hashes\//,
-  'src/transactions/idempotency/': /^@noble\/hashes\//, // docs/internals/design/services.md
+  'src/data/sessions/': /^jose$/,
 }
 
 /** Production files in one folder. */

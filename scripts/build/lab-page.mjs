@@ -21,6 +21,8 @@ export function writeLabPage() {
   const script = read('build/lab/page.js')
   if (/<\/script|<!--|\0|\r/i.test(script))
     throw new Error('the script of the Lab cannot stand inside HTML')
+  if (/(from|import) ?["']node:/.test(script))
+    throw new Error('the script of the Lab needs a module of Node')
   const style = sheets.map(read).join('').replaceAll(/\s+/g, ' ')
   const policy = `default-src 'none'; script-src ${hashOf(script)}; style-src ${hashOf(style)}; img-src data:; base-uri 'none'`
   const licences = bundled.map((name) => `${name}: ${read(`node_modules/${name}/LICENSE`)}`)

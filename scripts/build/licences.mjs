@@ -1,17 +1,25 @@
 /**
  * A Rolldown plugin that writes the licences of all bundled packages next to the bundle.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+
+/** Some packages are published without their licence file. `licence-texts` has it, from their sources. */
+function copiedLicence(name) {
+  const file = `licence-texts/${name.replace('@', '').replace('/', '-')}.txt`
+  const url = new URL(file, import.meta.url)
+  if (!existsSync(url)) throw new Error(`${name} is bundled, but has no licence file; add ${file}`)
+  return url
+}
 
 function licenceOf(folder) {
   const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   const files = readdirSync(folder)
     .filter((entry) => /^(licen[cs]e|notice)/i.test(entry))
     .sort()
-  if (!files.some((file) => /^licen/i.test(file)))
-    throw new Error(`${name} is bundled, but has no licence file`)
-  const texts = files.map((file) => readFileSync(join(folder, file), 'utf8').trim())
+  const paths = files.map((file) => join(folder, file))
+  if (!files.some((file) => /^licen/i.test(file))) paths.push(copiedLicence(name))
+  const texts = paths.map((path) => readFileSync(path, 'utf8').trim())
   return `${name} ${version}\n\n${texts.join('\n\n')}\n`
 }
 

@@ -15,8 +15,9 @@ import {
   machineFolders,
   packagesOf,
   pageFolders,
+  pureNodeImports,
 } from '../layers.mjs'
-import { finish, importsOf, sourceFiles } from '../sources.mjs'
+import { finish, importsOf, read, sourceFiles } from '../sources.mjs'
 
 const startsWithAny = (path, folders) => folders.some((folder) => path.startsWith(folder))
 const driverOf = (path) => /^src\/drivers\/([^/]+)/.exec(path)?.[1]
@@ -58,10 +59,21 @@ function sameArea(path, where, target) {
   return [`${where}: driver ${own} may not import driver ${other}`]
 }
 
+function importsOnlyPureNames(path, target) {
+  if (!Object.hasOwn(pureNodeImports, target)) return false
+  const text = read(path)
+  const named = new RegExp(`^import \\{([^}]*)\\} from '${target}'`, 'm').exec(text)
+  const isOnlyImport = named !== null && text.split(`'${target}'`).length === 2
+  return (
+    isOnlyImport && named[1].match(/\w+/g).every((name) => pureNodeImports[target].includes(name))
+  )
+}
+
 function outside(path, where, target) {
   const driver = driverOf(path)
   if (driver !== undefined && !driversInWorlds.includes(driver)) return []
   if (startsWithAny(path, machineFolders) || machineFiles.includes(path)) return []
+  if (importsOnlyPureNames(path, target)) return []
   if (target.startsWith('node:')) {
     return [`${where}: ${target} is reached through Runtime, not directly`]
   }

@@ -12,6 +12,8 @@ const { dependencies, optionalDependencies, peerDependencies, peerDependenciesMe
 
 it('declares every package that the library imports, also for types', () => {
   const declared = { ...dependencies, ...optionalDependencies, ...peerDependencies }
+  // The build refuses a public type that names one of these.
+  const copied = [...bundledPackages, 'dns-packet']
   const imports =
     /^(?:import|export|\}) .*from "(.+)";$|^[^*\n]*(?:import|require)\(["']([^"']+)["']\)/gm
   const undeclared = readdirSync(join(root, 'dist'), { recursive: true, encoding: 'utf8' })
@@ -23,17 +25,18 @@ it('declares every package that the library imports, also for types', () => {
       [...readFileSync(join(root, 'dist', path), 'utf8').matchAll(imports)]
         .map(([, statement, call]) => /^(@[^/]+\/)?[^/]+/.exec(statement ?? call)[0])
         .filter((name) => !/^(\.|node:|holdfast$)/.test(name) && !Object.hasOwn(declared, name))
-        .filter((name) => path.endsWith('.d.ts') || !bundledPackages.includes(name))
+        .filter((name) => !copied.includes(name))
         .map((name) => `${path}: ${name}`),
     )
   expect(undeclared).toEqual([])
 })
 
-it('gives every dependency a version range, except the stemmers, whose output is stored', () => {
+it('gives every dependency a version range, and pins the bundled stemmers, whose output is stored', () => {
   const pinned = Object.entries({ ...dependencies, ...optionalDependencies }).filter(
     ([, range]) => !/^[~^]/.test(range),
   )
-  expect(pinned.map(([name]) => name)).toEqual(['porter2'])
+  expect(pinned.map(([name]) => name)).toEqual([])
+  expect(manifest.devDependencies.porter2).toMatch(/^\d/)
   expect(manifest.devDependencies['@orama/stemmers']).toMatch(/^\d/)
 })
 

@@ -104,18 +104,11 @@ it('installs itself and the packages that it stands on, no more', () => {
   const below = Object.entries(listed.dependencies.holdfast.dependencies ?? {})
   const installed = below.filter(([, entry]) => Object.keys(entry as object).length > 0)
   expect(installed.map(([name]) => name).sort()).toEqual([
-    '@nats-io/jetstream',
-    '@noble/hashes',
     '@photostructure/sqlite',
     'croner',
     'devalue',
-    'dns-packet',
-    'fzstd',
-    'hysnappy',
     'jose',
     'lru-cache',
-    'porter2',
-    'standardwebhooks',
   ])
 })
 
@@ -160,10 +153,40 @@ describe('what the build copies into the chunks', () => {
     )
   })
 
+  it('reads a file in GBK, and loads the tables only then', () => {
+    installed.write({
+      ...loadRecorder,
+      'utf-8.csv': 'word\n支付\n',
+      'words.mjs': `import { holdfast } from 'holdfast'
+        import { csv, mapReduce } from 'holdfast/compute'
+        const encoding = process.env.ENCODING
+        const node = holdfast({ namespace: 'words' })
+        const words = mapReduce(node, 'words', { map: (row) => [[row.word, console.log(row.word) ?? 1]], reduce: () => 1 })
+        await node.start()
+        await words.run(csv(encoding + '.csv', { encoding }))
+        await node.stop()`,
+    })
+    writeFileSync(join(folder, 'gbk.csv'), Buffer.from('word\n\xd6\xa7\xb8\xb6\n', 'latin1'))
+    for (const encoding of ['utf-8', 'gbk']) {
+      const program = `process.env.ENCODING = '${encoding}'; await import('./words.mjs')`
+      installed.write({ 'loaded.txt': '', 'one.mjs': program })
+      const { stdout, stderr } = installed.run('one.mjs', { flags: ['--import=./register.mjs'] })
+      expect(stdout, stderr).toBe('支付\n')
+      const hasTables = readFileSync(join(folder, 'loaded.txt'), 'utf8')
+        .split('\n')
+        .filter((url) => url.includes('/holdfast/dist/'))
+        .some((url) => readFileSync(new URL(url), 'utf8').includes('node_modules/@exodus/bytes'))
+      expect(hasTables).toBe(encoding === 'gbk')
+    }
+  })
+
   it('has their licences and notices', () => {
     const text = readFileSync(join(esm(), 'THIRD-PARTY-LICENSES.txt'), 'utf8')
     for (const file of [
       '@orama/stemmers/LICENSE.md',
+      '@exodus/bytes/LICENSE',
+      '@nats-io/jetstream/LICENSE',
+      'tweetnacl/LICENSE',
       'pprof-format/LICENSE',
       'pprof-format/NOTICE',
     ]) {

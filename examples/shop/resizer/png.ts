@@ -3,7 +3,7 @@
  * shop takes an image library.
  */
 import { promisify } from 'node:util'
-import { deflateSync, gzipSync, inflate } from 'node:zlib'
+import { crc32, deflateSync, inflate } from 'node:zlib'
 import { InvalidArgumentError } from 'holdfast/ports'
 
 export interface Bitmap {
@@ -94,9 +94,7 @@ export function encode({ width, height, channels, pixels }: Bitmap): Buffer {
 
 function chunk(type: string, data: Buffer): Buffer {
   const body = Buffer.concat([Buffer.from(type), data])
-  // Early versions of Node 20 lack `crc32`, but gzip ends with the same checksum.
-  const checksum = gzipSync(body, { level: 0 }).subarray(-8, -4).reverse()
-  return Buffer.concat([word(data.length), body, checksum])
+  return Buffer.concat([word(data.length), body, word(crc32(body))])
 }
 
 const word = (value: number): Uint8Array =>

@@ -7,9 +7,9 @@ import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
 import { licences } from '../licences.mjs'
 import {
-  bundledPackages,
   chunkName,
   entryFiles,
+  isBundled,
   isExternal,
   programs,
   replaceFile,
@@ -140,6 +140,22 @@ function keptCommonJs(dist) {
   }
 }
 
+/**
+ * Two bundled packages call `require('crypto')` if they can, for random keys that Holdfast never asks them for. A chunk
+ * has no `require`, and the `createRequire` that Rolldown would add fails in a user's CommonJS bundle.
+ */
+function withoutRequire() {
+  return {
+    name: 'without-require',
+    transform(code, id) {
+      if (!/node_modules[/\\](tweetnacl|@stablelib[/\\]random)[/\\]/.test(id)) return null
+      return code
+        .replaceAll('typeof require', '"undefined"')
+        .replace(/require\(.crypto.\)/g, 'undefined')
+    },
+  }
+}
+
 /** In a cycle, a module could run before one that it imports. */
 function requireNoCycle(chunks) {
   const left = new Map(chunks.map(({ fileName, imports }) => [fileName, imports]))
@@ -155,10 +171,11 @@ export async function buildChunks(dist) {
   const options = {
     cwd: dirname(dist),
     platform: 'node',
-    external: (id) =>
-      isExternal(id) && !bundledPackages.some((name) => `${id}/`.startsWith(`${name}/`)),
+    // What a bundled package imports is bundled too.
+    external: (id, importer) =>
+      importer?.startsWith(dist) === true && isExternal(id) && !isBundled(id),
     makeAbsoluteExternalsRelative: false,
-    plugins: [ownUrls(dist), keptCommonJs(dist)],
+    plugins: [ownUrls(dist), keptCommonJs(dist), withoutRequire()],
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
     write: false,
   }

@@ -1,5 +1,5 @@
 /**
- * Runs Holdfast's ES modules as CommonJS, for Jest and for Node before 20.19 and 22.12, so that the package needs no
+ * Runs Holdfast's ES modules as CommonJS, for Jest and for Node 22 before 22.12, so that the package needs no
  * second copy of its code. Line numbers stay those of the files in `dist/esm`.
  *
  * This is no general converter. The build guarantees that a chunk has its imports on its first lines and its exports on

@@ -1,5 +1,5 @@
 /**
- * Builds the code of `dist/cjs`, for loaders that cannot `require` an ES module: Jest, and Node before 20.19 and 22.12.
+ * Builds the code of `dist/cjs`, for loaders that cannot `require` an ES module: Jest, and Node 22 before 22.12.
  * Each entry point runs the chunks of `dist/esm` through `commonjs-loader.cjs`.
  */
 import { build } from 'rolldown'
@@ -8,7 +8,7 @@ import { licences } from '../licences.mjs'
 import { chunkName, entryFiles } from './layout.mjs'
 
 /** Imports of the dependencies that have no CommonJS build. They are bundled. */
-const esmOnlyImport = /(?:from |import[ (])"((?:jose|devalue|@noble\/hashes)(?:\/[^"]+)?)"/g
+const esmOnlyImport = /(?:from |import[ (])"((?:jose|devalue)(?:\/[^"]+)?)"/g
 
 const entryText = (
   name,

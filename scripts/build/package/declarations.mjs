@@ -8,7 +8,7 @@ import { build } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
 import { read } from '../../sources.mjs'
 import { ignoringMissing } from '../transpile.mjs'
-import { chunkName, entryFiles, isExternal } from './layout.mjs'
+import { chunkName, entryFiles, isBundled, isExternal } from './layout.mjs'
 
 const exportList = /(?<=^export \{ ).*(?= \};$)/m
 
@@ -71,6 +71,9 @@ export async function buildDeclarations(dist) {
   const { peerDependencies } = JSON.parse(read('package.json'))
   const files = { esm: [], cjs: [] }
   for (const { fileName, code, imports, isEntry, facadeModuleId } of output) {
+    const bundled = imports.find(isBundled)
+    if (bundled)
+      throw new Error(`${fileName} imports types of ${bundled}, which users do not install`)
     const bare = code.replace(/^\/\/#(end)?region.*\n/gm, '')
     const restored = isEntry ? restoreTypeOnlyExports(bare, entrySource(facadeModuleId)) : bare
     const parts = withNameableTypes(fileName, ignoringMissing(peerDependencies, restored), isEntry)

@@ -52,5 +52,18 @@ export function replaceFolder(folder, files) {
   }
 }
 
-/** Large packages of which one rare feature uses a small part. That part is copied into its chunk, so users do not install them. */
-export const bundledPackages = ['@exodus/bytes', '@orama/stemmers', 'pprof-format']
+/** Small packages, and those of rare features. The part that is used is copied into the feature's chunk, so users do not install them. */
+export const bundledPackages = [
+  '@bufbuild/protobuf/wire',
+  '@exodus/bytes',
+  '@nats-io/jetstream',
+  '@orama/stemmers',
+  'fzstd',
+  'hysnappy',
+  'ipaddr.js',
+  'porter2',
+  'pprof-format',
+  'standardwebhooks',
+]
+
+export const isBundled = (id) => bundledPackages.some((name) => `${id}/`.startsWith(`${name}/`))

@@ -2,6 +2,7 @@
  * Renders a checked history as a self-contained HTML page, with a lane for each process and a bar for each operation. Bars are
  * numbered by the longest valid linearization, and those that cannot follow it are marked.
  */
+import { escapeHtml } from '../../runtime/text/html.ts'
 import type { Verdict } from '../../verification/history.ts'
 import type { Bar, Diagram } from './checkers.ts'
 
@@ -116,10 +117,6 @@ function renderTable(bars: readonly Bar[], drawn: Diagram): string {
 
 function truncate(text: string): string {
   return text.length > 120 ? `${text.slice(0, 60)} … ${text.slice(-50)}` : text
-}
-
-function escapeHtml(text: string): string {
-  return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
 }
 
 const style = `

@@ -2,7 +2,9 @@
  * Mergeable statistics: sums of vectors by group, and a sample of points. Neither depends on how the rows were split. Sums carry
  * their rounding errors along (Knuth's TwoSum), and the sample holds the distinct points with the least hashes (bottom-k).
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
+import { fromBase64, toBase64 } from '../../runtime/bytes.ts'
 import { halfSipHash } from '../../services/hashing/half-sip-hash.ts'
 import { at, type Vector } from './vector.ts'
 
@@ -67,11 +69,11 @@ function writeScratch(point: Vector): number {
 }
 
 const encodePoint = (point: Vector): string =>
-  btoa(String.fromCharCode(...scratchBytes.subarray(0, writeScratch(point))))
+  toBase64(scratchBytes.subarray(0, writeScratch(point)))
 
 function decodePoint(text: string): Vector {
-  const bytes = atob(text)
-  for (let index = 0; index < bytes.length; index++) scratchBytes[index] = bytes.charCodeAt(index)
+  const bytes = fromBase64(text)
+  scratchBytes.set(bytes)
   return Array.from({ length: bytes.length / 8 }, (_, index) => scratch.getFloat64(8 * index))
 }
 

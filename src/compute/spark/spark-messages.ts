@@ -3,7 +3,7 @@
  * `relations.proto` and `expressions.proto` in Spark 4.
  */
 
-import { gzipSync } from 'node:zlib'
+import { crc32 } from 'node:zlib'
 import {
   concatFields,
   double,
@@ -80,12 +80,6 @@ export function* artifactRequests(
     const payload = at === 0 ? begin(chunk) : nested(5, ...chunk)
     yield concatFields([encodeSession(operation), payload, text(6, operation.clientType)])
   }
-}
-
-/** From the trailer of gzip, because `zlib.crc32` needs Node 20.15. */
-function crc32(bytes: Uint8Array): number {
-  const stored = gzipSync(bytes, { level: 0 })
-  return stored.readUInt32LE(stored.length - 8)
 }
 
 /** Spark drops an artifact whose checksum is wrong, and says so only here. */

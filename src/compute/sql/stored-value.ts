@@ -2,11 +2,11 @@
  * SQL values as JSON, for results and parameters. Whatever JSON lacks is a list that begins with a tag, and so is every list.
  * The codec `lossless` is not used: it refuses a field named `__proto__`, and its text depends on which objects are shared.
  */
+
 import { CorruptDataError } from '../../errors.ts'
+import { fromBase64, toBase64 } from '../../runtime/bytes.ts'
 import type { SqlValue } from './sql-engine.ts'
 import { classOf } from './statement.ts'
-
-const bytesPerCall = 8_192
 
 export function encodeValue(value: SqlValue): unknown {
   if (typeof value === 'bigint') return ['bigint', `${value}`]
@@ -52,18 +52,4 @@ export function decodeValue(stored: unknown): SqlValue {
       return new Map(content.map((pair: unknown[]) => pair.map(decodeValue)))
   }
   throw new CorruptDataError(`a stored value has the unknown type "${tag}"; upgrade this process`)
-}
-
-function toBase64(bytes: Uint8Array): string {
-  let text = ''
-  for (let at = 0; at < bytes.length; at += bytesPerCall)
-    text += String.fromCharCode(...bytes.subarray(at, at + bytesPerCall))
-  return btoa(text)
-}
-
-function fromBase64(base64: string): Uint8Array {
-  const text = atob(base64)
-  const bytes = new Uint8Array(text.length)
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
-  return bytes
 }

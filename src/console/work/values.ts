@@ -1,6 +1,7 @@
 /**
  * Stored values and errors as the plain JSON that sources return.
  */
+
 import {
   type ErrorDescription,
   errorMessage,
@@ -8,6 +9,7 @@ import {
   formatErrorText,
 } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
+import { toHex } from '../../runtime/bytes.ts'
 import type { WorkAttempt, WorkValue } from './types.ts'
 
 /** Shared references are written out each time, so a small value can be a huge tree. */
@@ -87,9 +89,6 @@ export function fromPlainJson(json: unknown): unknown {
     })
   }
 }
-
-const toHex = (bytes: Uint8Array): string =>
-  Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
 
 /** The one line and the stack of a stored error. */
 export function formatFailure(error: ErrorDescription): Pick<WorkAttempt, 'error' | 'stack'> {

@@ -6,10 +6,10 @@
  * request with an older token therefore sees the change, and a lost response loses nothing. A minute after the client presents
  * a token, all earlier tokens are rejected.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 
 export interface Ownership {
   readonly owner?: string | undefined
@@ -60,7 +60,7 @@ const overlapMs = 60_000
 
 /** Keeps 128 bits, as many as the secrets have. The time that comparing digests takes reveals nothing about a secret. */
 export function digest(secret: string): string {
-  return bytesToHex(sha256(utf8ToBytes(secret)).subarray(0, 16))
+  return sha256Hex(secret).slice(0, 32)
 }
 
 /** Identifies a session across renewals, and is not secret. */

@@ -3,15 +3,14 @@
  * Each store accepts one algorithm and only its own keys, whatever the header of a token asks for.
  */
 
-import { hkdf } from '@noble/hashes/hkdf.js'
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { hkdfSync } from 'node:crypto'
 import type { CryptoKey, JWTPayload } from 'jose'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, requireObject, requireText } from '../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { StoredValue } from '../../ports/versioned.ts'
+import { toHex } from '../../runtime/bytes.ts'
 import type { Claims, SessionStore } from './session-store.ts'
 
 export interface SealedCookieOptions {
@@ -137,8 +136,8 @@ function createKeyRing(
           `secrets[${index}] is ${actual}; expected 32 to 1024 characters`,
         )
       }
-      const bytes = Uint8Array.from(utf8ToBytes(secret))
-      return { id: bytesToHex(deriveKey(bytes, 'key id', 6)), bytes }
+      const bytes = Uint8Array.from(new TextEncoder().encode(secret))
+      return { id: toHex(deriveKey(bytes, 'key id', 6)), bytes }
     },
   )
   return {
@@ -153,8 +152,8 @@ function createKeyRing(
 }
 
 function deriveKey(secret: Bytes, purpose: string, sizeBytes: number): Bytes {
-  const info = utf8ToBytes(`holdfast sessions: ${purpose}`)
-  return Uint8Array.from(hkdf(sha256, secret, undefined, info, sizeBytes))
+  const info = `holdfast sessions: ${purpose}`
+  return new Uint8Array(hkdfSync('sha256', secret, '', info, sizeBytes))
 }
 
 function toPayload({ handle, secret, revision, data, owner }: Claims, aud: string): JWTPayload {

@@ -2,8 +2,7 @@
  * The stored format of an entry. Its key is `:` and the user's key, in which characters that an engine cannot store are
  * escaped. A long key is truncated and gets a digest. Its value is the JSON `[version, needsCodec, value, long key?]`.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import { SchemaMismatchError } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
@@ -13,6 +12,7 @@ import {
   versionedValues,
   type WriteVersionOptions,
 } from '../../ports/versioned.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 
 const headLength = 440
 /** U+0001 starts an escape, and U+10FFFF ends a range. */
@@ -29,7 +29,7 @@ export const isTruncated = (storedKey: string): boolean => storedKey.length > he
 
 export function toStoredKey(key: string): string {
   const escaped = escapeKey(key)
-  return isTruncated(escaped) ? headOf(escaped) + bytesToHex(sha256(utf8ToBytes(escaped))) : escaped
+  return isTruncated(escaped) ? headOf(escaped) + sha256Hex(escaped) : escaped
 }
 
 /** The stored key must not be truncated. */

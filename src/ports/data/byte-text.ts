@@ -2,6 +2,7 @@
  * Bytes as text. Stores keep the body, key and headers of a message as text, and brokers keep bytes. Valid UTF-8 is stored
  * as it is, and anything else in Base64 behind a prefix, so every engine can hold any message.
  */
+import { fromBase64, toBase64 } from '../../runtime/bytes.ts'
 
 const prefix = 'holdfast-base64:'
 
@@ -10,8 +11,6 @@ export const nullBody = 'holdfast-base64:-'
 
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const encoder = new TextEncoder()
-/** Stays below the number of arguments that a call can take. */
-const chunkBytes = 8_192
 
 /** Whether the text stands for bytes that are not text. */
 export const isBinary = (text: string): boolean => text.startsWith(prefix)
@@ -24,20 +23,13 @@ export function textOfBytes(bytes: Uint8Array): string {
 
 /** Encodes bytes in the prefixed Base64 form, even if they are valid text. */
 export function base64TextOf(bytes: Uint8Array): string {
-  let binary = ''
-  for (let start = 0; start < bytes.length; start += chunkBytes) {
-    binary += Reflect.apply(String.fromCharCode, null, bytes.subarray(start, start + chunkBytes))
-  }
-  return prefix + btoa(binary)
+  return prefix + toBase64(bytes)
 }
 
 /** The bytes that `textOfBytes` was given. Any other text gives its UTF-8. */
 export function bytesOfText(text: string): Uint8Array {
-  const binary = isBinary(text) ? tryDecodeBase64(text.slice(prefix.length)) : undefined
-  if (binary === undefined) return encoder.encode(text)
-  const bytes = new Uint8Array(binary.length)
-  for (let index = 0; index < bytes.length; index++) bytes[index] = binary.charCodeAt(index)
-  return bytes
+  const bytes = isBinary(text) ? tryDecodeBase64(text.slice(prefix.length)) : undefined
+  return bytes ?? encoder.encode(text)
 }
 
 function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
@@ -48,9 +40,9 @@ function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-function tryDecodeBase64(text: string): string | undefined {
+function tryDecodeBase64(text: string): Uint8Array | undefined {
   try {
-    return atob(text)
+    return fromBase64(text)
   } catch {
     return undefined // text that only begins with the prefix
   }

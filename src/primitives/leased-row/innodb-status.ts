@@ -2,7 +2,7 @@
  * Reads `SHOW ENGINE INNODB STATUS`, for a MySQL whose Performance Schema is off or may not be read. It prints each record that
  * a transaction waits for, and the field after a record's primary key is the id of the last transaction that wrote it.
  */
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { toHex } from '../../runtime/bytes.ts'
 import type { LeasedRow } from './types.ts'
 
 /** The status shows only the start of a longer field. */
@@ -33,9 +33,10 @@ export function findLastWriter(
     const fields = [...lock.matchAll(/^ \d+: len \d+; hex (\w*);.*?(?:\(total (\d+) bytes\);)?$/gm)]
     const isRow = values.every((value, index) => {
       const [, shown = '', total = shown.length / 2] = fields[index] ?? []
-      const bytes = utf8ToBytes(value)
-      if (Number(total) !== bytes.length || !bytesToHex(bytes).startsWith(shown)) return false
-      return bytes.length <= shownBytes || withoutEscapes(query).includes(withoutEscapes(value))
+      const hex = toHex(value)
+      const sizeBytes = hex.length / 2
+      if (Number(total) !== sizeBytes || !hex.startsWith(shown)) return false
+      return sizeBytes <= shownBytes || withoutEscapes(query).includes(withoutEscapes(value))
     })
     const writer = fields[values.length]?.[1]
     if (isRow && writer?.length === 12) return BigInt(`0x${writer}`)

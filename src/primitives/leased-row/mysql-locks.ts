@@ -1,14 +1,13 @@
 /**
  * Finds the transaction that has locked a row in InnoDB, while another transaction waits for it.
  */
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import { hasErrorCode } from '../../errors/client-error.ts'
+import { toHex } from '../../runtime/bytes.ts'
 import { textOf } from '../join/runner.ts'
 import type { Ask } from './connections.ts'
 import { findLastWriter } from './innodb-status.ts'
 import type { Blocker, LeasedRow } from './types.ts'
-
-const hex = (text: string): string => bytesToHex(utf8ToBytes(text))
 
 /**
  * InnoDB refreshes its list of transactions only after 100 ms without a reader. So all processes read it together, every 200 ms
@@ -20,7 +19,7 @@ export async function waitForTick(ask: Ask): Promise<void> {
 
 /** Reads the row's token, committed or not. The read also makes InnoDB list this transaction. */
 export async function readToken(ask: Ask, row: LeasedRow): Promise<bigint | undefined> {
-  const where = Object.entries(row.key).map(([column, value]) => `${column} = X'${hex(value)}'`)
+  const where = Object.entries(row.key).map(([column, value]) => `${column} = X'${toHex(value)}'`)
   const column = row.token === undefined ? '0' : 'ABS(token)'
   const [found] = await ask(
     `SELECT CAST(${column} AS CHAR) AS token FROM ${row.table} WHERE ${where.join(' AND ')}`,
@@ -30,7 +29,7 @@ export async function readToken(ask: Ask, row: LeasedRow): Promise<bigint | unde
 
 /** Selects the transactions that have been granted an exclusive lock on the record itself, and not only on the gap before it. */
 function selectOwners({ table, key }: LeasedRow, isMariadb: boolean): string {
-  const data = Object.values(key).map((value) => `0x${hex(value).toUpperCase()}`)
+  const data = Object.values(key).map((value) => `0x${toHex(value).toUpperCase()}`)
   const isRow = `lock_data = '${data.join(', ')}'`
   return isMariadb
     ? `SELECT lock_trx_id FROM information_schema.innodb_locks

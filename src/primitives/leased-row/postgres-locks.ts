@@ -8,9 +8,10 @@
  *   overflow  shared      (markedKey + 1, table)                but not for all its rows
  *   reconnect shared      (markedKey + 2, table)                its client would go on without it, so it must not be ended
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import type { PartStatement, PartValue } from '../../ports/transaction.ts'
+import { toHex } from '../../runtime/bytes.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 import type { LeasedRow, LeasedStatement } from './types.ts'
 
 const markedKey = 0x68667200
@@ -31,7 +32,7 @@ type Bind = (value: PartValue) => string
 /** `DO` has no parameters. Hexadecimal text means the same under every setting, and has nothing that a client would replace. */
 const literal: Bind = (value) =>
   typeof value === 'string'
-    ? `convert_from(decode('${bytesToHex(utf8ToBytes(value))}', 'hex'), 'UTF8')`
+    ? `convert_from(decode('${toHex(value)}', 'hex'), 'UTF8')`
     : `(${value})`
 
 function withValues(before: readonly PartValue[], build: (bind: Bind) => string): PartStatement {
@@ -44,7 +45,9 @@ function withValues(before: readonly PartValue[], build: (bind: Bind) => string)
 }
 
 const digestOf = ({ key }: LeasedRow): DataView =>
-  new DataView(sha256(utf8ToBytes(JSON.stringify(Object.values(key)))).buffer)
+  new DataView(
+    Uint8Array.from(Buffer.from(sha256Hex(JSON.stringify(Object.values(key))), 'hex')).buffer,
+  )
 
 const share = (keys: string): string => `pg_try_advisory_xact_lock_shared(${keys})`
 const gateKey = ({ table }: LeasedRow, digest: DataView, bind: Bind): string =>

@@ -1,12 +1,11 @@
 /**
  * The ids by which participants deduplicate. They are stored in other services, so their formats never change.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { sha256Hex } from '../../runtime/sha256.ts'
 
 /** A global transaction id that is the same whenever the parts are. */
 export const deriveGid = (...parts: readonly string[]): string =>
-  bytesToHex(sha256(utf8ToBytes(JSON.stringify(parts)))).slice(0, 32)
+  sha256Hex(JSON.stringify(parts)).slice(0, 32)
 
 /** A callee appends digits for the branches that it adds, so the width is fixed. Both indexes start at 0. */
 export const toBranchId = (stepIndex: number, itemIndex?: number): string =>

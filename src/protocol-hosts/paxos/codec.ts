@@ -2,8 +2,10 @@
  * Encodes Paxos messages and records as a format number followed by JSON, with bytes in Base64. The format favors readability
  * over size.
  */
+
 import { CorruptDataError, FormatTooNewError } from '../../errors.ts'
 import type { DurableState } from '../../protocols/paxos/types.ts'
+import { fromBase64, toBase64 } from '../../runtime/bytes.ts'
 
 const format = 1
 const encoder = new TextEncoder()
@@ -37,27 +39,15 @@ export function decode<Value>(bytes: Uint8Array): Value {
 
 // No message or record has a property with this name.
 const bytesKey = '$bytes'
-const argumentsMax = 8_192
 
 function packBytes(_: string, value: unknown): unknown {
   if (!(value instanceof Uint8Array)) return value
-  let text = ''
-  for (let start = 0; start < value.length; start += argumentsMax) {
-    text += Reflect.apply(
-      String.fromCharCode,
-      undefined,
-      value.subarray(start, start + argumentsMax),
-    )
-  }
-  return { [bytesKey]: btoa(text) }
+  return { [bytesKey]: toBase64(value) }
 }
 
 function unpackBytes(_: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || !(bytesKey in value)) return value
-  const text = atob(String(value[bytesKey]))
-  const bytes = new Uint8Array(text.length)
-  for (let index = 0; index < text.length; index++) bytes[index] = text.charCodeAt(index)
-  return bytes
+  return fromBase64(String(value[bytesKey]))
 }
 
 export function encodeState(state: DurableState): Uint8Array {

@@ -1,38 +1,25 @@
 /**
- * The wire format of Protocol Buffers, for the few messages of Spark Connect and OTLP that are used. Generated code for
+ * Fields of Protocol Buffers by their numbers, for the few messages of Spark Connect, OTLP and etcd that are used. Generated code for
  * those protocols would be larger than the features that speak them.
  */
+import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { CorruptDataError } from '../../errors.ts'
 
 /** An absent field is `undefined`. */
 type Part = Uint8Array | undefined
 
-const wire = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const
-
-function varint(value: number | bigint): Uint8Array {
-  const bytes: number[] = []
-  let rest = BigInt.asUintN(64, BigInt(value))
-  for (; rest > 127n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128)
-  return Uint8Array.of(...bytes, Number(rest))
-}
-
 export const concatFields = (parts: readonly Part[]): Uint8Array =>
   Buffer.concat(parts.filter((part) => part !== undefined))
 
 export const integer = (field: number, value: number | bigint): Uint8Array =>
-  concatFields([varint(field * 8 + wire.varint), varint(value)])
+  new BinaryWriter().tag(field, WireType.Varint).int64(value).finish()
 
-export function double(field: number, value: number): Uint8Array {
-  const bytes = Buffer.alloc(8)
-  bytes.writeDoubleLE(value)
-  return concatFields([varint(field * 8 + wire.fixed64), bytes])
-}
+export const double = (field: number, value: number): Uint8Array =>
+  new BinaryWriter().tag(field, WireType.Bit64).double(value).finish()
 
 /** A field of bytes, or a message of these fields. */
-export function nested(field: number, ...parts: readonly Part[]): Uint8Array {
-  const body = concatFields(parts)
-  return concatFields([varint(field * 8 + wire.bytes), varint(body.length), body])
-}
+export const nested = (field: number, ...parts: readonly Part[]): Uint8Array =>
+  new BinaryWriter().tag(field, WireType.LengthDelimited).bytes(concatFields(parts)).finish()
 
 export const text = (field: number, value: string | undefined): Part =>
   value === undefined ? undefined : nested(field, Buffer.from(value))
@@ -45,47 +32,39 @@ export interface Fields {
   messages(field: number): Fields[]
 }
 
+/** A field's number, and its unsigned integer or its bytes. */
+export type WireField = readonly [number: number, value: bigint | Uint8Array]
+
+/** Leaves out fields of a fixed width, which no caller reads. @throws {CorruptDataError} */
+export function readFields(message: Uint8Array): WireField[] {
+  const reader = new BinaryReader(message)
+  const fields: WireField[] = []
+  try {
+    while (reader.pos < reader.len) {
+      const [number, type] = reader.tag()
+      if (type === WireType.Varint) fields.push([number, BigInt(reader.uint64())])
+      else if (type === WireType.LengthDelimited) fields.push([number, reader.bytes()])
+      else reader.skip(type, number)
+    }
+  } catch (cause) {
+    throw new CorruptDataError('the server sent a malformed message', { cause })
+  }
+  return fields
+}
+
 /** @throws {CorruptDataError} */
 export function parseFields(message: Uint8Array): Fields {
-  const values = new Map<number, (Uint8Array | number)[]>()
-  let offset = 0
-  const malformed = () => new CorruptDataError('the server sent a malformed message')
-  function readVarint(): number {
-    for (let value = 0, weight = 1; weight < 2 ** 70; weight *= 128) {
-      const byte = message[offset++]
-      if (byte === undefined) break
-      value += (byte & 127) * weight
-      if (byte < 128) return value
-    }
-    throw malformed()
-  }
-  function readBytes(length: number): Uint8Array {
-    offset += length
-    if (offset > message.length) throw malformed()
-    return message.subarray(offset - length, offset)
-  }
-  function readValue(type: number): Uint8Array | number {
-    if (type === wire.varint) return readVarint()
-    if (type === wire.bytes) return readBytes(readVarint())
-    if (type === wire.fixed64 || type === wire.fixed32)
-      return readBytes(type === wire.fixed64 ? 8 : 4)
-    throw malformed()
-  }
-  while (offset < message.length) {
-    const tag = readVarint()
-    const list = values.get(tag >>> 3) ?? []
-    list.push(readValue(tag & 7))
-    values.set(tag >>> 3, list)
-  }
-  const byteValues = (field: number) =>
-    values.get(field)?.filter((value) => typeof value !== 'number') ?? []
+  const fields = readFields(message)
+  const valuesOf = (field: number) =>
+    fields.filter(([number]) => number === field).map(([, value]) => value)
+  const byteValues = (field: number) => valuesOf(field).filter((value) => typeof value !== 'bigint')
   return {
     bytes: (field) => byteValues(field).at(-1),
     text(field) {
       const bytes = byteValues(field).at(-1)
       return bytes && new TextDecoder().decode(bytes)
     },
-    count: (field) => values.get(field)?.findLast((value) => typeof value === 'number') ?? 0,
+    count: (field) => Number(valuesOf(field).findLast((value) => typeof value === 'bigint') ?? 0),
     messages: (field) => byteValues(field).map(parseFields),
   }
 }

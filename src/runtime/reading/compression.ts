@@ -2,6 +2,7 @@
  * Compression and other containers, recognised by content and never by the file's name. gzip and zstd are decompressed.
  * The others are named in an error that says what to do.
  */
+
 import { errorText } from '../../errors/describe-error.ts'
 import {
   CapabilityMissingError,
@@ -9,9 +10,9 @@ import {
   InvalidArgumentError,
   isHoldfastError,
 } from '../../errors.ts'
+import { concatBytes, toHex } from '../bytes.ts'
 import type { Disk } from '../disk.ts'
 import { latin1 } from './encoding.ts'
-import { concatBytes } from './lines.ts'
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
@@ -61,7 +62,7 @@ const layersMax = 3
 /** @param head at least the first 512 bytes, if the file has that many. @returns `undefined` for anything else, such as text. */
 export function detectContainer(head: Uint8Array): Container | undefined {
   const start = head.subarray(0, magicBytes)
-  const hex = Array.from(start, (byte) => byte.toString(16).padStart(2, '0')).join('')
+  const hex = toHex(start)
   const [, name, advice] = containers.find(([magic]) => magic.test(hex)) ?? []
   if (name === undefined) return undefined
   if (

@@ -2,7 +2,9 @@
  * JSON that users supply. `JSON.parse` rounds integers past 2^53, which makes two ids one, and accepts nesting that
  * overflows the stack of whatever walks the value next.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
+import { isUnsafeInteger } from '../text/exact-json.ts'
 
 export interface JsonOptions {
   /** What an integer past 2^53 becomes. `number` rounds it. @defaultValue `'bigint'` */
@@ -72,8 +74,7 @@ function withQuotedIntegers(text: string, marker: string): string {
   for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
     const [token] = match
     if (token === '"') tokens.lastIndex = stringEnd(text, match.index) + 1
-    if (token.length < 16 || !/^-?[1-9]\d*$/.test(token) || Number.isSafeInteger(Number(token)))
-      continue
+    if (!isUnsafeInteger(token)) continue
     if (token.length > digitsMax)
       throw new InvalidArgumentError(`a number has more than ${digitsMax} digits; expected fewer`)
     result += `${text.slice(copied, match.index)}"${marker}${token}"`

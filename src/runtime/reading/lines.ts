@@ -2,7 +2,9 @@
  * Bytes to lines. Lines end in LF, CRLF or CR. The bytes are cut at line ends before they are decoded, so no character is
  * cut, and a line that cannot be read spoils no other. A line past the limit is reported at once and is never held in memory.
  */
+
 import { CorruptDataError } from '../../errors.ts'
+import { concatBytes } from '../bytes.ts'
 import { describeEncoding, type Encoding, isWide, strictDecode, utf8 } from './encoding.ts'
 
 /** Stands in the place of exactly one line. */
@@ -39,16 +41,6 @@ export const lineBytesMax: number = 2 ** 23
 export const blockBytes: number = 2 ** 15
 const lineFeed = 10
 const carriageReturn = 13
-
-export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0))
-  let at = 0
-  for (const piece of pieces) {
-    bytes.set(piece, at)
-    at += piece.length
-  }
-  return bytes
-}
 
 /** The lines of a text, without their line ends. A last line end begins no further line. */
 export function splitLines(text: string): string[] {

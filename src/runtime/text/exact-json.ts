@@ -9,7 +9,7 @@ const tokenPattern = /"[^"\\]*(?:\\.[^"\\]*)*"(?:\s*:)?|-?\d[\d.e+-]*/gi
 export const jsonTokens = (text: string): readonly string[] => text.match(tokenPattern) ?? []
 
 export const isUnsafeInteger = (token: string): boolean =>
-  /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token))
+  /^-?[1-9]\d{15,}$/.test(token) && !Number.isSafeInteger(Number(token))
 
 /**
  * Such an integer becomes the string of its digits.

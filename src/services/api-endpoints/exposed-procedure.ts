@@ -2,8 +2,6 @@
  * A procedure that a gateway exposes. For every protocol, it authorizes the caller, validates the input and calls the service.
  */
 
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { errorFields } from '../../errors/describe-error.ts'
 import {
   ConfigurationError,
@@ -15,6 +13,7 @@ import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { notifier } from '../../runtime/notifier.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 import { accessControl } from '../access/access-control.ts'
 import { forbiddenOrigin } from '../access/cross-site.ts'
 import type { EndpointSource } from '../endpoint.ts'
@@ -246,5 +245,5 @@ export function exposedProcedure(
 
 /** A hash, so that a client cannot forge the call id of another caller or of a service. */
 function deriveCallId(parts: readonly unknown[]): string {
-  return `door-${bytesToHex(sha256(utf8ToBytes(JSON.stringify(parts))))}`
+  return `door-${sha256Hex(JSON.stringify(parts))}`
 }

@@ -2,6 +2,7 @@
  * OpenAPI 3.1 for the HTTP endpoints: a JSON document, and an HTML page without scripts.
  */
 
+import { escapeHtml } from '../../runtime/text/html.ts'
 import type { ExposedProcedure } from './exposed-procedure.ts'
 import { httpPath } from './http-endpoint.ts'
 import type { JsonSchema } from './json-schema.ts'
@@ -73,9 +74,6 @@ export function openApiDocument(title: string, procedures: readonly ExposedProce
     components: { schemas, securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } } },
   }
 }
-
-const escapeHtml = (text: string): string =>
-  text.replace(/[&<>"]/g, (char) => `&#${char.charCodeAt(0)};`)
 
 export function openApiPage(title: string, procedures: readonly ExposedProcedure[]): string {
   const renderSchema = (heading: string, schema: JsonSchema | undefined): string =>

@@ -5,9 +5,9 @@
  * The number of a field is a hash of its name. So fields may be added, removed and reordered, and old clients still read
  * the right ones. These rules are a wire format: see docs/internals/design/services.md.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import { ConfigurationError } from '../../errors.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 import type { JsonSchema } from './json-schema.ts'
 
 export interface ProtoMessage {
@@ -77,7 +77,7 @@ function toProtoField(
   // A field cannot tell `null` from absent, nor a list either of them from empty; a Value can.
   const only = others.length === 0 && (isRequired || !isNullable) ? first : {}
   const isRepeated = only.type === 'array' && !only.prefixItems && !isNullable
-  const hash = Number.parseInt(bytesToHex(sha256(utf8ToBytes(name))).slice(0, 6), 16)
+  const hash = Number.parseInt(sha256Hex(name).slice(0, 6), 16)
   const missing = isNullable ? 'null' : 'zero'
   return {
     name,

@@ -114,7 +114,7 @@ function parse(
   }
 }
 
-/** CRC-32 (IEEE 802.3), bit by bit: a list is small and saved rarely. @returns 8 hex digits. */
+/** CRC-32 (IEEE 802.3). Not that of `node:zlib`, because services are also simulated in browsers. @returns 8 hex digits. */
 function crc32(bytes: Uint8Array): string {
   let crc = 0xffffffff
   for (const byte of bytes) {

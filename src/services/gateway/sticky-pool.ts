@@ -4,8 +4,7 @@
  * A sticky cookie is a hash of the endpoint's id, so all gateways agree on it without a secret. The registry's ids are
  * random: a client can name only an endpoint that it was given, and learns no address.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { sha256Hex } from '../../runtime/sha256.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import type { Choice } from '../balancing/picker.ts'
 import type { Endpoint } from '../endpoint.ts'
@@ -26,7 +25,7 @@ export interface StickyPool
   cookieFor(endpoint: Endpoint, isSecure: boolean): string
 }
 
-const digestOf = (text: string): string => bytesToHex(sha256(utf8ToBytes(text))).slice(0, 32)
+const digestOf = (text: string): string => sha256Hex(text).slice(0, 32)
 
 /** @param recheck is called when a request needs another endpoint or finds none, so the list may be stale. */
 export function stickyPool(

@@ -2,7 +2,9 @@
  * The address of an HTTP client, for the gateway and every adapter. Any client can write `X-Forwarded-For`, so only the
  * entries that trusted proxies have appended count.
  */
+import { type Ipv6, parseIpv6 } from '../../runtime/text/ipv6.ts'
 
+// Each request has an address, and this is several times faster than `ipaddr.js`.
 const octet = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
 const ipv4 = new RegExp(`^(${octet}(?:\\.${octet}){3})(?::\\d{1,5})?$`)
 /** Brackets, the longest address, a zone and a port. */
@@ -13,24 +15,24 @@ const lengthMax = 100
  * @returns one spelling for each address (RFC 5952; IPv4 for a mapped one), or `undefined` if it is none.
  */
 export function parseIpAddress(text: string): string | undefined {
+  return parse(text)?.toString()
+}
+
+/** An IPv4 address is a string. */
+function parse(text: string): string | Ipv6 | undefined {
   if (text.length > lengthMax) return undefined
   const trimmed = text.trim()
   const four = ipv4.exec(trimmed)?.[1]
   if (four !== undefined) return four
   const bracketed = /^\[([^\]]+)\](?::\d{1,5})?$/.exec(trimmed)?.[1]
-  if (bracketed !== undefined) return parseIpv6(bracketed)
+  if (bracketed !== undefined) return parseWithZone(bracketed)
   // Without brackets a port is recognised only where it cannot be the last group.
-  return parseIpv6(trimmed) ?? parseIpv6(trimmed.replace(/:\d{1,5}$/, ''))
+  return parseWithZone(trimmed) ?? parseWithZone(trimmed.replace(/:\d{1,5}$/, ''))
 }
 
-function parseIpv6(text: string): string | undefined {
-  const address = /^([\da-f]*:[\da-f:.]+)(?:%[\w.-]+)?$/i.exec(text)?.[1]
-  if (address === undefined || !URL.canParse(`http://[${address}]`)) return undefined
-  const canonical = new URL(`http://[${address}]`).hostname.slice(1, -1)
-  const mapped = /^::ffff:(\w+):(\w+)$/.exec(canonical)
-  if (mapped === null) return canonical
-  const groups = mapped.slice(1).map((group) => Number.parseInt(group, 16))
-  return groups.flatMap((group) => [group >> 8, group & 255]).join('.')
+function parseWithZone(text: string): string | Ipv6 | undefined {
+  const address = parseIpv6(text.replace(/%[\w.-]+$/, ''))
+  return address?.isIPv4MappedAddress() ? address.toIPv4Address().toString() : address
 }
 
 /**
@@ -51,9 +53,8 @@ export function forwardedAddress(
  * devices change the rest at will. Other text is returned as it is.
  */
 export function networkOf(address: string): string {
-  const parsed = parseIpAddress(address)
-  if (parsed === undefined || !parsed.includes(':')) return parsed ?? address
-  const [left = [], right = []] = parsed.split('::').map((part) => (part ? part.split(':') : []))
-  const zeros = Array.from({ length: 8 - left.length - right.length }, () => '0')
-  return [...left, ...zeros, ...right].slice(0, 4).join(':')
+  const parsed = parse(address) ?? address
+  if (typeof parsed === 'string') return parsed
+  const groups = parsed.parts.slice(0, 4)
+  return groups.map((group) => group.toString(16)).join(':')
 }

@@ -2,13 +2,13 @@
  * The fingerprint of a request. JSON shows a `Map`, `FormData` or `ArrayBuffer` as `{}`, so a second hash covers what it
  * loses. The first is the hash of the canonical JSON.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireLength } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 
 export interface Fingerprint {
   readonly request: string
@@ -31,8 +31,6 @@ interface Walk {
 }
 
 const lengthMax = 1_048_576
-const hash = (bytes: Uint8Array): string => bytesToHex(sha256(bytes))
-export const hashText = (text: string): string => hash(utf8ToBytes(text))
 
 /**
  * Reads the request before it returns or waits. Warns once of an object whose content it cannot see.
@@ -45,14 +43,14 @@ export async function computeFingerprint(
   const plain = plainJson(subject, request)
   if (plain !== undefined) requireLength(subject, plain, lengthMax)
   const mayLose = plain === undefined || plain.includes('{}') || plain.includes('null')
-  if (!mayLose && scope === undefined) return { request: hashText(plain), exact: '' }
+  if (!mayLose && scope === undefined) return { request: sha256Hex(plain), exact: '' }
   const walk: Walk = { isLossy: scope !== undefined, blobs: [], ancestors: new Set() }
   const expanded = expand(request, walk)
   const text = canonicalJson(subject, expanded, Number.MAX_SAFE_INTEGER)
   checkJson(context, subject, expanded, text)
   const blobs = await Promise.all(walk.blobs)
-  const exact = walk.isLossy ? hashText(JSON.stringify([scope, text, blobs])) : ''
-  return { request: plain === undefined ? exact : hashText(plain), exact }
+  const exact = walk.isLossy ? sha256Hex(JSON.stringify([scope, text, blobs])) : ''
+  return { request: plain === undefined ? exact : sha256Hex(plain), exact }
 }
 
 function plainJson(subject: string, request: unknown): string | undefined {
@@ -106,14 +104,14 @@ function expandObject(value: object, walk: Walk): unknown {
     case 'Blob':
     case 'File': {
       const blob = value as { arrayBuffer(): Promise<ArrayBuffer>; name?: string; type: string }
-      const read = blob.arrayBuffer().then((bytes) => hash(new Uint8Array(bytes)))
+      const read = blob.arrayBuffer().then((bytes) => sha256Hex(new Uint8Array(bytes)))
       read.catch(() => {}) // it is awaited after the walk, unless that throws first
       walk.blobs.push(read)
       return tag(walk, kind, [blob.name ?? '', blob.type])
     }
     case 'ArrayBuffer':
     case 'SharedArrayBuffer':
-      return tag(walk, 'bytes', hash(new Uint8Array(value as ArrayBuffer)))
+      return tag(walk, 'bytes', sha256Hex(new Uint8Array(value as ArrayBuffer)))
     case 'RegExp':
       return tag(walk, kind, (value as RegExp).toString())
     case 'Error':
@@ -124,7 +122,11 @@ function expandObject(value: object, walk: Walk): unknown {
       ])
   }
   if (ArrayBuffer.isView(value)) {
-    return tag(walk, kind, hash(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)))
+    return tag(
+      walk,
+      kind,
+      sha256Hex(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)),
+    )
   }
   const { toJSON } = value as { readonly toJSON?: unknown }
   if (typeof toJSON === 'function') return expandMember(toJSON.call(value))

@@ -2,12 +2,13 @@
  * DTM's `registerBranch`. A registration is a conditional write on the transaction's record, like the decision. So either
  * the decision conflicts and its owner reads the branch, or the registration conflicts and is refused.
  */
-import { bytesToHex, hexToBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+
 import { errorFields, errorMessage } from '../../errors/describe-error.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { DecisionDocument } from '../../primitives/decision/decision-document.ts'
 import { updateDecision } from '../../primitives/decision/update-decision.ts'
 import { deriveGid, toBranchId } from '../../primitives/remote-branch/ids.ts'
+import { toHex } from '../../runtime/bytes.ts'
 import type { RoundPlan } from '../coordinator/round.ts'
 import {
   type BranchState,
@@ -28,7 +29,7 @@ const pathPattern = /\/([0-9a-f]{32})((?:[0-9a-f]{2}){1,600})\/registerBranch$/
 
 /** The id is hex-encoded, because SDKs and proxies rewrite other characters. */
 export const toCoordinatorUrl = ({ url }: Joins, secret: string, id: string): string =>
-  url + secret + bytesToHex(utf8ToBytes(id))
+  url + secret + toHex(id)
 
 class Rejection extends Error {
   readonly status: number
@@ -52,7 +53,7 @@ export function registrationEndpoint(
 ): HttpEndpoint {
   async function register(path: string, body: unknown): Promise<void> {
     const [, secret, hex = ''] = pathPattern.exec(path) ?? []
-    const id = new TextDecoder('utf-8', { ignoreBOM: true }).decode(hexToBytes(hex))
+    const id = Buffer.from(hex, 'hex').toString()
     if (secret === undefined || id.length > 200 || id.includes('\0')) throw notFound()
     const fields: Record<string, unknown> = Object(body)
     if (typeof fields.gid !== 'string')

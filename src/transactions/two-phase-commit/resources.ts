@@ -3,8 +3,6 @@
  * `hf-<definition>-<time>-<random>-<epoch>-<step>`, and its label is the start of the transaction's id.
  */
 
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireHandler, shownValue } from '../../ports/arguments.ts'
 import type {
@@ -18,6 +16,7 @@ import type { HoldfastNode } from '../../ports/node.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { isShardView } from '../../primitives/join/shard-access.ts'
 import { reportPooler } from '../../primitives/remote-branch/pooler.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 import { callMsDefault } from '../coordinator/round.ts'
 import type { CommitState } from '../coordinator/state.ts'
 import type { Answer, StepContext } from '../steps/step.ts'
@@ -128,11 +127,11 @@ export class Resources {
 /** A short digest, because each record stores it. */
 export async function databaseIdOf(store: BranchNotes): Promise<string | undefined> {
   const id = await store.identify?.()
-  return id && bytesToHex(sha256(utf8ToBytes(id))).slice(0, 12)
+  return id && sha256Hex(id).slice(0, 12)
 }
 
 export const branchPrefix = (namespace: string, name: string, version: number): string =>
-  `hf-${bytesToHex(sha256(utf8ToBytes(`${namespace}/${name}@${version}`))).slice(0, 16)}-`
+  `hf-${sha256Hex(`${namespace}/${name}@${version}`).slice(0, 16)}-`
 
 /** The leading zero hides a branch from the recovery scan of 0.4, which rolls back what its own log does not have. */
 export const branchSuffix = ({ format }: CommitState, index: number): string =>

@@ -117,15 +117,12 @@ const types: Readonly<Record<string, string>> = {
   '.mjs': 'text/javascript',
 }
 
-/** The package as built, what it takes from the registry, and this folder. */
+/** The package as built, and this folder. */
 function serveFiles(): Promise<Server> {
   const server = createServer((request, response) => {
     const path = normalize(new URL(request.url ?? '/', 'http://localhost').pathname)
     const type = types[extname(path)]
-    if (
-      type === undefined ||
-      !/^\/(?:dist|node_modules\/@noble|tests\/testing\/determinism)\//.test(path)
-    ) {
+    if (type === undefined || !/^\/(?:dist|tests\/testing\/determinism)\//.test(path)) {
       response.writeHead(path === '/favicon.ico' ? 204 : 404).end()
       return
     }

@@ -3,15 +3,12 @@
  * memory at a time. It follows only brackets and strings; the values are parsed afterwards. A fault in this outer structure
  * fails the job, because the number of records that it hides is unknown.
  */
+
 import { SchemaMismatchError } from '../../../errors.ts'
+import { concatBytes } from '../../../runtime/bytes.ts'
 import { strictDecode, utf8 } from '../../../runtime/reading/encoding.ts'
 import { jsonDepthMax } from '../../../runtime/reading/json.ts'
-import {
-  blockBytes,
-  concatBytes,
-  lineBytesMax,
-  UnreadableLine,
-} from '../../../runtime/reading/lines.ts'
+import { blockBytes, lineBytesMax, UnreadableLine } from '../../../runtime/reading/lines.ts'
 import type { BadRecord } from '../bad-record.ts'
 import type { TextFile } from '../text-file.ts'
 

@@ -1,9 +1,11 @@
 /**
  * Reads the column chunks of a row group from the file, and gives their pages one at a time.
  */
+
 import type { ColumnMetaData, Compressors } from 'hyparquet'
+import { concatBytes } from '../../../runtime/bytes.ts'
 import type { ReadAt } from '../splits.ts'
-import { concatBytes, type PageHeader, parsePageHeader } from './page-header.ts'
+import { type PageHeader, parsePageHeader } from './page-header.ts'
 
 export interface ChunkPage {
   readonly header: PageHeader

@@ -2,8 +2,10 @@
  * Has hyparquet convert values to their logical types, and assemble lists, maps and structs. It decodes whole pages, and a page
  * can hold a whole row group. So it is given small pages that are made here, as the row group of a file in memory.
  */
+
 import type { FileMetaData, ParquetReadOptions, SchemaElement, SchemaTree } from 'hyparquet'
-import { concatBytes, encodePage, encodings } from './page-header.ts'
+import { concatBytes } from '../../../runtime/bytes.ts'
+import { encodePage, encodings } from './page-header.ts'
 import { encodeLevels } from './run-reader.ts'
 
 export type Library = typeof import('hyparquet')

@@ -2,6 +2,7 @@
  * The headers of Parquet pages, which are Thrift structs in the compact protocol. The field numbers are those of
  * `parquet.thrift`.
  */
+import { concatBytes } from '../../../runtime/bytes.ts'
 
 export interface PageHeader {
   readonly kind: 'dictionary' | 'data' | 'other'
@@ -126,14 +127,4 @@ export function encodePage(content: PageContent): Uint8Array {
     0,
   ]
   return concatBytes([header, repetition, definition, values])
-}
-
-export function concatBytes(parts: readonly ArrayLike<number>[]): Uint8Array {
-  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
-  let at = 0
-  for (const part of parts) {
-    bytes.set(part, at)
-    at += part.length
-  }
-  return bytes
 }

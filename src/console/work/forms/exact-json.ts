@@ -1,13 +1,13 @@
 /**
  * Parses JSON that an operator has typed. `JSON.parse` alone would silently round a 64-bit id.
  */
-const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+import { isUnsafeInteger, jsonTokens } from '../../../runtime/text/exact-json.ts'
 
 /** @throws {SyntaxError} it is not JSON. @throws {RangeError} an integer would change. */
 export function parseExactJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
-  for (const [token] of text.matchAll(stringOrNumber)) {
-    if (/^-?\d{16,}$/.test(token) && isRounded(token))
+  for (const token of jsonTokens(text)) {
+    if (isUnsafeInteger(token) && isRounded(token))
       throw new RangeError(`${token} would be rounded to ${Number(token)}; put it in quotes`)
   }
   return value

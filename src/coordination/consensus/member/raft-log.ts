@@ -1,12 +1,13 @@
 /**
  * The replicated log by Raft. The host has a port of its own, which the others learn by asking this member.
  */
+
 import { UnavailableError } from '../../../errors.ts'
 import { advertisedAddress } from '../../../primitives/registration/advertised-address.ts'
 import { startRaftHost } from '../../../protocol-hosts/raft/raft-host.ts'
 import { memberNetwork } from '../../../protocol-hosts/raft/transport/member-network.ts'
 import type { ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
-import { concatBytes } from '../../../protocols/paxos/multi-decree/catch-up.ts'
+import { concatBytes } from '../../../runtime/bytes.ts'
 import type { Network } from '../../../runtime/network.ts'
 import { createGroupMarker } from './group-marker.ts'
 import type { LogPort } from './group-peers.ts'

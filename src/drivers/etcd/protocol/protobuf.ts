@@ -2,6 +2,13 @@
  * Protocol Buffers in gRPC frames, to and from the JSON form of etcd's gateway: bytes are base64, 64-bit numbers are text,
  * and enums are names.
  */
+import {
+  concatFields,
+  integer,
+  nested,
+  readFields,
+  type WireField,
+} from '../../../runtime/framing/protobuf.ts'
 import { replyBytesMax, requireReplySize } from './transport.ts'
 
 /** A list is an enum. A function gives a message, which may contain itself. */
@@ -9,35 +16,26 @@ type Kind = 'int64' | 'bool' | 'bytes' | 'string' | readonly string[] | (() => M
 type Field = readonly [number: number, kind: Kind, label?: 'repeated']
 export type Message = Readonly<Record<string, Field>>
 
-const wire = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const
 const headBytes = 5
 /** etcd allows 128 operations in a transaction, and each level of nesting is two messages. */
 const depthMax = 300
 
-function varint(value: number | bigint): Buffer {
-  const bytes: number[] = []
-  let rest = BigInt.asUintN(64, BigInt(value))
-  for (; rest > 127n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128)
-  return Buffer.from([...bytes, Number(rest)])
-}
-
-function toWireValue(kind: Kind, value: unknown): bigint | Buffer {
+function toWireValue(kind: Kind, value: unknown): WireField[1] {
   if (typeof kind === 'function') return encode(kind(), value as object)
   if (typeof kind !== 'string') return BigInt(kind.indexOf(value as string))
   if (kind === 'int64' || kind === 'bool') return BigInt(value as string | boolean)
   return Buffer.from(value as string, kind === 'bytes' ? 'base64' : 'utf8')
 }
 
-function encode(message: Message, json: object): Buffer {
+function encode(message: Message, json: object): Uint8Array {
   const parts = Object.entries(json).flatMap(([name, values]) => {
     const [number, kind] = message[name] as Field
-    return [values].flat().flatMap((item) => {
+    return [values].flat().map((item) => {
       const value = toWireValue(kind, item)
-      if (typeof value === 'bigint') return [varint(number * 8 + wire.varint), varint(value)]
-      return [varint(number * 8 + wire.bytes), varint(value.length), value]
+      return typeof value === 'bigint' ? integer(number, value) : nested(number, value)
     })
   })
-  return Buffer.concat(parts)
+  return concatFields(parts)
 }
 
 export function encodeFrame(message: Message, json: object): Buffer {
@@ -47,52 +45,35 @@ export function encodeFrame(message: Message, json: object): Buffer {
   return Buffer.concat([head, body])
 }
 
-const malformed = (): Error => new TypeError('its reply is not a message of etcd')
+const malformed = (options?: ErrorOptions): Error =>
+  new TypeError('its reply is not a message of etcd', options)
 
-function* readFields(bytes: Buffer): Generator<readonly [number, bigint | Buffer]> {
-  let at = 0
-  function readVarint(): bigint {
-    for (let value = 0n, shift = 0n; shift < 70n && at < bytes.length; shift += 7n) {
-      const byte = bytes[at++] as number
-      value |= BigInt(byte & 127) << shift
-      if (byte < 128) return value
-    }
-    throw malformed()
-  }
-  function readBytes(length: number): Buffer {
-    at += length
-    if (at > bytes.length) throw malformed()
-    return bytes.subarray(at - length, at)
-  }
-  while (at < bytes.length) {
-    const tag = readVarint()
-    const [number, type] = [Number(tag >> 3n), Number(tag & 7n)]
-    if (type === wire.varint) yield [number, readVarint()]
-    else if (type === wire.bytes) yield [number, readBytes(Number(readVarint()))]
-    else if (type === wire.fixed64) readBytes(8)
-    else if (type === wire.fixed32) readBytes(4)
-    else throw malformed()
+function fieldsOf(bytes: Uint8Array): WireField[] {
+  try {
+    return readFields(bytes)
+  } catch (cause) {
+    throw malformed({ cause })
   }
 }
 
-function toJsonValue(kind: Kind, value: bigint | Buffer, depth: number): unknown {
+function toJsonValue(kind: Kind, value: WireField[1], depth: number): unknown {
   if (typeof value === 'bigint') {
     if (kind === 'int64') return String(BigInt.asIntN(64, value))
     if (kind === 'bool') return value !== 0n
     if (typeof kind === 'object') return kind[Number(value)]
   } else {
     if (typeof kind === 'function') return decode(kind(), value, depth + 1)
-    if (kind === 'bytes') return value.toString('base64')
-    if (kind === 'string') return value.toString()
+    if (kind === 'bytes') return Buffer.from(value).toString('base64')
+    if (kind === 'string') return Buffer.from(value).toString()
   }
   throw malformed()
 }
 
-function decode(message: Message, bytes: Buffer, depth: number): object {
+function decode(message: Message, bytes: Uint8Array, depth: number): object {
   if (depth > depthMax) throw malformed()
   const fields = Object.entries(message)
   const json: Record<string, unknown> = {}
-  for (const [number, value] of readFields(bytes)) {
+  for (const [number, value] of fieldsOf(bytes)) {
     const field = fields.find(([, [candidate]]) => candidate === number)
     if (field === undefined) continue
     const [name, [, kind, label]] = field

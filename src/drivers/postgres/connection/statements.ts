@@ -2,7 +2,9 @@
  * The form in which a statement is sent: qualified by the schema, prepared or not, and with the transaction settings
  * that the session lacks.
  */
+
 import { InvalidArgumentError } from '../../../errors.ts'
+import { toHex } from '../../../runtime/bytes.ts'
 import { mapSqlCode } from '../../../runtime/text/sql-lexer.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
 import type { Statement } from './sessions.ts'
@@ -76,10 +78,7 @@ export const withLiterals = (text: string, values: readonly unknown[]): string =
 /** The literal is untyped, like a parameter. `E''` means the same whatever `standard_conforming_strings` is. */
 function toLiteral(value: unknown): string {
   if (value === null || value === undefined) return 'null'
-  const text =
-    value instanceof Uint8Array
-      ? `\\x${Array.from(value, (byte) => byte.toString(16).padStart(2, '0')).join('')}`
-      : String(value)
+  const text = value instanceof Uint8Array ? `\\x${toHex(value)}` : String(value)
   if (text.includes('\0')) {
     throw new InvalidArgumentError('a value contains U+0000, which Postgres cannot store')
   }

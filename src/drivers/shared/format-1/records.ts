@@ -1,8 +1,7 @@
 /**
  * Converts the records of release 0.1. Sagas and idempotency keys changed their form; all other records stay as they are.
  */
-import { sha256 } from '@noble/hashes/sha2.js'
-import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { sha256Hex } from '../../../runtime/sha256.ts'
 
 export interface ConvertedRecord {
   readonly space: string
@@ -123,7 +122,7 @@ function keyRecords(key: string, decision: Decision<KeyState, KeyState>): Conver
   })
   const own = { ...record(JSON.stringify([operation, fingerprint])), key }
   if (!key.startsWith('0:/')) return [own]
-  const hash = bytesToHex(sha256(utf8ToBytes(JSON.stringify(fingerprint))))
+  const hash = sha256Hex(JSON.stringify(fingerprint))
   const ported = `${operation.length}:${operation}/${key.slice('0:/'.length)}`
   return [own, { ...record(hash), key: ported, isAlias: true }]
 }

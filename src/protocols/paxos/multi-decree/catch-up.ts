@@ -4,6 +4,7 @@
  *
  * A chosen value keeps the highest ballot under which it was seen. Otherwise a new leader could prefer a value that lost.
  */
+import { concatBytes } from '../../../runtime/bytes.ts'
 import { type Ballot, compareBallots, type NodeId, sameBallot } from '../ballot.ts'
 import { sameValue, sizeOf } from '../durable.ts'
 import type { PlacedEntry } from '../entry.ts'
@@ -140,14 +141,4 @@ function install(state: PaxosState, snapshot: Snapshot): void {
   const { lead } = state
   for (const slot of lead?.votes.keys() ?? []) if (slot <= snapshot.slot) lead?.votes.delete(slot)
   retireIfRemoved(state)
-}
-
-export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0))
-  let position = 0
-  for (const piece of pieces) {
-    bytes.set(piece, position)
-    position += piece.length
-  }
-  return bytes
 }

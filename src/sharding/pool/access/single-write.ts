@@ -3,6 +3,7 @@
  * written, and the caller takes the ordinary path.
  */
 
+import { toHex } from '../../../runtime/bytes.ts'
 import { advisoryKey } from '../../database/fenced-transaction.ts'
 import type { Shard } from '../../database/shard.ts'
 import { clearGuardOnMysql, digestOf, guardValues, type Variable } from '../../guard/settings.ts'
@@ -129,9 +130,6 @@ function needsGuard(
     )
   )
 }
-
-const toHex = (text: string): string =>
-  Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, '0')).join('')
 
 const outOfRange = 1690
 /** SERVER_STATUS_IN_TRANS of the protocol. */

@@ -2,7 +2,9 @@
  * SQL for rows in transit. The server writes each row as a list of SQL literals, because JavaScript values would lose
  * microseconds, the digits of large numbers, and types.
  */
+
 import type { SqlDialect } from '../../../ports/transaction.ts'
+import { toHex } from '../../../runtime/bytes.ts'
 import type { Column, Tables } from '../../database/catalog.ts'
 import type { Dialect } from '../../database/dialects.ts'
 import { canonicalKey, type KeyKind, keySeparator } from '../../map/shard-key.ts'
@@ -91,10 +93,7 @@ export const escapeForCondition = ({ name }: Dialect, literal: string): string =
 
 export function textLiteral(dialect: Dialect, text: string): string {
   if (dialect.name === 'mysql') {
-    const bytes = Array.from(new TextEncoder().encode(text), (byte) =>
-      byte.toString(16).padStart(2, '0'),
-    )
-    return `_utf8mb4 x'${bytes.join('')}'`
+    return `_utf8mb4 x'${toHex(text)}'`
   }
   const inner = text.replaceAll("'", "''")
   return dialect.name === 'postgres'
