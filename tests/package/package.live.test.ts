@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { chunkName, programs } from '../../scripts/build/package/layout.mjs'
@@ -114,14 +114,15 @@ it('installs itself and the packages that it stands on, no more', () => {
 
 describe('what the build copies into the chunks', () => {
   const esm = () => join(folder, 'node_modules/holdfast/dist/esm')
-  const chunkWith = (module: string) =>
+  /** A module that is loaded lazily gives its chunk its name. */
+  const chunkOf = (module: string) =>
     readdirSync(esm())
       .map((name) => join(esm(), name))
-      .find((path) => modulesIn(path).includes(module))
+      .find((path) => basename(path).startsWith(`${basename(module, '.js')}-`))
 
   /** Runs `code` with the exports of a module as `loaded`: from its chunk, and from the checkout, which has the real packages. */
   function expectSameOutput(module: string, code: string): void {
-    const [packed, single] = [chunkWith(module), join(root, 'dist', module)].map((path) => {
+    const [packed, single] = [chunkOf(module), join(root, 'dist', module)].map((path) => {
       installed.write({ 'copy.mjs': `import * as loaded from '${pathToFileURL(path)}'\n${code}` })
       return installed.run('copy.mjs')
     })
