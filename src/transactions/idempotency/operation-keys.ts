@@ -11,7 +11,7 @@ import { isEncrypted, type TolerantPage } from '../../ports/data/encryption.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
 import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { hashText } from './fingerprint.ts'
+import { sha256Hex } from '../../runtime/sha256.ts'
 import { keySpace } from './idempotent-keys.ts'
 import { decodeKey, encodeKey, type KeyRecord, keyPrefixOf } from './key-record.ts'
 
@@ -118,7 +118,7 @@ function toCopy({ key, value }: StoredRecord): Copy {
   const [name, id] = key.startsWith(noTenant)
     ? [operation, key.slice(noTenant.length)]
     : [`${operation}/tenants`, key]
-  const request = hashText(JSON.stringify(fingerprint))
+  const request = sha256Hex(JSON.stringify(fingerprint))
   const attemptId = stored.answer === undefined ? key : undefined
   return { name, key: keyPrefixOf(name) + id, record: { ...stored, request, attemptId } }
 }
