@@ -28,6 +28,7 @@ export interface CoreConnection {
   readonly threadId?: number
   readonly stream?: { readonly writable?: boolean; ref?(): void }
   readonly _closing?: boolean
+  readonly _fatalError?: unknown
   /** Sends `COM_QUIT`. The `end` of a pooled connection may only release it. */
   _realEnd?(): void
   readonly config?: { readonly typeCast?: unknown }
@@ -65,7 +66,9 @@ export const coreConnection = (connection: object): Partial<CoreConnection> =>
  */
 export function sendQuit(connection: object): void {
   const core = coreConnection(connection)
-  if (core.stream?.writable && !core._closing) core._realEnd?.()
+  // A command on a broken connection would emit an `error` event.
+  const isOpen = core.stream?.writable && !core._closing && !core._fatalError
+  if (isOpen) core._realEnd?.()
 }
 
 const plainRows = { rowsAsArray: false, nestTables: false, typeCast: true } as const
