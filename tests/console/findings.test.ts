@@ -280,7 +280,7 @@ it('the calls of a process with two services are drawn once, under its own name'
   expect(calls).toBe(30)
 })
 
-it('reports a failing cache server, and adds up a cache beside a process of 0.5', () => {
+it('reports a failing cache server, and adds up the counts of all processes', () => {
   const counts = { nearHits: 5, sharedHits: 3, staleHits: 0, misses: 2, loads: 2 }
   const recent = { spanMs: 1_000, counts, loadTimes: { count: 2, totalMs: 30, longestMs: 20 } }
   const servers = [
@@ -305,15 +305,14 @@ it('reports a failing cache server, and adds up a cache beside a process of 0.5'
 
 const following = { version: 1, lagMs: 0, sources: [], parkedCount: 0, parked: [] }
 
-it('a projection is unknown if it cannot be read, its processes are silent, or they are of 0.5', () => {
+it('a projection is unknown if it cannot be read, or its processes are silent', () => {
   const snapshots = {
-    'web-1': { 'projections/a': { error: 'no route' }, 'projections/b': { checkpoint: 7 } },
+    'web-1': { 'projections/a': { error: 'no route' } },
     'web-2': { 'projections/a': following, 'projections/c': following },
   }
   const processes = [running('web-1'), running('web-2', { answeredAtMs: 0 })]
   expect(selectProjections(view(snapshots, processes))).toMatchObject([
     { name: 'a', state: 'unknown', unknownBecause: 'web-1 cannot read it: no route' },
-    { name: 'b', state: 'unknown', unknownBecause: 'Processes of 0.5 do not report the lag.' },
     { name: 'c', state: 'unknown', unknownBecause: 'No process that defines it answers.' },
   ])
 })

@@ -44,13 +44,7 @@ it.each([
   ['a name without work needs no worker', { workers: nobody }, []],
   ['a restart is no outage', { ready: 5, oldestMs: 4_000, workers: nobody }, []],
   ['nobody works', { ...waits, workers: nobody }, ['mail has no worker']],
-  ['a worker of 0.3 works', { ...waits, workers: nobody, hasUnlistedWorker: true }, []],
   ['the store lists no workers', { ...waits, workers: undefined }, []],
-  [
-    'a worker of 0.3 is too slow',
-    { ready: 5, oldestMs: 61_000, workers: nobody, hasUnlistedWorker: true },
-    ['mail has an old backlog'],
-  ],
   [
     'the workers are resized to 0',
     { ...waits, workers: { count: 2, concurrency: 0 } },
@@ -130,7 +124,6 @@ it.each([
     'schedules are being counted',
     { answers: { ...results, ...respond('schedule', { isPartial: true }) } },
   ],
-  ['a process of 0.3 reads the store', { answers: respond('job', {}) }],
   [
     'messages wait while no process runs',
     {

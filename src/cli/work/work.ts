@@ -161,9 +161,7 @@ export function workers(request: NameRequest): Promise<number> {
     const admin = requireAdmin(await node.port('jobs'), 'holdfast work workers')
     const liveWorkers = await listLiveWorkers(node, admin, request.name)
     for (const worker of liveWorkers) print(request, worker, formatWorker(worker))
-    return liveWorkers.length > 0
-      ? 0
-      : warn('there is none; workers of release 0.3 are not listed', 0)
+    return liveWorkers.length > 0 ? 0 : warn('there is none', 0)
   })
 }
 

@@ -57,11 +57,6 @@ function describeUncertainty({
     return 'This console cannot read the store, so it knows only what processes report.'
   const isUnread = (kind: WorkKind): boolean => results[kind] === undefined || stale.includes(kind)
   if (kinds.length === 0 || kinds.some(isUnread)) return 'Reading the store …'
-  const named = [results.job, results.workflow].flatMap((result) => result?.output?.names ?? [])
-  if (named.some(({ health }) => health === undefined))
-    return 'The store is read through a process of release 0.3, which does not check workers and backlogs.'
-  if (results.saga?.output?.names.some(({ counts }) => counts.failing === undefined))
-    return 'The store is read through a process of release 0.5 or earlier, which does not check running transactions.'
   const cut = checkedKinds.find((kind) => results[kind]?.output?.names.some(isCut))
   if (cut !== undefined)
     return `Not all ${kindLabels[cut].title.toLowerCase()} have been checked, so more may need attention.`

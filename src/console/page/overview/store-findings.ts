@@ -119,7 +119,7 @@ function isLimited({ limits, workers, leased = 0 }: WorkHealth): boolean {
 function checkBacklog(info: NameInfo): Finding[] {
   const { kind, name, isPaused, health, counts } = info
   if (health === undefined || health.ready === 0) return []
-  const { ready, oldestMs, workers, hasUnlistedWorker } = health
+  const { ready, oldestMs, workers } = health
   const backlog = `${many(ready, kind)} ${ready === 1 ? 'is' : 'are'} ready, and the oldest has waited ${formatDuration(oldestMs)}.`
   const finding = (tone: Finding['tone'], title: string, remedy: string, more = ''): Finding[] => [
     {
@@ -134,7 +134,7 @@ function checkBacklog(info: NameInfo): Finding[] {
   if (info.pausedUntilMs !== undefined)
     return finding('warn', `${name} is paused`, 'The pause ends by itself. Its page says when.')
   if (isPaused) return finding('warn', `${name} is paused`, 'Resume it on its page.')
-  if (workers?.concurrency === 0 && !hasUnlistedWorker) {
+  if (workers?.concurrency === 0) {
     if (oldestMs < unservedMs) return []
     if (workers.count > 0)
       return finding(

@@ -74,10 +74,7 @@ export function Loads(props: {
           ['last hour', lastHour, 'w'],
           [
             'workers',
-            ({ health }) =>
-              health?.hasUnlistedWorker
-                ? 'of 0.3'
-                : health?.workers && formatCount(health.workers.count),
+            ({ health }) => health?.workers && formatCount(health.workers.count),
             'num w',
           ],
           count('running'),

@@ -24,7 +24,7 @@ export interface ReadModel<Status> {
   /** Absent if no process could read it. */
   readonly report: Published<Status> | undefined
   /** Why the state is unknown. */
-  readonly unknownBecause: string | undefined
+  readonly unknownBecause?: string
 }
 
 interface FailedKey {
@@ -34,11 +34,11 @@ interface FailedKey {
   readonly error: string | undefined
 }
 
-/** What the page reads of `ProjectionSection`, whose module needs Node's types. A process of 0.5 reports only the first two. */
+/** What the page reads of `ProjectionSection`, whose module needs Node's types. */
 export interface ProjectionStatus {
   readonly version?: number
   readonly rebuiltUpTo?: number
-  readonly lagMs?: number
+  readonly lagMs: number
   readonly sources?: readonly Readonly<Record<'position' | 'head', number>>[]
   readonly rebuild?: Readonly<Record<'version' | 'done' | 'total', number>>
   readonly blocked?: (FailedKey & { readonly isRebuild: boolean }) | undefined
@@ -79,10 +79,7 @@ function select<Status>(view: ConsoleView, kind: Kind<Status>): ReadModel<Status
     }
     const fresh = own.flatMap(({ old, part }) => (old ? [] : [part]))
     const part = merge(latest.part, fresh)
-    const state = stateOf(part)
-    const unknownBecause =
-      state === 'unknown' ? 'Processes of 0.5 do not report the lag.' : undefined
-    return { name, state, report: { ...latest, part }, unknownBecause }
+    return { name, state: stateOf(part), report: { ...latest, part } }
   })
 }
 
@@ -114,8 +111,7 @@ const indexes: Kind<SearchIndexStatus> = {
 const projections: Kind<ProjectionStatus> = {
   prefix: 'projections/',
   /** Only the process that has tried an event knows its error. */
-  merge(latest, all) {
-    const status = all.find(({ lagMs }) => lagMs !== undefined) ?? latest
+  merge(status, all) {
     const failed = all.flatMap(({ parked = [] }) => parked).filter(({ error }) => error)
     const parked = status.parked?.map((one) => ({
       ...one,
@@ -126,7 +122,6 @@ const projections: Kind<ProjectionStatus> = {
     return { ...status, blocked, ...(parked && { parked }) }
   },
   stateOf({ lagMs, blocked, parkedCount, rebuild }) {
-    if (lagMs === undefined) return 'unknown'
     if (blocked) return 'blocked'
     if (lagMs > behindMs) return 'behind'
     if (parkedCount) return 'keys parked'

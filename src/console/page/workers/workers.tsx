@@ -32,8 +32,7 @@ function useWorkers(name?: string) {
 function summaryOf(workers: readonly WorkWorker[]): string {
   const live = workers.filter(({ announced }) => announced !== undefined)
   const inFlight = workers.reduce((sum, worker) => sum + worker.inFlight, 0)
-  const unlisted = workers.some(({ process }) => process === undefined) ? ' and some of 0.3' : ''
-  return `${pluralize(live.length, 'live worker')}${unlisted}, ${formatCount(inFlight)} in flight`
+  return `${pluralize(live.length, 'live worker')}, ${formatCount(inFlight)} in flight`
 }
 
 export function Workers(): JSX.Element {
@@ -61,8 +60,7 @@ export function Workers(): JSX.Element {
         {!shown && !error && <p class="q">Loading …</p>}
         {shown?.length === 0 && (
           <EmptyState title={workers?.length ? 'No worker matches' : 'No live worker'}>
-            A worker is listed while its process runs. One of release 0.3 is listed only while it
-            holds a job.
+            A worker is listed while its process runs.
           </EmptyState>
         )}
         <WorkerTable workers={shown ?? []} />
@@ -95,9 +93,7 @@ export function WorkersOfName({ name }: { readonly name: string }): JSX.Element 
     <Panel id="workers" title="Workers" size="work" aside={workers && summaryOf(workers)}>
       <Failure error={error} />
       {!workers && !error && <p class="q">Loading …</p>}
-      {workers?.length === 0 && (
-        <p class="q">No live worker. One of release 0.3 is listed only while it holds a job.</p>
-      )}
+      {workers?.length === 0 && <p class="q">No live worker.</p>}
       <WorkerTable workers={workers ?? []} without="name" first={rowsOfName} />
     </Panel>
   )
@@ -152,7 +148,7 @@ function WorkerTable(props: {
         </thead>
         <tbody>
           {workers.slice(0, shownMax).map((worker) => (
-            <tr key={`${worker.name} ${worker.id}`} data-worker={worker.process ?? ''}>
+            <tr key={`${worker.name} ${worker.id}`} data-worker={worker.process}>
               {columns.map(([title, cell], index) =>
                 index === 0 ? (
                   <th key={title} scope="row">
@@ -181,7 +177,6 @@ function WorkerTable(props: {
 
 function Identity({ worker }: { readonly worker: WorkWorker }): JSX.Element {
   const { process, announced } = worker
-  if (process === undefined) return <span class="q">workers of release 0.3</span>
   return (
     <>
       <ProcessName process={process} />{' '}

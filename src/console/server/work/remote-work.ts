@@ -70,19 +70,6 @@ export function createRemoteWork(
   }
 }
 
-/** A process of 0.4 rejects the kind `half-message`, and one of 0.5 `branch` and the rules. That must not look like a failure of its store. */
-function orEmpty<Output>(
-  kind: WorkKind | 'rules',
-  reading: Promise<Output>,
-  empty: NoInfer<Output>,
-): Promise<Output> {
-  return reading.catch((error: unknown) => {
-    const isRecent = kind === 'half-message' || kind === 'branch' || kind === 'rules'
-    if (isRecent && Object(error).code === 'invalid-argument') return empty
-    throw error
-  })
-}
-
 function createProxy(
   listReady: () => readonly ProcessView[],
   sendCommand: SendCommand,
@@ -107,13 +94,13 @@ function createProxy(
 
   return {
     kinds: Object.keys(workSources) as WorkKind[],
-    names: (kind) => orEmpty(kind, call('names', kind), { kind, statuses: [], names: [] }),
+    names: (kind) => call('names', kind),
     list: (kind, name, query) => call('list', kind, name, query),
     // JSON has no `undefined`.
     workers: (name) => (name === undefined ? call('workers') : call('workers', name)),
     history: (kind, query) => call('history', kind, query),
     find: (id) => call('find', id),
-    show: (kind, name, id) => orEmpty(kind, call('show', kind, name, id), undefined),
+    show: (kind, name, id) => call('show', kind, name, id),
     act: (request) => call('act', request),
     form: (request) => call('form', request),
     submit: (request) => call('submit', request),
@@ -123,8 +110,8 @@ function createProxy(
       evict: (eviction) => call('evict', eviction),
     },
     rules: {
-      list: () => orEmpty('rules', call('rules'), []),
-      history: () => orEmpty('rules', call('ruleHistory'), []),
+      list: () => call('rules'),
+      history: () => call('ruleHistory'),
       set: (request) => call('setRule', request),
       unset: (request) => call('unsetRule', request),
     },

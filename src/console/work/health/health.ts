@@ -2,12 +2,10 @@
  * Reads the health of all names of a store. Workers and history take three calls, however many names there are.
  */
 import { bucketStartMs } from '../../../jobs/core/history/recorder.ts'
-import { parseProcessName } from '../../../jobs/core/worker/lease-format.ts'
 import { readAnnouncedWorkers } from '../../../jobs/core/worker/presence.ts'
 import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
 import { type HistoryBucket, minuteMs, quarterHourMs } from '../../../ports/jobs/job-history.ts'
 import type { JobCounts, JobName, JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { describeLimits, findStrandedJob } from './obstacles.ts'
 import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './types.ts'
@@ -19,8 +17,6 @@ type OutcomesByName = ReadonlyMap<string, Outcomes>
 /** Workers store their history this often. */
 const historyTtlMs = 10_000
 const sampling = { everyMs: 10_000, keptMs: 120_000 } as const
-/** A worker of release 0.3 counts as alive for so long after it has ended a job. */
-const unlistedMs = 120_000
 const noOutcomes: Outcomes = { completed: 0, failed: 0, failedAttempts: 0 }
 
 /** @returns a function that reads the data that all names share, and returns a reader for one name. */
@@ -59,10 +55,9 @@ export function createHealthReader(node: HoldfastNode): (store: JobStore) => Pro
       ? await Promise.all([readAnnouncedWorkers(admin), readHistory(admin)])
       : []
     return async ({ name, kind }, counts) => {
-      const { ready, oldestMs, leased, statuses, isPaused } = counts
+      const { ready, oldestMs, leased, statuses } = counts
       const workers = allWorkers?.filter((worker) => worker.name === name)
       const concurrency = workers?.reduce((sum, worker) => sum + worker.concurrency, 0) ?? 0
-      const isUnserved = ready > 0 && concurrency === 0 && !isPaused
       // A run that sleeps also has the status `running`.
       const expired = kind === 'job' ? Math.min(ready, (statuses.running ?? 0) - leased) : 0
       return {
@@ -73,8 +68,6 @@ export function createHealthReader(node: HoldfastNode): (store: JobStore) => Pro
         limits: workers && describeLimits(workers),
         stranded: workers && (await findStrandedJob(store, name, workers, clock.wallMs())),
         workers: workers && { count: workers.length, concurrency },
-        hasUnlistedWorker:
-          isUnserved && (await hasUnlistedWorker(store, name, counts, clock.wallMs())),
         backlog: sampleBacklog(name, ready),
         recent: outcomes?.recent.get(name) ?? noOutcomes,
         earlier: outcomes?.earlier.get(name) ?? noOutcomes,
@@ -94,24 +87,4 @@ function sumByName(buckets: readonly HistoryBucket[]): OutcomesByName {
     })
   }
   return sums
-}
-
-/** The leases and receipts of release 0.3 name no process. */
-async function hasUnlistedWorker(
-  store: JobStore,
-  name: string,
-  { leased, statuses }: JobCounts,
-  nowMs: number,
-): Promise<boolean> {
-  const isUnlisted = (lease: string | undefined): boolean =>
-    lease !== undefined && parseProcessName(lease) === undefined
-  const leases = leased === 0 ? [] : ((await store.admin?.leases(name, false)) ?? [])
-  if (leases.some(({ lease }) => isUnlisted(lease))) return true
-  const newest = { fromMs: Math.max(0, Math.floor(nowMs) - unlistedMs), toMs: neverMs, limit: 1 }
-  for (const status of ['completed', 'failed', 'delayed', 'running'] as const) {
-    if (!statuses[status]) continue
-    const { jobs } = await store.list(name, { ...newest, status, isNewestFirst: true })
-    if (jobs.some(({ receipt }) => isUnlisted(receipt))) return true
-  }
-  return false
 }

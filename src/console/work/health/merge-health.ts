@@ -4,8 +4,8 @@
 import type { Outcomes, WorkHealth } from './types.ts'
 
 export function mergeHealth(a: WorkHealth, b: WorkHealth): WorkHealth {
-  const isUnserved = ({ ready, workers, hasUnlistedWorker }: WorkHealth): boolean =>
-    ready > 0 && workers?.concurrency === 0 && !hasUnlistedWorker
+  const isUnserved = ({ ready, workers }: WorkHealth): boolean =>
+    ready > 0 && workers?.concurrency === 0
   const [worse, better] =
     (Number(isUnserved(b)) - Number(isUnserved(a)) || b.oldestMs - a.oldestMs) > 0 ? [b, a] : [a, b]
   const sum = (period: 'recent' | 'earlier'): Outcomes => ({

@@ -11,8 +11,6 @@ export interface WorkHealth {
   readonly expired: number
   /** Live workers, and the sum of their concurrency. Absent if the store keeps no list of workers. */
   readonly workers?: { readonly count: number; readonly concurrency: number } | undefined
-  /** A worker of release 0.3, which is not listed, holds a job or has just ended one. Only checked while jobs wait without a listed one. */
-  readonly hasUnlistedWorker?: boolean | undefined
   /** Leases that have not expired. */
   readonly leased?: number | undefined
   /** The limits of the newest live worker that has any. `text` describes them all. */
@@ -50,9 +48,8 @@ export interface WorkWorker {
   readonly kind: JobKind
   readonly name: string
   readonly id: string
-  /** Absent for a worker of release 0.3. */
-  readonly process?: string | undefined
-  /** Absent if it is known only by its leases: it has stopped its heartbeats, or it is of release 0.3. */
+  readonly process: string
+  /** Absent if it is known only by its leases, because it has stopped its heartbeats. */
   readonly announced?:
     | {
         readonly machine: string

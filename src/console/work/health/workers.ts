@@ -10,8 +10,6 @@ import { findStore, readEach } from '../stores.ts'
 import type { WorkWorker } from './types.ts'
 
 const idsMax = 20
-/** Stands for all workers of release 0.3, whose leases do not tell them apart. */
-const unlistedId = 'unlisted'
 
 /** @param name limits the list to one job or workflow name. */
 export async function listWorkers(node: HoldfastNode, name?: string): Promise<WorkWorker[]> {
@@ -40,7 +38,8 @@ function mergeWorkers(
       byId.set(id, { process, announced: { machine, release, concurrency, startedAtMs }, ids: [] })
   for (const { id, lease } of leases) {
     const process = parseProcessName(lease)
-    const workerId = process === undefined ? unlistedId : parseWorkerId(lease)
+    if (process === undefined) continue
+    const workerId = parseWorkerId(lease)
     const entry = byId.get(workerId) ?? { process, ids: [] }
     byId.set(workerId, entry)
     entry.ids.push(id)

@@ -33,7 +33,6 @@ test('shows the job of a dead worker as held without a heartbeat, and then as ex
   expect((await first(source)).health).toMatchObject({
     ready: 1,
     expired: 0,
-    hasUnlistedWorker: false,
     workers: { count: 0 },
   })
   await pass(node, 11_000)
@@ -42,20 +41,6 @@ test('shows the job of a dead worker as held without a heartbeat, and then as ex
     leaseExpiredAtMs: expect.any(Number),
     attemptList: [{ status: 'lease-expired', process: 'mailer-1' }],
   })
-})
-
-test('knows a worker of 0.3 by its lease, and then by the job that it ended', async ({ node }) => {
-  await job(node, 'mail').beginAll([{ input: 1 }, { input: 2 }])
-  const { id, lease } = await take(node, 'abcdef.1')
-  const isWorking = async () => (await first(createJobSource(node, 'job'))).health.hasUnlistedWorker
-  expect(await isWorking()).toBe(true)
-  const move = { to: 'end', inMs: 3_600_000, status: 'completed', result: '1' }
-  const writes = [{ id, lease, receipt: `1:${lease}`, move }]
-  await (await node.port('jobs')).exchange('mail', { writes })
-  await pass(node, 60_000)
-  expect(await isWorking()).toBe(true)
-  await pass(node, 61_000)
-  expect(await isWorking()).toBe(false)
 })
 
 test('compares recent failures with the hour before, and sees a resize', async ({ node }) => {
