@@ -30,7 +30,6 @@ export interface MemberSummary {
   readonly lag?: number
   readonly snapshotIndex?: number
   readonly logBytes?: number
-  /** These three are absent for members of 0.4 and earlier. */
   readonly stateBytes?: number | undefined
   readonly stateBytesMax?: number | undefined
   readonly diskStalled?: boolean | undefined

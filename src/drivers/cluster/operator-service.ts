@@ -25,10 +25,10 @@ export interface MemberReport {
   readonly timeMs: number
   readonly namespaces: number
   readonly clientSessions: number
-  /** An estimate of the heap that the state takes. Members of 0.4 and earlier do not report it. */
-  readonly stateBytes?: number
-  /** The quota that this member enforces while it leads. Members of 0.4 and earlier have none. */
-  readonly stateBytesMax?: number
+  /** An estimate of the heap that the state takes. */
+  readonly stateBytes: number
+  /** The quota that this member enforces while it leads. */
+  readonly stateBytesMax: number
   readonly raft: RaftHostStatus
 }
 

@@ -5,13 +5,7 @@
  * Concurrent calls may complete in any order.
  */
 import { asError, errorMessage } from '../../../errors/describe-error.ts'
-import {
-  ClosedError,
-  InvalidArgumentError,
-  OutcomeUnknownError,
-  outcomeOf,
-  UnavailableError,
-} from '../../../errors.ts'
+import { ClosedError, OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'
 import type { ByteStream } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -53,10 +47,7 @@ export interface LinkOptions {
 export interface Handshake {
   readonly method: string
   readonly timeoutMs: number
-  /**
-   * @param news `undefined` if the server does not have the method.
-   * @throws To refuse the server.
-   */
+  /** @throws To refuse the server. */
   accept(address: string, news: unknown): void
   /** Receives the later notifications. */
   update(news: unknown): void
@@ -328,7 +319,6 @@ function subscribeFirst(
         settle()
       },
       fail(error) {
-        if (error instanceof InvalidArgumentError) return settle()
         timer.cancel()
         const isUnknown = outcomeOf(error) === 'unknown'
         reject(isUnknown ? new UnavailableError(error.message, { cause: error }) : error)

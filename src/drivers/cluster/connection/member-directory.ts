@@ -38,7 +38,6 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
   const { members: given, clusterId } = options
   let known: Membership | undefined
   let leaderHint: string | undefined
-  let lastHint: string | undefined
   let next = Math.floor(runtime.random.fraction('cluster-member') * given.length)
   let nextFallback = 0
   /** Attempts since a member last accepted this client, or since the last fallback. */
@@ -51,9 +50,9 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
   /** Former members may cost a timeout each, so only one of them is tried after each round of the current ones. */
   function nextAddress(followsLeader: boolean): string {
     if (followsLeader && leaderHint !== undefined) {
-      lastHint = leaderHint
+      const address = leaderHint
       leaderHint = undefined
-      return lastHint
+      return address
     }
     const current = learned().length > 0 ? learned() : given
     const fallbacks = given.filter((address) => !current.includes(address))
@@ -73,14 +72,9 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
     if (isLeader || index >= (known?.index ?? 0)) known = membership
   }
 
-  /** @param membership `undefined` from a member of 0.4 or earlier, which does not say what cluster it is in. */
-  function accept(address: string, membership: Membership | undefined): void {
-    if (membership !== undefined) {
-      requireSameCluster(address, membership, { clusterId, incarnation: known?.incarnation })
-      learn(membership)
-    } else if (address !== lastHint && !given.includes(address)) {
-      throw new UnavailableError(`"${address}" runs an earlier release, and cannot be identified`)
-    }
+  function accept(address: string, membership: Membership): void {
+    requireSameCluster(address, membership, { clusterId, incarnation: known?.incarnation })
+    learn(membership)
     attempts = 0
     failures.clear()
   }
@@ -114,7 +108,7 @@ export function memberDirectory(runtime: Runtime, options: DirectoryOptions): Me
         handshake: {
           method: membershipMethod,
           timeoutMs: handshakeTimeoutMs,
-          accept: (address, news) => accept(address, news === undefined ? news : parse(news)),
+          accept: (address, news) => accept(address, parse(news)),
           update: (news) => learn(parse(news)),
           explain,
           lost,

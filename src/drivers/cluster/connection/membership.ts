@@ -1,6 +1,6 @@
 /**
  * What a member tells its clients about the cluster: its identity, and the addresses of its members. A client subscribes first
- * on every connection. Members of 0.4 and earlier reject the subscription as an unknown method.
+ * on every connection.
  */
 import { UnavailableError } from '../../../errors.ts'
 import type { RaftHost, RaftHostStatus } from '../../../protocol-hosts/raft/types.ts'

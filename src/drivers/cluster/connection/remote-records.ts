@@ -1,5 +1,3 @@
-/** A remote `RecordStore`, which validates each call and forwards it. */
-import { CapabilityMissingError } from '../../../errors.ts'
 import type {
   DueRecord,
   RecordCapabilities,
@@ -21,7 +19,7 @@ import { subscribeToWakes } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'
 import type { LinkService } from './server-connection.ts'
 
-/** A member ends a response once its values have this many characters. Those of 0.4 send the whole page. */
+/** A member ends a response once its values have this many characters. */
 const responseLengthMax = 1_000_000
 
 /** What the server does. */
@@ -41,14 +39,6 @@ export function recordService(records: ServedRecords): LinkService {
       'records.watch': ({ news }, space: string) => records.watch(space, () => news(0)),
     },
   }
-}
-
-/** The arguments are valid, so a member that rejects them lacks the call. */
-function explainMissingCall(cause: unknown): never {
-  if (Object(cause).code !== 'invalid-argument') throw cause
-  throw new CapabilityMissingError('a member of release 0.5 or earlier cannot list due records', {
-    cause,
-  })
 }
 
 export function remoteRecords(
@@ -89,9 +79,7 @@ export function remoteRecords(
     },
     async listDue(space, { prefix, limit }) {
       requirePage(space, { after: prefix, limit })
-      const rows = await link
-        .call<readonly DueRow[]>('records.listDue', space, { prefix, limit })
-        .catch(explainMissingCall)
+      const rows = await link.call<readonly DueRow[]>('records.listDue', space, { prefix, limit })
       const records: DueRecord[] = []
       for (const { key, value, version, dueInMs } of rows) {
         const record =

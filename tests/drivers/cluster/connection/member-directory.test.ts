@@ -1,12 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { serveLink } from '../../../../src/drivers/cluster/connection/server-connection.ts'
 import {
   type ClusterMemberOptions,
   clusterMember,
   clusterOperator,
   clusterStores,
 } from '../../../../src/drivers/cluster/index.ts'
-import { sharedPort } from '../../../../src/drivers/cluster/shared-port.ts'
 import { type Runtime, sleep } from '../../../../src/runtime/index.ts'
 import { inVirtualTime } from '../../../../src/testing/index.ts'
 import { type ClusterWorld, clusterWorld } from '../../../scenarios/cluster/cluster-world.sim.ts'
@@ -120,14 +118,4 @@ it('a client without credentials is told that it has the wrong clusterId', () =>
     await expect(stores.records.get('s', 'k')).rejects.toThrow(
       'has the clusterId "restored"; expected "first"',
     )
-  }))
-
-it('a member that cannot report the membership serves as before', () =>
-  inVirtualTime(async (_, runtime) => {
-    const service = async () => ({ calls: { read: async () => [] }, sources: {} })
-    const port = sharedPort(runtime, (stream) => void serveLink(runtime, { service }, stream))
-    const listener = await port.listen('127.0.0.1:1', () => {})
-    await using stores = clusterStores(runtime, { members: ['127.0.0.1:1'], namespace: 'n' })
-    expect(await stores.leases.read('n')).toEqual([])
-    await listener.close()
   }))
