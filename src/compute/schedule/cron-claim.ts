@@ -11,16 +11,9 @@ import type { ScheduleRecord, ScheduleState } from './schedule-record.ts'
 import type { ScheduleDefinition } from './types.ts'
 
 export interface CronClaim {
-  /** Reads the state, and advances `throughMs` past times that were not due under this process's expression. */
+  /** Reads the state, and claims the record if it has another expression. */
   read(nowMs: number): Promise<ScheduleState>
-  /** At shutdown: records that nothing was due until now. */
-  leave(): Promise<void>
 }
-
-/** Release 0.2 runs any due time after `throughMs`. Keeping it this close to the present makes a rollback safe. */
-const idleMarkMs = 60_000
-/** A process with a different expression claims the record at least this often. */
-const rivalMs = 150_000
 
 export function createCronClaim(
   { runtime: { clock }, observer }: HoldfastNode,
@@ -30,13 +23,6 @@ export function createCronClaim(
   const seenMs = Math.floor(clock.wallMs())
   let hasRead = false
   let reportedThroughMs: number | undefined
-  let rivalUntilMs = Number.NEGATIVE_INFINITY
-
-  /** Returns whether no run is open and no running process has a due time up to `untilMs`. */
-  function isIdle(state: ScheduleState, untilMs: number): boolean {
-    if (state.open.length > 0 || clock.monotonicMs() < rivalUntilMs) return false
-    return (times.next(state.throughMs) ?? Number.POSITIVE_INFINITY) > untilMs
-  }
 
   function report({ line: before, throughMs }: ScheduleState, afterMs: number): void {
     const skippedMs = times.last(throughMs, afterMs)
@@ -72,7 +58,6 @@ export function createCronClaim(
     async read(nowMs) {
       let state = await record.read(nowMs)
       while (!isSameSpec(state.line, line)) {
-        if (hasRead && state.line !== undefined) rivalUntilMs = clock.monotonicMs() + rivalMs
         const hasSameCron = isSameCron(state.line, line)
         const afterMs = hasSameCron
           ? passOverExcluded(state.line ?? {}, line, state.throughMs, seenMs)
@@ -86,19 +71,7 @@ export function createCronClaim(
             : { ...state, line, throughMs: afterMs, version }
       }
       hasRead = true
-      state = await recoverFromClockSkew(state, nowMs)
-      // Not shortly before a due time, where the write could collide with the start of the run.
-      if (nowMs - state.throughMs < idleMarkMs || !isIdle(state, nowMs + idleMarkMs)) return state
-      const version = await record.claim(state, nowMs)
-      return version === undefined ? state : { ...state, throughMs: nowMs, version }
-    },
-    async leave() {
-      if (!hasRead) return
-      const nowMs = Math.floor(clock.wallMs())
-      const state = await record.read(nowMs)
-      if (isSameSpec(state.line, line) && state.throughMs < nowMs && isIdle(state, nowMs)) {
-        await record.claim(state, nowMs)
-      }
+      return recoverFromClockSkew(state, nowMs)
     },
   }
 }

@@ -58,15 +58,12 @@ export function createSchedulePart(
       const endMs = runtime.clock.monotonicMs() + drainMs
       // An engine that does not answer must not hold up the shutdown.
       if (polling) await settledWithin(timers, Math.max(drainMs, lastWriteMs), polling)
-      if (!runs || !claim) return
+      if (!runs) return
       hadRuns ||= !runs.isIdle()
       await settledWithin(timers, Math.max(0, endMs - runtime.clock.monotonicMs()), runs.allEnded())
-      const written = runs
-        .abort(reason)
-        .then(claim.leave)
-        .catch((error: unknown) => {
-          observer.event('scheduleDelayed', { name, ...errorFields(error) })
-        })
+      const written = runs.abort(reason).catch((error: unknown) => {
+        observer.event('scheduleDelayed', { name, ...errorFields(error) })
+      })
       await settledWithin(timers, lastWriteMs, written)
     },
     async close(reason) {

@@ -101,19 +101,6 @@ describe('a changed line', () => {
     await stop(155, await deploy(150, 20))
     expect(runs).toEqual([140])
   })
-
-  test('leaves no past time for a rollback to release 0.2', async ({
-    deploy,
-    until,
-    through,
-    stop,
-  }) => {
-    const one = await deploy(0, 10)
-    await until(40)
-    expect(await through()).toBeGreaterThan(37)
-    await stop(45.5, one)
-    expect(await through()).toBeCloseTo(45.5)
-  })
 })
 
 describe('a run', () => {
