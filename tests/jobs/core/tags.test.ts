@@ -80,20 +80,22 @@ test('a handler gets the tags of the last debounced call, or an empty object', a
   expect(await media.run(0)).toEqual({ status: 'completed', result: {} })
 })
 
-test('tagged jobs wait in the outbox for a destination that release 0.3 does not have', async ({
-  node,
-  database,
-}) => {
-  const media = job(node, 'media')
-  await node.start()
-  const targets = database.transact((tx) => {
-    for (const tags of [undefined, { a: 'b' }]) media.beginIn(tx, 0, { tags })
-    return tx.prepare('SELECT target FROM holdfast_outbox ORDER BY seq').all()
-  })
-  expect(targets.map(({ target }) => target)).toEqual([
-    'job-inlet/holdfast-jobs',
-    'job-inlet/holdfast-jobs-2',
-  ])
+it('a tagged job that 0.6 has left in the outbox is relayed', () => {
+  const database = userDatabase()
+  // Without secrets, which would bind the row to its target.
+  return withNode(
+    async ({ node }) => {
+      const media = job(node, 'media')
+      await node.start()
+      database.transact((tx) => {
+        media.beginIn(tx, 0, { id: 'a', tags: { a: 'b' } })
+        tx.prepare("UPDATE holdfast_outbox SET target = 'job-inlet/holdfast-jobs-2'").run()
+      })
+      await sleep(node.runtime.timers, 10_000)
+      expect(await listedIds(media, { tags: { a: 'b' } })).toEqual(['a'])
+    },
+    { database: sqlite(database as never) },
+  )()
 })
 
 test('list checks its tags', async ({ node }) => {

@@ -1,8 +1,3 @@
-/**
- * The rows of idempotency keys and of workflow steps, when an attempt's transaction outlives the attempt.
- */
-import { setTimeout as sleep } from 'node:timers/promises'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { expect, test } from 'vitest'
 import { workflow } from '../../../src/jobs/index.ts'
 import { idempotency } from '../../../src/transactions/index.ts'
@@ -26,42 +21,6 @@ export function attemptCases(place): void {
     await next.node.start()
     expect(await resumed.wait('a')).toMatchObject({ result: 'next' })
     thaws[0]('old')
-  })
-
-  test("a step of 0.4 gets one TTL, whatever its run's age", async () => {
-    const [old, next] = [1, 2].map(() => setUp(place, { namespace: 'aged' }))
-    const database = place.driver()
-    const define = ({ node }, work) =>
-      workflow(node, 'credit', { ttlMs: 4_000 }, (_, flow) =>
-        flow.transaction('add', database, work),
-      )
-    const ids = []
-    const credits = define(old, (_, { id, signal }) => {
-      ids.push(id)
-      return sleep(600_000, undefined, { signal })
-    })
-    await old.node.start()
-    await credits.begin(null, { id: 'a' })
-    await expect.poll(() => ids).not.toEqual([])
-    await old.node.stop({ drainMs: 0 })
-    // 0.4 takes no advisory lock.
-    const insert = `INSERT INTO holdfast_workflow_step (scope, id, run, closed, result, at_ms)
-      VALUES ('aged/credit', ?, 'a', 0, '', 0)`
-    const frozen = await next.freeze((tx) =>
-      run(
-        tx.on('error', () => {}),
-        insert,
-        ids[0],
-      ),
-    )
-    const file = new DatabaseSync(`${place.folder}/leases.db`, { timeout: 60_000 })
-    file.exec(`UPDATE holdfast_job SET pinned = 1, status = 'running', changed = changed - 864000000
-      WHERE scope LIKE '%aged%'`)
-    file.close()
-    const resumed = define(next, async () => 'next')
-    await next.node.start()
-    expect(await resumed.wait('a')).toMatchObject({ result: 'next' })
-    await expect(frozen.commit()).rejects.toThrow()
   })
 
   test('a retry ends the transaction in which an earlier attempt has kept its response', async () => {

@@ -187,9 +187,9 @@ local function processDue(state, unreported)
   end
   flushExpired()
 end
--- Removes members whose job release 0.3 has deleted. Returns whether it found any, and has more to check.
+-- Removes the members that release 0.3 has left without a job, in one pass. Returns whether it found any, and has more to check.
 local function sweepTags(nameKey)
-  if call('EXISTS', base .. 'tags') == 0 then return false end
+  if call('EXISTS', base .. 'tags') == 0 or call('HEXISTS', nameKey, 'isSwept') == 1 then return false end
   local from, stale = call('HGET', nameKey, 'swept') or '-', {}
   local members = call('ZRANGEBYLEX', base .. 'tags', from, '+', 'LIMIT', '0', '${tagSweepSizeMax}')
   for _, member in ipairs(members) do
@@ -200,7 +200,7 @@ local function sweepTags(nameKey)
   end
   send('ZREM', base .. 'tags', stale)
   local last = members[${tagSweepSizeMax}]
-  if last then call('HSET', nameKey, 'swept', '(' .. last) else call('HDEL', nameKey, 'swept') end
+  if last then call('HSET', nameKey, 'swept', '(' .. last) else call('HDEL', nameKey, 'swept') call('HSET', nameKey, 'isSwept', '1') end
   return last and #stale > 0
 end
 local function maintain(sweepsTags, nameKey)

@@ -5,7 +5,7 @@
  *
  * | part | type | contents |
  * | --- | --- | --- |
- * | `name` | hash | `paused`, `pausedUntil`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags`; `linger`, until when expired jobs are kept |
+ * | `name` | hash | `paused`, `pausedUntil`, `gate`, `rate`; `seq`, which numbers the jobs; `swept`, the cursor of the sweep of `tags`, and `isSwept` after it; `linger`, until when expired jobs are kept |
  * | `job:ID` | hash | `r`, the small fields as one JSON array; `input`, `meta`, `progress`, `result`; and the output as `o0`, `o1`, … |
  * | `log:ID`, `keys:ID` | list, hash | the journal, and the keys of its entries |
  * | `due:STATE` | sorted set | ids by `dueAtMs`; an expired job that is kept, by the time of its deletion |
@@ -18,9 +18,7 @@
  * | `debounce` | hash | the delayed job of each key |
  * | `rates`, `rate-ends` | hash, sorted set | the rate state of each group, and when it expires |
  *
- * Release 0.3 runs its own scripts on these keys. It keeps the fields of `r` that it does not know, and deletes `job:ID` with the
- * tags and the output in it. It updates neither `tags` nor `expired:STATUS`, so `tags` has no status or time, and readers verify the
- * members of both.
+ * `tags` has no status or time. It and `expired:STATUS` can have members whose job release 0.3 has deleted, so readers verify them.
  *
  * Consecutive additions to a sorted set, or removals from it, are sent as one command. A script calls `flush` before it reads a set
  * that it has changed.
@@ -248,7 +246,7 @@ local function expire(id, job, linger)
   setOptional(job, KEPT, true)
   call('HSET', base .. 'job:' .. id, 'r', encode(job))
 end
--- The sets expire, because release 0.3 deletes jobs without removing them there.
+-- The sets expire, so that none outlasts its jobs.
 local function flushExpired()
   flush()
   for key in pairs(keptSets) do call('PEXPIRE', key, '${2 * deletionDelayMs}') keptSets[key] = nil end

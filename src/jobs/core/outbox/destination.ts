@@ -62,7 +62,7 @@ export function getDestination(node: HoldfastNode): JobDestination {
   })
 }
 
-/** A relay of release 0.3 would drop tags and unique keys. It does not know this destination, so it leaves these jobs to a newer process. */
+/** Relays the rows in which releases 0.4 to 0.6 stored jobs with tags or a unique key. */
 export function getExtendedDestination(node: HoldfastNode): JobDestination {
   const { send } = getDestination(node)
   return node.part('job-inlet', extendedName, {}, () =>

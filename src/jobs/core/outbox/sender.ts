@@ -61,8 +61,7 @@ function sendThroughOutbox(
   const { clock, cryptography } = node.runtime
   const delivery = newAliasId(node)
   const message: RelayedJob = { name, kind, job, atMs: Math.round(clock.wallMs()), delivery }
-  const destination =
-    (job.tags ?? job.unique) === undefined ? getDestination(node) : getExtendedDestination(node)
+  const destination = getDestination(node)
   const deduplication = job.debounce ?? job.unique
   const rowId = (id: string): string =>
     newRowId(node, name, id, { hasKey: deduplication !== undefined, isLocal })

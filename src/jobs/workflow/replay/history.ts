@@ -85,7 +85,6 @@ export class History {
   /** The last turn that the function is known to have run. */
   lastExecutedTurn: number = beforeFirstTurn
   effects: EffectsEntry | undefined
-  isExtended = false
   hasOutput = false
   /** After a continuation or fork, `isStrict` and `deadlineAtMs` override the job's metadata. */
   isStrict: boolean | undefined
@@ -269,7 +268,6 @@ export class History {
   }
 
   #applyExtended({ hasOutput, pinned }: Extract<Entry, { type: 'extended' }>): void {
-    this.isExtended = true
     this.hasOutput ||= hasOutput === true
     this.hasFork ||= pinned !== undefined
     if (pinned?.continuations !== this.continuations) return

@@ -27,7 +27,6 @@ import { isSqlConflict } from '../../../transactions/isolation/transaction.ts'
 import { runAsync, runSync, type Steps } from '../../../transactions/participant/savepoints.ts'
 import type { Claim, JobClient } from '../../core/internal-types.ts'
 import { decodeValue, encodeValue } from '../../core/values.ts'
-import { hasLostLease } from '../../core/worker/lease-format.ts'
 import type { WorkflowStepContext } from '../flow-types.ts'
 import type { Call, CallPlan } from '../replay/call.ts'
 import {
@@ -84,7 +83,6 @@ export function createTransactionSteps(client: JobClient, ttlMs: number): Transa
     { id }: StepRowKey,
     attempt?: WorkflowStepContext,
   ): LeasedRow {
-    const { job } = claim
     const holder = {
       context: node,
       ttlMs,
@@ -92,8 +90,7 @@ export function createTransactionSteps(client: JobClient, ttlMs: number): Transa
       store: () => databaseOf(node),
       database: planOf(call).database,
     }
-    const findsUnmarked = attempt?.attempt !== 1 || hasLostLease(job)
-    return { name: id, table: 'holdfast_workflow_step', key: { scope, id }, holder, findsUnmarked }
+    return { name: id, table: 'holdfast_workflow_step', key: { scope, id }, holder }
   }
 
   function prepare(database: Database<unknown>): Promise<void> {

@@ -66,7 +66,7 @@ export function buildContinuationJournal(
   const recorded = replay.nextInput?.recorded
   const carriedDeadline = history.isPastPivot ? undefined : runDeadlineAtMs(context, history)
   const deadlineAtMs = signalAt === undefined ? carriedDeadline : timeoutMs && nowMs + timeoutMs
-  const { continuations, isExtended, hasOutput } = history
+  const { continuations, hasOutput } = history
   return [
     encode({
       type: 'continued',
@@ -78,9 +78,7 @@ export function buildContinuationJournal(
     }),
     ...(version === versionOf(context.meta) ? [] : [encode({ type: 'version', version })]),
     ...(recorded ? [encode({ type: 'value', key: inputKey, value: recorded })] : []),
-    ...(isExtended || deadlineAtMs !== undefined
-      ? [encode({ type: 'extended', ...(hasOutput && { hasOutput }) })]
-      : []),
+    ...(hasOutput ? [encode({ type: 'extended', hasOutput })] : []),
     ...carryMessageIds(client, { id: about.id, history, unread }, nowMs),
     ...messages,
   ]

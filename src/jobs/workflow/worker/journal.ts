@@ -44,8 +44,7 @@ export class Journal {
   readonly #history: History
   #queue: QueuedWrite[] = []
   #tags: JobTags
-  /** Whether an `extended` entry has been queued, and whether one with `hasOutput` has. */
-  #isExtended = false
+  /** Whether the entry that says so has been queued. */
   #hasOutput = false
   /** The first stored result resets the attempt count, which therefore counts crashes without progress. */
   #isCountingCrashes: boolean
@@ -69,7 +68,6 @@ export class Journal {
   /** @throws {InvalidArgumentError} it holds a value that cannot be stored. */
   add(entry: Entry, subject = 'a journal entry'): void {
     const stored = this.#encode(entry, subject)
-    if (isBeyondRelease03(entry)) this.#markExtended(false)
     this.#queue.push({ stored, entry })
   }
 
@@ -83,7 +81,7 @@ export class Journal {
     if (this.#context.client.internals.storeIfOpen()?.output === undefined)
       throw new CapabilityMissingError('the driver of jobs keeps neither streams nor tags')
     if ('output' in write) {
-      this.#markExtended(true)
+      this.#markOutput()
       this.#queue.push(write)
       return
     }
@@ -126,7 +124,7 @@ export class Journal {
   }
 
   /**
-   * See `JobWrite.padding`. In every release, `resumed` has no effect on a run that is not parked. The position makes each
+   * See `JobWrite.padding`. `resumed` has no effect on a run that is not parked. The position makes each
    * padding different, because clients compare entries to detect a rewritten journal.
    */
   #paddingAfter(added: readonly QueuedWrite[]): string | undefined {
@@ -138,13 +136,10 @@ export class Journal {
     return client.values.encodeEntry(about.id, 'padding', { type: 'resumed', after: length }).value
   }
 
-  #markExtended(hasOutput: boolean): void {
-    const history = this.#history
-    if (hasOutput ? this.#hasOutput || history.hasOutput : this.#isExtended || history.isExtended)
-      return
-    this.#isExtended = true
-    this.#hasOutput ||= hasOutput
-    this.add({ type: 'extended', ...(hasOutput && { hasOutput }) })
+  #markOutput(): void {
+    if (this.#hasOutput || this.#history.hasOutput) return
+    this.#hasOutput = true
+    this.add({ type: 'extended', hasOutput: true })
   }
 
   #takeBatch(atMost: number): QueuedWrite[] {
@@ -224,12 +219,6 @@ export class Journal {
     this.#queue[0] = { stored, entry, isStandIn: true }
     return this.#write(1)
   }
-}
-
-/** Release 0.3 knows the type of such an entry, but would misread it. */
-function isBeyondRelease03(entry: Entry): boolean {
-  if (!('key' in entry) || entry.key.startsWith('step:')) return false
-  return 'empty' in entry || /^(request|any|begin|onCancel|cleanup):/.test(entry.key)
 }
 
 function toFallbackEntry(entry: Entry, cause: unknown): Entry | undefined {

@@ -70,19 +70,11 @@ describe('values of a stream are written', () => {
   })
 })
 
-describe('the entry that keeps release 0.3 from a run is written', () => {
+describe('the entry that says that a run has output is written', () => {
   const twice = (call) => (flow, child) => Promise.all(['a', 'b'].map((n) => call(flow, n, child)))
   for (const [what, code, marks] of [
     ['for neither steps nor sleeps', twice((flow, n) => flow.step(`any:${n}`, nothing)), []],
-    ['for requests', twice((flow, n) => flow.waitForRequest(n, { timeoutMs: 1 })), [{}]],
-    ['for waitForAny', twice((flow, n) => flow.waitForAny(n, { timeoutMs: 1 })), [{}]],
-    ['for begin', twice((flow, n, child) => flow.begin(n, child, 0)), [{}]],
     ['for streams', twice((flow, n) => flow.emit(n, 1)), [{ hasOutput: true }]],
-    [
-      'for a stream after a handler',
-      twice((flow, n) => flow.onCancel(n, nothing) ?? flow.emit(n, 1)),
-      [{}, { hasOutput: true }],
-    ],
   ]) {
     test(`${what}, over a replay and a continuation`, async (fixture) => {
       const seen = []
