@@ -190,10 +190,11 @@ export function createSagaEngine(
     return id
   }
 
-  function isOverdue(state: SagaState): boolean {
+  function isOverdue(state: SagaState): boolean | undefined {
     const plan = registry.matchPlan(state, { requests: [] })?.plan
+    if (plan === undefined) return undefined
     const isLate = (state.parked?.retryAtMs ?? 0) < runtime.clock.wallMs()
-    return plan !== undefined && isLate && parkedMove(plan, state) !== undefined
+    return isLate && parkedMove(plan, state) !== undefined
   }
 
   const actions = createOperatorActions({ runtime, observer }, stored, runner.owned)

@@ -66,37 +66,52 @@ export async function retryAllParked(log: Decisions, prefix: string): Promise<nu
   return count
 }
 
+/** Has a record for each prefix that `resumeParked` has finished. */
+const resumedSpace = 'decision-parked-resumed'
+
 /**
- * Makes the transactions due that a process of 0.4 or earlier has parked without a due time. Such a process may still be
- * running, so the search of the status index repeats, at doubling intervals.
- * @param isOverdue whether this parked state should have had another attempt by now.
+ * Makes the transactions due that releases up to 0.4 parked without a due time. The search runs once for a store, unless it
+ * finds one that this process cannot judge.
+ * @param isOverdue whether this parked state should have had another attempt by now; `undefined` without its definition.
  */
 export function resumeParked<State>(
   context: DecisionRunnerOptions,
   runner: DecisionRunner,
   prefix: string,
   firstAfterMs: number,
-  isOverdue: (state: State) => boolean,
+  isOverdue: (state: State) => boolean | undefined,
 ): void {
   const { runtime, records } = context
   const outage = trackOutage(context, { task: `search for parked transactions of "${prefix}"` })
   const series = seriesOf(prefix, 'parked')
 
-  async function resume(key: string): Promise<void> {
+  /** @returns `false` if it is left to a process that has its definition. */
+  async function resume(key: string): Promise<boolean> {
     const stored = await records.get(decisionSpace, key)
-    if (stored === undefined) return
+    if (stored === undefined) return true
     const { status, owner, state } = decodeDocument(key, stored.value)
-    if (status === 'settled' || owner !== undefined || !isOverdue(state as State)) return
-    await records.put({ space: decisionSpace, key, expected: stored.version, dueInMs: 0 })
+    if (status === 'settled' || owner !== undefined) return true
+    const isDue = isOverdue(state as State)
+    if (isDue)
+      await records.put({ space: decisionSpace, key, expected: stored.version, dueInMs: 0 })
+    return isDue !== undefined
   }
 
   async function search(): Promise<void> {
-    for (let after = series; !runner.isDraining; ) {
+    if ((await records.get(resumedSpace, prefix)) !== undefined) return
+    let isComplete = true
+    for (let after = series; ; ) {
+      if (runner.isDraining) return
       const [batch] = await records.list(indexSpace, { after, limit: 1 })
-      if (!batch?.key.startsWith(series)) return
-      for (const id of (JSON.parse(batch.value) as IndexBatch).ids) await resume(prefix + id)
+      if (!batch?.key.startsWith(series)) break
+      for (const id of (JSON.parse(batch.value) as IndexBatch).ids) {
+        const isJudged = await resume(prefix + id)
+        isComplete &&= isJudged
+      }
       after = batch.key
     }
+    if (!isComplete) return
+    await records.put({ space: resumedSpace, key: prefix, expected: 'absent', value: 'true' })
   }
 
   function schedule(delayMs: number): void {
@@ -105,8 +120,8 @@ export function resumeParked<State>(
       runtime.tasks.spawn('resume-parked', async () => {
         await search().then(outage.recovered, (error: unknown) => {
           if (!runner.isDraining) outage.failed(error)
+          schedule(Math.min(2 * delayMs, 86_400_000))
         })
-        schedule(Math.min(2 * delayMs, 86_400_000))
       })
     })
     if (!runner.isDraining) runner.deadlines.add(due)

@@ -1,5 +1,5 @@
 /** Parked transactions go on trying, and operators act between the attempts. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import type { HoldfastNode } from '../../../src/ports/node.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
@@ -73,16 +73,37 @@ it(
 )
 
 it(
-  'a transaction resumes although 0.4 has removed its due time',
-  withNode(async ({ node }) => {
-    const { order, service, pass } = await parked(node)
-    const records = await node.port('records')
+  'a transaction that 0.4 has parked without a due time resumes, and no later process searches again',
+  withNode(async ({ node, another }) => {
+    const { pass } = await parked(node)
+    await pass(5_000)
+    await node.stop()
+    const [first, later] = [another(), another()]
+    const records = await first.port('records')
     const key = 'commit/order/x'
-    const expected = (await records.get('decision', key))?.version ?? 0n
-    await records.put({ space: 'decision', key, expected, dueInMs: 'never' })
-    service.isDown = false
-    await pass(1_800_000)
-    expect(await order.find('x')).toMatchObject({ status: 'ended' })
+    const { value, version: expected } = await records.get('decision', key)
+    const without = JSON.stringify(JSON.parse(value), (name, member) =>
+      name === 'retryAtMs' ? undefined : member,
+    )
+    await records.put({ space: 'decision', key, expected, value: without, dueInMs: 'never' })
+    const space = 'decision-parked-resumed'
+    for (const marker of await records.list(space, { limit: 9 }))
+      await records.put({ space, key: marker.key, expected: marker.version, expiresInMs: 0 })
+
+    async function searchesOf(one: HoldfastNode): Promise<number> {
+      const list = vi.spyOn(await one.port('records'), 'list')
+      const order = tcc(one, 'order', { version: 1 }).step('pay', {
+        try() {},
+        cancel() {},
+        confirm() {},
+      })
+      await one.start()
+      await pass(400_000)
+      expect(await order.find('x')).toMatchObject({ status: 'ended' })
+      await one.stop()
+      return list.mock.calls.filter(([, { after }]) => after?.endsWith('/parked/')).length
+    }
+    expect(await searchesOf(first)).toBeGreaterThan(await searchesOf(later))
   }),
 )
 
