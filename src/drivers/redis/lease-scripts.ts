@@ -11,7 +11,7 @@
  *
  * A hash (`arrivals`) holds each entry's arrival time and holder. The head of the queue has priority if it is fair or has waited
  * for over `overtakingMsMax`. Without priority it leaves the queue when it is woken. If it then loses the race, the argument
- * `waited` restores its position. Releases up to 0.5 record no arrival, so their waiters have priority at once.
+ * `waited` restores its position. An entry without an arrival has priority at once.
  */
 import { overtakingMsMax } from '../../ports/lease-store.ts'
 import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
@@ -56,7 +56,6 @@ local function stand(place, kind, attempt, channel, holder, waited) -- false: th
   if call('LPOS', line, entry) then return true end
   local length = call('LLEN', line)
   if length >= ${waitersMax} then return false end
-  if length == 0 then call('DEL', arrivals) end -- release 0.5 leaves those of the entries that it removes
   if place == 'u' and waited > 0 then
     local front = { entry }
     while #front <= length and arrival(call('LINDEX', line, 0)) <= nowMs - waited do

@@ -81,7 +81,7 @@ export function redisQueues(
   const connection = parent.duplicate()
   const { settings = createStoredSettings(connection) } = options
   const pullConsumers = openPullConsumers({ runtime, capabilities })
-  const names = createQueueNames(connection, clock, namespace)
+  const names = createQueueNames(connection, namespace)
   const senders = new Map<string, (message: QueueMessage) => Promise<Published>>()
 
   // Braces keep all keys of a queue in one slot of a Redis Cluster.

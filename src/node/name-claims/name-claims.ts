@@ -230,7 +230,7 @@ interface OwnerStore {
 const keyOf = ({ kind, text }: JoinedName, part: number | 'owner'): string =>
   `${kind}/${part}/${text}`
 
-/** Release 0.3 writes only a record for each user of a name, which expires after 90 days. */
+/** Release 0.3 wrote no owner, but a record for each user of a name, which expires after 90 days. */
 function ownersInRecords(records: RecordStore): OwnerStore {
   async function readOwner(name: JoinedName): Promise<number | undefined> {
     const record = await records.get(space, keyOf(name, 'owner'))
@@ -254,7 +254,6 @@ function ownersInRecords(records: RecordStore): OwnerStore {
       if (existing !== undefined) return existing
       const owner = (await findEarlierUser(name, namespaceLength)) ?? namespaceLength
       if ((await create(keyOf(name, 'owner'), String(owner))) === undefined) return readOwner(name)
-      await create(keyOf(name, owner), 'true')
       return owner
     },
   }

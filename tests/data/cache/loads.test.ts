@@ -229,20 +229,6 @@ describe('two versions', () => {
       if (staleMs) expect(both.map((one) => one.stats().misses)).toEqual([1, 1])
     })
   }
-
-  test('leave the older entry where release 0.5 reads it', async ({ rows, nodes }) => {
-    const seen = []
-    for (const one of versions(rows, () => 1)) {
-      await one.get('a')
-      const { value } = await (await nodes[0].port('cache')).read('rows', 'a')
-      seen.push([
-        JSON.parse(value).slice(0, 7),
-        value.split(',')[1],
-        value.slice(value.lastIndexOf('{')),
-      ])
-    }
-    expect(seen[1]).toEqual(seen[0])
-  })
 })
 
 describe('loadAll', () => {

@@ -68,15 +68,10 @@ export const mayHaveOtherVersions = (stored: string | undefined, own: string): b
  * @returns `undefined` if there is nothing to keep. "Not found" stands alone, because every version reads it.
  */
 export function withOtherVersions(own: Part, stored: Part): Part | undefined {
-  const [oldest, ...rest] = split(stored)
+  const others = split(stored)
     .filter(({ value }) => versionOf(value) !== versionOf(own.value))
     .filter(({ value, leftMs }) => leftMs > 0 && retainMsOfValue(value) > 0)
     .slice(1 - versionsMax)
-    .sort((a, b) => versionOf(a.value) - versionOf(b.value))
-  if (!oldest || retainMsOfValue(own.value) === 0) return undefined
-  // Release 0.5 reads only the first entry, so the oldest version goes there. But all expire with it, so it must have time left.
-  const staysFirst =
-    versionOf(oldest.value) < versionOf(own.value) &&
-    2 * oldest.leftMs >= Math.min(own.leftMs, retainMsOfValue(oldest.value))
-  return staysFirst ? join(oldest, [...rest, own]) : join(own, [oldest, ...rest])
+  if (others.length === 0 || retainMsOfValue(own.value) === 0) return undefined
+  return join(own, others)
 }

@@ -41,9 +41,7 @@ export async function isRunning(
   leases: Tenure['leases'],
   version: number,
 ): Promise<boolean> {
-  // A process of 0.5 holds only the second.
-  const names = [presenceLease(projector, version), workLease(projector.name, version)]
-  return (await Promise.all(names.map((lease) => leases.read(lease)))).flat().length > 0
+  return (await leases.read(presenceLease(projector, version))).length > 0
 }
 
 export interface Tenure {

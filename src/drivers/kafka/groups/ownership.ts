@@ -120,7 +120,7 @@ export function ownership(options: OwnershipOptions, assignment: Assignment): Ow
     waiting = waiting.filter((number) => !offsets.has(number))
     if (waiting.length === 0) return
     throw new UnavailableError(
-      `consumers with groups: 'records' or of release 0.2 still run; ${waiting.length} partitions move to the Kafka group "${address.groupId}" when those have stopped`,
+      `consumers with groups: 'records' still run; ${waiting.length} partitions move to the Kafka group "${address.groupId}" when those have stopped`,
     )
   }
 

@@ -1,8 +1,7 @@
 /**
  * The names of the queues in a namespace. `declare` adds each to a sorted set. Release 0.2 did not, so its queues are found by
- * a key scan, which each call continues for a bounded number of steps.
+ * one key scan, which each call continues for a bounded number of steps.
  */
-import type { Clock } from '../../../runtime/clock.ts'
 import { namesMax } from '../../shared/queue-admin/admin.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob } from '../namespace/prefix-move.ts'
@@ -20,30 +19,25 @@ const readScript = `return redis.call('ZRANGE', KEYS[1], 0, -1)`
 
 /** The most `SCAN` commands per server and call. Each covers about 1,000 keys. */
 const scanStepsMax = 50
-const rescanMs = 300_000
 
-export function createQueueNames(
-  connection: RedisConnection,
-  clock: Clock,
-  namespace: string,
-): QueueNames {
+export function createQueueNames(connection: RedisConnection, namespace: string): QueueNames {
   const keys = [`{${namespace}:queue:}:names`]
   const prefix = `${connection.keyPrefix}{${namespace}:queue:`
   const suffix = '}:counter'
   const pattern = `${escapeGlob(prefix)}*${suffix}`
   const scanned = new Set<string>()
-  const scans = new Map<string | undefined, { cursor: string; resumeAtMs: number }>()
+  const scans = new Map<string | undefined, { cursor: string; isDone: boolean }>()
 
   async function scan(server: RedisConnection): Promise<void> {
-    const state = scans.get(server.address) ?? { cursor: '0', resumeAtMs: 0 }
+    const state = scans.get(server.address) ?? { cursor: '0', isDone: false }
     scans.set(server.address, state)
-    for (let step = 0; step < scanStepsMax && clock.monotonicMs() >= state.resumeAtMs; step += 1) {
+    for (let step = 0; step < scanStepsMax && !state.isDone; step += 1) {
       const reply = await server.command('SCAN', state.cursor, 'MATCH', pattern, 'COUNT', 1_000)
       const [cursor, matches] = reply as [string, string[]]
       for (const key of matches)
         if (scanned.size < namesMax) scanned.add(key.slice(prefix.length, -suffix.length))
       state.cursor = cursor
-      if (cursor === '0') state.resumeAtMs = clock.monotonicMs() + rescanMs
+      state.isDone = cursor === '0'
     }
   }
 

@@ -103,7 +103,7 @@ const writeIdsScript = `${prelude} call('ZADD', SEEN, unpack(ARGV))`
 type RunScript = (queue: string, script: string, values?: (string | number)[]) => Promise<unknown>
 
 export function redisQueueTransfer(context: RedisTransferContext): Collection<QueueItem> {
-  const { connection, runtime, namespace, settings } = context
+  const { connection, namespace, settings } = context
   const keyOf = (queue: string, part: string): string => `{${namespace}:queue:${queue}}:${part}`
   const runScript: RunScript = (queue, script, values = []) =>
     connection.script(
@@ -114,7 +114,7 @@ export function redisQueueTransfer(context: RedisTransferContext): Collection<Qu
   const writer: QueueWriter = {
     async create(queue, { lengthMax, retainMs, isPaused, messages, positionMax }) {
       await settings.declare(keyOf(queue, 'settings'), { given: { lengthMax, retainMs } })
-      await createQueueNames(connection, runtime.clock, namespace).add(queue)
+      await createQueueNames(connection, namespace).add(queue)
       await runScript(queue, counterScript, [Math.max(messages, positionMax)])
       if (isPaused) await runScript(queue, pauseScript, ['pause'])
       return ''
