@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, it, onTestFinished } from 'vitest'
-import { builtRelease, project, releases } from '../golden/stores.mjs'
+import { builtRelease, previousRelease, project } from '../golden/stores.mjs'
 import { features } from './features.mjs'
 import { rollingDeploy } from './rolling-deploy.mjs'
 
@@ -55,16 +55,9 @@ function realProcesses(firstBuild: string) {
   return { sleep, address: freeAddress, start }
 }
 
-describe.each(['this release', Object.keys(releases).at(-1), '0.2'])(
-  'a rolling deploy from %s',
-  (from) => {
-    // A process of 0.2 does not see another of its name.
-    const all = Object.keys(features).filter(
-      (feature) => from !== '0.2' || features[feature].names !== 'overlap',
-    )
-    it.each(all)('loses nothing: %s', async (feature) => {
-      const build = from === 'this release' ? project : await builtRelease(releases[from])
-      await rollingDeploy(realProcesses(build), feature)
-    })
-  },
-)
+describe.each(['this release', 'the previous release'])('a rolling deploy from %s', (from) => {
+  it.each(Object.keys(features))('loses nothing: %s', async (feature) => {
+    const build = from === 'this release' ? project : builtRelease(previousRelease)
+    await rollingDeploy(realProcesses(build), feature)
+  })
+})

@@ -1,15 +1,15 @@
-/** A rollback: the real 0.4 takes over a schedule that this build is rechecking. */
+/** A rollback: the previous release takes over a schedule that this build is rechecking. */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
-import { builtRelease, newStore, project, releases } from '../golden/stores.mjs'
+import { builtRelease, newStore, previousRelease, project } from '../golden/stores.mjs'
 
 let release: string
 beforeAll(() => {
-  release = builtRelease(releases['0.4'])
+  release = builtRelease(previousRelease)
 }, 900_000)
 
-it('0.4 runs a schedule that counts its early wakeups, and this build continues it', async () => {
+it('the previous release runs a schedule that counts its early wakeups, and this build continues it', async () => {
   const store = await newStore('sqlite')
   onTestFinished(store.stop)
   const runs = []

@@ -1,4 +1,4 @@
-/** Tags, output and unique keys of jobs on SQLite and Postgres: beside release 0.3, and in large stores. */
+/** Tags, output and unique keys of jobs on SQLite and Postgres, in large stores. */
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -6,13 +6,12 @@ import { silentObserver } from '../../src/observability/index.ts'
 import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
 import { loadSqlite } from '../../src/runtime/nodejs/sqlite/sqlite-library.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
-import { builtRelease, newStore, project, releases } from '../golden/stores.mjs'
+import { newStore, project } from '../golden/stores.mjs'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 const take = { lease: 'L', ttlMs: 600_000, pins: false, after: '', limit: 1 }
 const page = { status: 'waiting', fromMs: 0, toMs: 9e15, isNewestFirst: false, limit: 9 }
 const end = (inMs: number) => ({ to: 'end', inMs, status: 'failed', result: '' })
-const tags = { customer: 'c/7 "ä😀"', 0: '1' }
 const texts = (length: number): string[] => Array.from({ length }, (_, at) => `${at}`)
 
 async function emptyStore(engine: 'sqlite' | 'postgres') {
@@ -46,72 +45,6 @@ async function emptyStore(engine: 'sqlite' | 'postgres') {
 }
 
 function cases(engine: 'sqlite' | 'postgres'): void {
-  test('output and tags follow a job that 0.3 moves, and end with it', async () => {
-    const { open, rowCounts } = await emptyStore(engine)
-    const [old, store] = [await open(builtRelease(releases['0.3'])), await open()]
-    async function state() {
-      const found: string[] = []
-      for (const status of ['delayed', 'waiting', 'running', 'failed'])
-        for (const job of (await store.list('a', { ...page, tags, status })).jobs)
-          found.push(`${job.id} ${status}`)
-      return [found, (await store.get('a', ['x']))[0]?.tags, await store.output('a', 'x', 0, 9)]
-    }
-    const oldWrite = (write) => old.exchange('a', { writes: [{ id: 'x', ...write }] })
-    const deletions = [
-      async () => {
-        await oldWrite({ move: end(600_000) })
-        await oldWrite({ move: { to: 'delete' } })
-      },
-      () => old.exchange('a', { writes: [{ id: 'x', move: end(0) }], tends: true }),
-      async () => {
-        await oldWrite({ move: end(0) })
-        await old.add('a', [{ ...plain, id: 'x' }])
-      },
-    ]
-    for (const deletion of deletions) {
-      const debounced = { ...plain, delayMs: 600_000, debounce: { key: 'k', delayMaxMs: 900_000 } }
-      await store.add('a', [{ ...debounced, id: 'x', tags }])
-      await old.add('a', [{ ...debounced, id: 'y' }])
-      expect(await state()).toEqual([['x delayed'], tags, []])
-      await oldWrite({ from: ['delayed'], move: { to: 'promote' } })
-      await old.exchange('a', { writes: [], take })
-      await store.exchange('a', { writes: [{ id: 'x', lease: 'L', output: ['one'] }] })
-      expect(await state()).toEqual([['x running'], tags, ['one']])
-      await oldWrite({ lease: 'L', move: end(600_000) })
-      expect(await state()).toEqual([['x failed'], tags, ['one']])
-      await oldWrite({ clears: true, move: { to: 'retry' } })
-      expect([await state(), await rowCounts()]).toEqual([
-        [['x waiting'], tags, ['one']],
-        [2, 1],
-      ])
-      await deletion()
-      expect([await state(), await rowCounts()]).toEqual([
-        [[], undefined, []],
-        [0, 0],
-      ])
-    }
-  }, 900_000)
-
-  test('a unique key follows a job that 0.3 moves, and ends with it', async () => {
-    const { open, rowCounts } = await emptyStore(engine)
-    const [old, store] = [await open(builtRelease(releases['0.3'])), await open()]
-    const add = async (id: string, until: string) =>
-      (await store.add('a', [{ ...plain, id, unique: { key: 'k', until } }]))[0].outcome
-    const oldWrite = (id: string, move) =>
-      old.exchange('a', { writes: [{ id, move }], tends: true })
-    expect([await add('x', 'started'), await add('y', 'started')]).toEqual(['added', 'joined'])
-    await old.exchange('a', { writes: [], take })
-    expect([await add('y', 'ended'), await add('y', 'started')]).toEqual(['joined', 'added'])
-    await oldWrite('x', end(0))
-    await oldWrite('y', end(600_000))
-    await oldWrite('y', { to: 'retry' })
-    expect([await add('z', 'ended'), await rowCounts(['unique'])]).toEqual(['joined', [1]])
-    await oldWrite('y', end(0))
-    expect(await rowCounts(['unique'])).toEqual([0])
-    await old.add('a', [{ ...plain, id: 'y' }])
-    expect(await add('z', 'ended')).toBe('added')
-  }, 900_000)
-
   test('a page follows the sparsest tag, and ends early if few of its jobs match', async () => {
     const store = await (await emptyStore(engine)).open()
     const all = texts(6_000).map((at) => at.padStart(4, '0'))

@@ -137,7 +137,7 @@ export function groupFixture(serverOptions: KafkaServerOptions = {}): GroupFixtu
     process({ release, ...request }, heard) {
       const where = { host: new URL(fixture.server.url).host, records: records() }
       const mode = release
-        ? { build: release }
+        ? { build: release, options: { groups: 'records' } }
         : { build: pathOf('../../..'), options: { groups: 'kafka' } }
       const args = [
         pathOf('member.live-child.mjs'),

@@ -8,7 +8,7 @@ import { rawBytes } from '../../../src/codecs/index.ts'
 import { refuse } from '../../../src/errors.ts'
 import { type Delivery, type Queue, queue } from '../../../src/messaging/index.ts'
 import { cutter } from '../../../src/testing/engines/index.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
+import { builtRelease, previousRelease } from '../../golden/stores.mjs'
 import { json, lettersOf, onBothVersions, patience, quickly, quorum, untilDead } from './fixture.ts'
 
 const bytes = Buffer.from('00ff1f8b80efbbbf', 'hex')
@@ -322,9 +322,9 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
     },
   )
 
-  test('0.2 and this version retry and dead-letter the messages of each other', async () => {
+  test('the previous release and this one retry and dead-letter the messages of each other', async () => {
     const load = (entry: string) =>
-      import(join(builtRelease(releases[0.2]), 'dist', entry, 'index.js'))
+      import(join(builtRelease(previousRelease), 'dist', entry, 'index.js'))
     const [core, messaging, driver] = await Promise.all(
       ['', 'messaging', 'drivers/rabbitmq'].map(load),
     )
@@ -340,7 +340,6 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
     const sides: Queue<string>[] = [queue(node, 'mixed'), messaging.queue(old, 'mixed')]
     const headers = { region: 'eu' }
     const ids: string[] = []
-    // In turn: 0.2 fails if it creates the queue at the same moment, with its other arguments.
     for (const side of sides) ids.push((await side.send('ä', { headers })).id)
     await Promise.all([node.start(), old.start()])
     for (const [index, side] of [...sides, ...sides].entries()) {

@@ -1,4 +1,4 @@
-// A program in the API of 0.3. It defines every name, and works on those in `settings.works`.
+// A program for two releases. It defines every name, and works on those in `settings.works`.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { load, node, record, recorded, serve, settings, untilOpen } from './process-kit.mjs'
 

@@ -1,10 +1,10 @@
-// Contends for three kinds of lease without a pause, and appends each turn to a history. It also runs on release 0.5.
+// Contends for three kinds of lease without a pause, and appends each turn to a history. It also runs on the previous release.
 import { openSync, writeSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { holdfast } from 'holdfast'
 import { lock, readWriteLock, semaphore } from 'holdfast/coordination'
 
-const { engine, url, path, who, isOld, ttlMs } = JSON.parse(process.argv[2])
+const { engine, url, path, who, ttlMs } = JSON.parse(process.argv[2])
 const driver = (await import(`holdfast/drivers/${engine}`))[engine](url)
 const node = holdfast({ namespace: 'histories', otherwise: driver, observe: [] })
 const history = openSync(path, 'a')
@@ -36,22 +36,18 @@ async function repeat(call) {
   }
 }
 
-const options = isOld ? { ttlMs } : { ttlMs, reentrant: true }
+const options = { ttlMs, reentrant: true }
 const orders = lock(node, 'order', options)
 const exporting = semaphore(node, 'export', { ttlMs, permits: 2 })
+const prices = readWriteLock(node, 'prices', { ttlMs })
 const nested = () => orders.run('inner', turn('inner', 1))
 const calls = [
   () => orders.run('outer', turn('outer', 1, nested)),
   () => orders.run('outer', turn('outer', 1)),
   () => exporting.run('all', turn('permits', 0.5)),
+  () => exporting.run('all', turn('permits', 1), { count: 2 }),
+  () => prices.read.run('all', turn('prices', 1 / 64)),
+  () => prices.write.run('all', turn('prices', 1)),
 ]
-if (!isOld) calls.push(() => exporting.run('all', turn('permits', 1), { count: 2 }))
-if (!isOld || !['mysql', 'mariadb'].includes(engine)) {
-  const prices = readWriteLock(node, 'prices', { ttlMs })
-  calls.push(
-    () => prices.read.run('all', turn('prices', 1 / 64)),
-    () => prices.write.run('all', turn('prices', 1)),
-  )
-}
 process.on('disconnect', () => process.exit())
 await Promise.all(calls.map(repeat))

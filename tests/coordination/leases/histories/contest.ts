@@ -5,7 +5,13 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { cutter } from '../../../../src/testing/engines/index.ts'
-import { builtRelease, newStore, programOn, project, releases } from '../../../golden/stores.mjs'
+import {
+  builtRelease,
+  newStore,
+  previousRelease,
+  programOn,
+  project,
+} from '../../../golden/stores.mjs'
 import { suspend } from '../suspend.ts'
 import { mostPassedOver, turnsOf, violationsIn } from './checker.ts'
 
@@ -15,14 +21,14 @@ const patience = { timeout: 120_000, interval: 250 }
 
 async function contender(store, who: string, isOld: boolean) {
   const { engine, address } = store
-  const folder = programOn(isOld ? builtRelease(releases['0.5']) : project)
+  const folder = programOn(isOld ? builtRelease(previousRelease) : project)
   const program = join(folder, 'contender.mjs')
   copyFileSync(new URL('contender.live-child.mjs', import.meta.url), program)
   const link = address.url && (await cutter(address.url))
   const url = link?.url ?? join(address.folder, 'leases.db')
   const path = join(address.folder, 'history')
   const start = () =>
-    fork(program, [JSON.stringify({ engine, url, path, who, isOld, ttlMs })], { execArgv: [] })
+    fork(program, [JSON.stringify({ engine, url, path, who, ttlMs })], { execArgv: [] })
   let child = start()
   const kill = () => child.kill('SIGKILL')
   onTestFinished(async () => {

@@ -6,7 +6,7 @@ const engineSuite = engineSuiteWith(describe, { controlled: true })
 
 for (const engine of ['sqlite', 'redis', 'postgres', 'mysql', 'mariadb']) {
   engineSuite(engine === 'sqlite' ? [] : engine, `histories of leases on ${engine}`, () => {
-    test('exclude, grow their tokens and serve everyone, with a process of 0.5 among the contenders', () =>
+    test('exclude, grow their tokens and serve everyone, with the previous release among the contenders', () =>
       contest(engine, { faults: 12, withOld: true }))
   })
 }

@@ -1,10 +1,10 @@
-/** A rolling deploy from groups in records, by release 0.2 and by this one, to Kafka's own. */
+/** A rolling deploy from groups in records, by the previous release and by this one, to Kafka's own. */
 import { once } from 'node:events'
 import { setTimeout as passMs } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
 import { patience } from '../../../../tests/drivers/live-brokers.ts'
-import { builtRelease, releases } from '../../../../tests/golden/stores.mjs'
+import { builtRelease, previousRelease } from '../../../../tests/golden/stores.mjs'
 import { consumed, groupFixture, kafkaClients, numbers, sendAll, sorted } from '../groups.ts'
 
 const doneIn = (lines: readonly string[]): number[] =>
@@ -14,9 +14,9 @@ engineSuiteWith(describe)('kafka', 'the handover of a group to Kafka', () => {
   const fixture = groupFixture()
 
   describe.each(kafkaClients)('over %s', (client) => {
-    test('waits for 0.2, goes on at its checkpoints, and keeps it out afterwards', async () => {
+    test('waits for the old members, goes on at their checkpoints, and keeps them out afterwards', async () => {
       const name = fixture.unique()
-      const request = { client, name, workMs: 200, release: builtRelease(releases[0.2]) }
+      const request = { client, name, workMs: 200, release: builtRelease(previousRelease) }
       const heard: string[] = []
       const old = fixture.process(request, heard)
       await expect.poll(() => heard, patience).toContain('started')
@@ -52,7 +52,7 @@ engineSuiteWith(describe)('kafka', 'the handover of a group to Kafka', () => {
       const name = fixture.unique()
       const heard: string[] = []
       const old = fixture.process(
-        { client, name, workMs: 300, release: builtRelease(releases[0.2]) },
+        { client, name, workMs: 300, release: builtRelease(previousRelease) },
         heard,
       )
       await expect.poll(() => heard, patience).toContain('started')

@@ -2,13 +2,13 @@
 import { pathToFileURL } from 'node:url'
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
-import { redis } from '../../src/drivers/redis/index.ts'
-import { queue, topic } from '../../src/messaging/index.ts'
-import { migrate, pendingMigrations } from '../../src/migrations/index.ts'
-import { engineSuiteWith, redisCluster, redisServer } from '../../src/testing/engines/index.ts'
-import { nodeOn, sendCommand } from '../drivers/redis/fixture.ts'
-import { builtRelease, releases } from '../golden/stores.mjs'
-import { holdfastCommand } from './servers.ts'
+import { redis } from '../../../src/drivers/redis/index.ts'
+import { queue, topic } from '../../../src/messaging/index.ts'
+import { migrate, pendingMigrations } from '../../../src/migrations/index.ts'
+import { engineSuiteWith, redisCluster, redisServer } from '../../../src/testing/engines/index.ts'
+import { nodeOn, sendCommand } from '../../drivers/redis/fixture.ts'
+import { holdfastCommand } from '../../migrations/servers.ts'
+import { builtRelease, releases } from '../stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const released = (path) =>
@@ -23,7 +23,7 @@ async function oldNode(url, namespace = 'shop') {
 }
 
 engineSuite('redis', 'a key prefix that 0.2 ignored', () => {
-  test('the keys stay beside 0.2, and move once nothing uses them', {
+  test('the keys stay without the prefix, and move once nothing uses them', {
     timeout: 900_000,
   }, async () => {
     await using server = await redisServer()

@@ -1,4 +1,4 @@
-// A program for 0.4, which both builds run. With `isStuck`, a transfer stops where its id says, until the gate opens.
+// A program for 0.4, which later builds run too. With `isStuck`, a transfer stops where its id says, until the gate opens.
 import { record, serve, settings, untilOpen } from '../../jobs/disturbances/process-kit.mjs'
 import {
   createNode,
@@ -6,7 +6,7 @@ import {
   openEast,
   openWest,
   sharedCommands,
-} from './service-kit.mjs'
+} from '../../transactions/disturbances/service-kit.mjs'
 
 async function checkpoint(phase, text) {
   const [id, stopsAt] = /(?:saga|tcc|2pc)-([a-z]+)/.exec(text)

@@ -1,10 +1,10 @@
-/** One release begins a job and stops halfway, and the other ends it under the same id. */
+/** Release 0.2 begins a job and is killed halfway, and this build ends it under the same id. */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { builtRelease, project, releases } from '../../golden/stores.mjs'
-import { temporaryFolder } from './fixture.ts'
+import { temporaryFolder } from '../../compute/map-reduce/fixture.ts'
+import { builtRelease, project, releases } from '../stores.mjs'
 
 const program = `
   const [root, format, stopAt] = process.argv.slice(1)
@@ -34,23 +34,23 @@ const contents = {
   jsonLines: rows.map((row) => JSON.stringify(row)).join('\n'),
 }
 
-it.each([
-  ['csv', '0.2'],
-  ['csv', 'this release'],
-  ['jsonLines', '0.2'],
-] as const)('MR-5: %s, begun by %s', { timeout: 600_000 }, async (format, first) => {
-  const cwd = temporaryFolder()
-  writeFileSync(`${cwd}/input`, contents[format])
-  const roots = [builtRelease(releases['0.2']), project]
-  const [one = '', other = ''] = first === '0.2' ? roots : roots.reverse()
-  const run = (root: string, stopAt: number) =>
-    promisify(execFile)(
-      process.execPath,
-      ['--input-type=module', '-e', program, root, format, `${stopAt}`],
-      { cwd },
-    )
-  await expect(run(one, 400)).rejects.toMatchObject({ signal: 'SIGKILL' })
-  const { calls, ...end } = JSON.parse((await run(other, 0)).stdout)
-  expect(end).toEqual({ sums: { soap: 89_700, 'té, "a"': 90_000 }, records: 600 })
-  expect(calls).toBeLessThan(600)
-})
+it.each(['csv', 'jsonLines'] as const)(
+  'MR-5: %s, begun by 0.2',
+  { timeout: 600_000 },
+  async (format) => {
+    const cwd = temporaryFolder()
+    writeFileSync(`${cwd}/input`, contents[format])
+    const run = (root: string, stopAt: number) =>
+      promisify(execFile)(
+        process.execPath,
+        ['--input-type=module', '-e', program, root, format, `${stopAt}`],
+        { cwd },
+      )
+    await expect(run(builtRelease(releases['0.2']), 400)).rejects.toMatchObject({
+      signal: 'SIGKILL',
+    })
+    const { calls, ...end } = JSON.parse((await run(project, 0)).stdout)
+    expect(end).toEqual({ sums: { soap: 89_700, 'té, "a"': 90_000 }, records: 600 })
+    expect(calls).toBeLessThan(600)
+  },
+)

@@ -1,13 +1,21 @@
-/** Release 0.2 and this one share a topic on Postgres, through the migration of its positions and a failover. */
+/** This build and the previous release continue a topic of 0.2 on Postgres, through the migration of its positions and a failover. */
 import { join } from 'node:path'
 import pg from 'pg'
 import { describe, onTestFinished, test } from 'vitest'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import { holdfast } from '../../src/index.ts'
-import { topic } from '../../src/messaging/index.ts'
-import { engineSuiteWith, postgresProfile } from '../../src/testing/engines/index.ts'
-import { eventually } from '../drivers/postgres/fixture.ts'
-import { builtRelease, releases } from '../golden/stores.mjs'
+import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { holdfast } from '../../../src/index.ts'
+import { topic } from '../../../src/messaging/index.ts'
+import { engineSuiteWith, postgresProfile } from '../../../src/testing/engines/index.ts'
+import { eventually } from '../../drivers/postgres/fixture.ts'
+import { builtRelease, previousRelease, releases } from '../stores.mjs'
+
+async function load(commit: string) {
+  const dist = join(builtRelease(commit), 'dist')
+  const modules = ['.', 'messaging', 'drivers/postgres'].map(
+    (path) => import(join(dist, path, 'index.js')),
+  )
+  return Object.assign({}, ...(await Promise.all(modules)))
+}
 
 async function started(release, url: string, group: string) {
   const pool = new pg.Pool({ connectionString: url }).on('error', () => {})
@@ -23,21 +31,18 @@ async function started(release, url: string, group: string) {
   await node.start()
   const send = (text: string) =>
     eventually(() => events.send(text).then(() => 'sent', String)).toBe('sent')
-  return { send, got: () => [...got] }
+  return { send, got: () => [...got], stop: () => node.stop() }
 }
 
-engineSuiteWith(describe, { controlled: true })('postgres', 'topics beside release 0.2', () => {
+engineSuiteWith(describe, { controlled: true })('postgres', 'a topic of release 0.2', () => {
   test('both releases get what both send, before and after a failover', async () => {
-    const dist = join(builtRelease(releases['0.2']), 'dist')
-    const modules = ['.', 'messaging', 'drivers/postgres'].map(
-      (path) => import(join(dist, path, 'index.js')),
-    )
-    const earlier = Object.assign({}, ...(await Promise.all(modules)))
     const profile = await postgresProfile('failover')
     onTestFinished(profile.stop)
-    const old = await started(earlier, profile.url, 'old')
-    await old.send('before the migration')
+    const first = await started(await load(releases['0.2']), profile.url, 'first')
+    await first.send('before the migration')
+    await first.stop()
     const current = await started({ holdfast, postgres, topic }, profile.url, 'current')
+    const old = await started(await load(previousRelease), profile.url, 'old')
     const sent = ['before the migration']
     for (const when of ['before', 'after']) {
       if (when === 'after') await profile.failOver()

@@ -3,8 +3,8 @@
  */
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { builtRelease, releases } from '../../golden/stores.mjs'
-import { isAlive, type RunningShop, shops, until } from './running-shop.ts'
+import { isAlive, type RunningShop, shops, until } from '../../examples/shop/running-shop.ts'
+import { builtRelease, releases } from '../stores.mjs'
 
 const house = shops()
 afterAll(house.close, 120_000)

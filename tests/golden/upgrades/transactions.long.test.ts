@@ -1,19 +1,31 @@
-/** The real build of 0.4 and this checkout, on one log and the same databases. */
+/** One build finishes the transactions that another has left, on one log and the same databases. */
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
 import { ofType } from '../../jobs/disturbances/history.ts'
 import { deployment, type TestProcess } from '../../jobs/disturbances/processes.ts'
 import { build } from '../../jobs/disturbances/run.ts'
-import { check } from './checker.ts'
-import { query, startDatabases, type WestEngine } from './databases.ts'
-import { accounts, createTransfer, legNames, type Protocol, type Transfer } from './workload.ts'
+import { check } from '../../transactions/disturbances/checker.ts'
+import {
+  query,
+  startDatabases,
+  type WestEngine,
+} from '../../transactions/disturbances/databases.ts'
+import {
+  accounts,
+  createTransfer,
+  legNames,
+  type Protocol,
+  type Transfer,
+} from '../../transactions/disturbances/workload.ts'
+import { builtRelease, previousRelease, releases } from '../stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const patiently = { timeout: 120_000, interval: 250 }
-let release = ''
+const builds = { '0.4': '', 'the previous release': '', 'this build': build }
+type Build = keyof typeof builds
 beforeAll(() => {
-  release = builtRelease(releases['0.4'])
+  builds['0.4'] = builtRelease(releases['0.4'])
+  builds['the previous release'] = builtRelease(previousRelease)
 }, 900_000)
 
 /** How each transfer ends if its coordinator is killed. Two sagas are refused, and stop in their compensation. */
@@ -43,41 +55,35 @@ const isParked = ({ id }: Transfer) => id.endsWith('parked')
 const statusOf = async (process: TestProcess, command: 'find' | 'run', transfer: Transfer) =>
   (await process.call<{ status: string }>(command, transfer)).status
 
-async function untilScanned(process: TestProcess): Promise<void> {
-  const before = await process.call<number>('scans')
-  await expect.poll(() => process.call('scans'), patiently).toBeGreaterThan(before + 12)
-}
-
-async function setUp(engine: WestEngine, chosen = transfers) {
+async function setUp(engine: WestEngine) {
   const databases = await startDatabases(engine)
-  const deployed = deployment(new URL('mixed-versions.live-child.mjs', import.meta.url))
+  const deployed = deployment(new URL('transactions.live-child.mjs', import.meta.url))
   const { history } = deployed
   onTestFinished(async () => {
     await deployed[Symbol.asyncDispose]()
     await databases[Symbol.asyncDispose]()
   })
-  const start = (name: 'old' | 'new', settings = {}) =>
+  const start = (name: string, which: Build, settings = {}) =>
     deployed.start({
       ...databases.settings,
       name,
       ttlMs: 1_000,
-      ...(name === 'old' ? { build: release } : { build, parkedRetryMs: 1_000 }),
+      build: builds[which],
+      ...(which !== '0.4' && { parkedRetryMs: 1_000 }),
       ...settings,
     })
   return {
-    databases,
     start,
-    open: () => deployed.open('held'),
     stepIdsIn: (name: string) =>
       new Set(
         ofType(history.read(), 'started').flatMap(({ process, step }) =>
           process === name ? step : [],
         ),
       ),
-    /** Resolves when every transfer is held or parked, and the fatal one, if chosen, has ended the process. */
-    async startStuck(name: 'old' | 'new'): Promise<void> {
-      const process = await start(name, { isStuck: true, ttlMs: 10_000 })
-      const [fatal, others] = [chosen.find(isFatal), chosen.filter((one) => !isFatal(one))]
+    /** Resolves when every transfer is held or parked, and the fatal one has ended the process. */
+    async startStuck(which: Build): Promise<void> {
+      const process = await start('first', which, { isStuck: true, ttlMs: 10_000 })
+      const [fatal, others] = [transfers.find(isFatal), transfers.filter((one) => !isFatal(one))]
       for (const transfer of others) await process.call('begin', transfer)
       for (const transfer of others) {
         const isStuck = async () =>
@@ -86,7 +92,6 @@ async function setUp(engine: WestEngine, chosen = transfers) {
             : history.read() && history.has('held', transfer.id)
         await expect.poll(isStuck, { ...patiently, message: transfer.id }).toBe(true)
       }
-      if (fatal === undefined) return
       // 0.4 indexes a parked transaction a second later. One that a crash keeps out of the index needs `retryAll`.
       const indexed = `select distinct split_part(key, '/', 2) from holdfast_record where key like '%/parked/%'`
       await expect.poll(() => query(databases.postgres.url, indexed), patiently).toHaveLength(3)
@@ -95,7 +100,7 @@ async function setUp(engine: WestEngine, chosen = transfers) {
     },
     async expectEnds(process: TestProcess, expected: Record<string, string>): Promise<void> {
       const outcomes = []
-      for (const transfer of chosen) {
+      for (const transfer of transfers) {
         const { id } = transfer
         await expect
           .poll(() => statusOf(process, 'find', transfer), { ...patiently, message: id })
@@ -114,42 +119,20 @@ for (const engine of ['mariadb', 'mysql'] as const) {
     ['postgres', engine],
     `transactions of two releases on postgres and ${engine}`,
     () => {
-      it('finishes what 0.4 left in flight, parked or prepared, under its step ids', async () => {
-        const { start, startStuck, expectEnds, stepIdsIn } = await setUp(engine)
-        await startStuck('old')
-        await expectEnds(await start('new'), afterKill)
-        expect(stepIdsIn('new').size).toBeGreaterThanOrEqual(6)
-        expect([...stepIdsIn('old')]).toEqual(expect.arrayContaining([...stepIdsIn('new')]))
-      })
-
-      it('commits new transactions while 0.4 scans with this log and another', async () => {
-        const { databases, start, startStuck, open, expectEnds, stepIdsIn } = await setUp(
-          engine,
-          transfers.filter((transfer) => !isParked(transfer) && !isFatal(transfer)),
-        )
-        await startStuck('new')
-        await untilScanned(await start('old', { url: databases.secondLog }))
-        const old = await start('old')
-        await untilScanned(old)
-        open()
-        await expectEnds(old, {
-          ...afterKill,
-          'tcc-undecided': 'committed',
-        })
-        expect([...stepIdsIn('old')]).toEqual([])
-      })
-
-      it('finishes new transactions that were left alone with 0.4', async () => {
-        const { start, startStuck, expectEnds, stepIdsIn } = await setUp(engine)
-        await startStuck('new')
-        const old = await start('old')
-        // Twice, to outlast the leases.
-        await untilScanned(old)
-        await untilScanned(old)
-        await start('new')
-        await expectEnds(old, afterKill)
-        expect([...stepIdsIn('old')]).toEqual([])
-      })
+      it.each<[Build, Build]>([
+        ['this build', '0.4'],
+        ['this build', 'the previous release'],
+        ['the previous release', 'this build'],
+      ])(
+        '%s finishes what %s left in flight, parked or prepared, under its step ids',
+        async (second, first) => {
+          const { start, startStuck, expectEnds, stepIdsIn } = await setUp(engine)
+          await startStuck(first)
+          await expectEnds(await start('second', second), afterKill)
+          expect(stepIdsIn('second').size).toBeGreaterThanOrEqual(6)
+          expect([...stepIdsIn('first')]).toEqual(expect.arrayContaining([...stepIdsIn('second')]))
+        },
+      )
     },
   )
 }

@@ -1,16 +1,14 @@
-/** Jobs that release 0.3 wrote are moved whole, and 0.3 can work on them in the target. */
+/** Jobs that release 0.3 wrote are moved whole, and can be worked on in the target. */
 import { join } from 'node:path'
 import { engineSuiteWith } from 'holdfast/testing/engines'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { neverMs } from '../../../src/ports/jobs/stored-job.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
-import { callsOn, end, fillStates, odd, statuses } from './sample.ts'
-import { contentsOf, copy, newContext, serverOf, sideOf } from './sides.ts'
+import { callsOn, end, fillStates, odd, statuses } from '../../move/jobs/sample.ts'
+import { contentsOf, copy, newContext, serverOf, sideOf } from '../../move/jobs/sides.ts'
+import { builtRelease, project, releases } from '../stores.mjs'
 
-async function oldStore(engine: string, url: string, context) {
-  const drivers = await import(
-    join(builtRelease(releases['0.3']), `dist/drivers/${engine}/index.js`)
-  )
+async function storeOf(build: string, engine: string, url: string, context) {
+  const drivers = await import(join(build, `dist/drivers/${engine}/index.js`))
   const { jobs, close } = await drivers[engine](url).open(context)
   onTestFinished(close)
   return jobs
@@ -35,11 +33,12 @@ for (const [from, to] of [
   engineSuiteWith(describe)('postgres', `from ${from} to ${to}`, () => {
     const [first, second] = [serverOf(from), serverOf(to)]
 
-    test('0.3 finds in the target what it left in the source', async () => {
+    test('the target has what 0.3 left in the source', async () => {
       const [sourceContext, targetContext] = [newContext(), newContext()]
-      const before = await oldStore(from, first.url(), sourceContext)
-      await fillStates(before)
-      const reads = await readsOf(before)
+      await fillStates(
+        await storeOf(builtRelease(releases['0.3']), from, first.url(), sourceContext),
+      )
+      const reads = await readsOf(await storeOf(project, from, first.url(), sourceContext))
       expect(reads.length).toBeGreaterThan(30)
 
       const source = await sideOf(await first.driver(), sourceContext)
@@ -47,7 +46,7 @@ for (const [from, to] of [
       await copy(source, target)
       expect(await contentsOf(target)).toEqual(await contentsOf(source))
 
-      const after = await oldStore(to, second.url(), targetContext)
+      const after = await storeOf(project, to, second.url(), targetContext)
       expect(await readsOf(after)).toEqual(reads)
       const mail = callsOn(after, 'mail')
       await mail.add({ id: 'later', group: 'a' })

@@ -1,12 +1,11 @@
 /**
- * A rolling deploy and its rollback: the real build of 0.3 and this checkout work on each other's jobs and schedules. A worker of
- * 0.3 leaves new runs alone, so the cases of runs use 0.5.
+ * A rolling deploy and its rollback: the previous release and this checkout work on each other's jobs, schedules and runs.
  */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { builtRelease, newStore, project, releases } from '../../golden/stores.mjs'
+import { builtRelease, newStore, previousRelease, project } from '../../golden/stores.mjs'
 import { ofType } from './history.ts'
 import { deployment, type TestProcess } from './processes.ts'
 
@@ -14,9 +13,9 @@ type Release = 'older' | 'this checkout'
 type Side = 'one' | 'other'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
-const builds = { '0.3': '', '0.5': '' }
+let previousBuild = ''
 beforeAll(() => {
-  for (const release of Object.keys(builds)) builds[release] = builtRelease(releases[release])
+  previousBuild = builtRelease(previousRelease)
 }, 900_000)
 
 const large = { text: 'é'.repeat(300_000), at: new Date(5), ids: new Map([[1n, new Set(['a'])]]) }
@@ -43,7 +42,6 @@ type Client = ReturnType<typeof client>
 function pair(
   address: { engine: string; url: string; namespace: string },
   sides: Record<Side, Release>,
-  olderBuild: string,
 ) {
   const deployed = deployment(new URL('mixed-versions.live-child.mjs', import.meta.url))
   onTestFinished(async () => {
@@ -64,7 +62,7 @@ function pair(
           ...address,
           name,
           works,
-          build: sides[name] === 'older' ? olderBuild : project,
+          build: sides[name] === 'older' ? previousBuild : project,
         }),
       ),
     starts: () => events('started'),
@@ -123,7 +121,10 @@ const cases: Record<string, (pair: Pair) => Promise<void>> = {
     expect(await one.task('wait', 'large')).toMatchObject(completed({ value: 'again' }))
   },
 
-  async '0.3 keeps the tags of a job that it runs, and frees them with its id'({ sides, start }) {
+  async 'the older worker keeps the tags of a job that it runs, and frees them with its id'({
+    sides,
+    start,
+  }) {
     const [old, present] =
       sides.one === 'older' ? (['one', 'other'] as const) : (['other', 'one'] as const)
     const [worker, web] = [await start(old, 'task'), await start(present)]
@@ -198,14 +199,12 @@ const cases: Record<string, (pair: Pair) => Promise<void>> = {
   },
 
   async 'the other takes over the jobs of one that is killed'({
-    sides,
     start,
     starts,
     open,
     expectSameReads,
   }) {
-    // On MySQL and MariaDB, 0.3 sees the lease of a large job of this checkout expire minutes late.
-    const value = sides.other === 'older' ? 'small' : large
+    const value = large
     const one = await start('one', 'task')
     await one.task(
       'beginAll',
@@ -345,13 +344,7 @@ function suite(engine: string): void {
     for (const [at, [title, scenario]] of Object.entries({ ...cases, ...casesOfRuns }).entries()) {
       it(title, () => {
         const url = store.address.url ?? join(store.address.folder, 'shop.db')
-        return scenario(
-          pair(
-            { engine, url, namespace: `case-${at}` },
-            sides,
-            builds[title in cases ? '0.3' : '0.5'],
-          ),
-        )
+        return scenario(pair({ engine, url, namespace: `case-${at}` }, sides))
       })
     }
   })

@@ -1,24 +1,29 @@
-/** Archives that the build of release 0.2 has written are restored and continued, and it continues those of this one. */
+/** An archive that release 0.2 began is continued by this build, then by the previous release, and restored. */
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { files } from '../../../src/drivers/files/index.ts'
 import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
-import { type Ledger, postgresLedger, sqliteLedger } from './databases.ts'
-import { backupProcess, defined, windows, writer } from './fixture.ts'
+import { type Ledger, postgresLedger, sqliteLedger } from '../../data/backup/databases.ts'
+import { backupProcess, defined, windows, writer } from '../../data/backup/fixture.ts'
+import { builtRelease, previousRelease, releases } from '../stores.mjs'
+
+function archiverOf(commit: string): string {
+  const program = join(builtRelease(commit), 'archiver.mjs')
+  copyFileSync('tests/data/backup/backup.live-child.mjs', program)
+  return program
+}
 
 async function expectContinued(open: () => Promise<Ledger>): Promise<void> {
-  const program = join(builtRelease(releases['0.2']), 'archiver.mjs')
-  copyFileSync('tests/data/backup/backup.live-child.mjs', program)
+  const programs = [archiverOf(releases['0.2']), undefined, archiverOf(previousRelease)]
   const ledger = await open()
   const writes = writer(ledger)
   const { nightly, folder } = defined(ledger)
   const moments: Date[] = []
-  for (const release of ['0.2', 'this', '0.2']) {
+  for (const program of programs) {
     const own = defined(ledger, { to: files(folder) })
-    const stop = release === 'this' ? own.stop : backupProcess(ledger, folder, program).kill
-    if (release === 'this') await own.node.start()
+    const stop = program === undefined ? own.stop : backupProcess(ledger, folder, program).kill
+    if (program === undefined) await own.node.start()
     await nightly.wait()
     moments.push(await writes.moment())
     await nightly.wait()

@@ -1,12 +1,12 @@
-/** A rolling deploy and a rollback: workers of the real 0.5 and of today's build take turns with one run. */
+/** A rolling deploy and a rollback: workers of the previous release and of today's build take turns with one run. */
 import { join } from 'node:path'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
-import { builtRelease, newStore, project, releases } from '../stores.mjs'
-import { nodeOf } from './builds.mjs'
+import { nodeOf } from '../golden/runs/builds.mjs'
+import { builtRelease, newStore, previousRelease, project } from '../golden/stores.mjs'
 
-const builds = { present: project, '0.5': '' }
+const builds = { present: project, previous: '' }
 beforeAll(() => {
-  builds['0.5'] = builtRelease(releases['0.5'])
+  builds.previous = builtRelease(previousRelease)
 }, 900_000)
 
 type Build = keyof typeof builds
@@ -64,10 +64,10 @@ async function alternatingDeploys(order: readonly Build[]) {
 }
 
 for (const order of [
-  ['present', '0.5'],
-  ['0.5', 'present'],
+  ['present', 'previous'],
+  ['previous', 'present'],
 ] as const) {
-  it(`keeps the ids of a run that ${order[0]} began, through a child, a continuation, a fork and a repair`, async () => {
+  it(`keeps the ids of a run that the ${order[0]} build began, through a child, a continuation, a fork and a repair`, async () => {
     const { runs, until, attempts } = await alternatingDeploys(order)
     await runs.begin(1, { id: 'run' })
     await (await until('run', 'parked')).retry('run')
@@ -77,10 +77,10 @@ for (const order of [
     expect([...attempts.keys()]).toEqual(['pack', 'charge', 'ship run', 'ship fork'])
     for (const [label, seen] of attempts)
       expect(new Set(seen.map(({ id }) => id)).size, label).toBe(1)
-    expect(/\+[0-9a-f]{12}$/.test(attempts.get('charge')[0].id)).toBe(order[0] === 'present')
+    expect(attempts.get('charge')[0].id).toMatch(/\+[0-9a-f]{12}$/)
   })
 
-  it(`compensates with the id of the step in a run that ${order[0]} began, and gives its fork another`, async () => {
+  it(`compensates with the id of the step in a run that the ${order[0]} build began, and gives its fork another`, async () => {
     const { runs, until, attempts } = await alternatingDeploys(order)
     await runs.begin(2, { id: 'other' })
     const next = await until('other', 'failed')

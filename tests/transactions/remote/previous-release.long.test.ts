@@ -1,4 +1,4 @@
-/** The real build of 0.5 and this checkout, on both sides of the wire and on one log. */
+/** The previous release and this checkout, on both sides of the wire and on one log. */
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -9,7 +9,7 @@ import {
   mysqlServer,
   postgresServer,
 } from '../../../src/testing/engines/index.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
+import { builtRelease, previousRelease } from '../../golden/stores.mjs'
 import { build } from '../../jobs/disturbances/run.ts'
 import { listen } from '../branch/fixture.ts'
 import { query } from '../disturbances/databases.ts'
@@ -27,7 +27,7 @@ async function load(folder: string) {
 }
 
 beforeAll(async () => {
-  builds.old = await load(builtRelease(releases['0.5']))
+  builds.old = await load(builtRelease(previousRelease))
   builds.new = await load(build)
 }, 900_000)
 
@@ -75,12 +75,12 @@ async function setUp(engine: string, url: string) {
     })
   }
 
-  function define(name: string, service: string, xaVersion = 1) {
+  function define(name: string, service: string) {
     const { node, remoteBranch, ...api } = start(name)
     const remote = remoteBranch(service, { fetch })
     const transactions = protocols.map((protocol) =>
       api[protocol](node, protocol, {
-        version: protocol === 'twoPhaseCommit' ? xaVersion : 1,
+        version: 1,
         ttlMs: 3_000,
       })
         .step('a', { remote, input: () => ({ units: '1' }) })
@@ -130,12 +130,12 @@ for (const [engine, startServer] of [
     })
 
     it.each([
-      ['old', 'new', 'new', 2],
-      ['old', 'new', 'old', 2],
-      ['new', 'old', 'new', 1],
+      ['old', 'new', 'new'],
+      ['old', 'new', 'old'],
+      ['new', 'old', 'new'],
     ])(
       'what the %s release began, the %s one finishes with the %s branch',
-      async (before, after, second, xaVersion) => {
+      async (before, after, second) => {
         const { serve, define, entries } = await setUp(engine, server.url)
         const held = new Set<string>()
         let holds = (url: string) =>
@@ -154,7 +154,7 @@ for (const [engine, startServer] of [
         await expect.poll(() => held.size, patiently).toBe(6)
         await first.node.stop({ drainMs: 0 })
         holds = () => false
-        const { node, transactions } = define(after, service, xaVersion)
+        const { node, transactions } = define(after, service)
         await node.start()
         for (const transaction of transactions) {
           expect((await transaction.wait('decided')).status).toBe('committed')

@@ -1,4 +1,4 @@
-/** Release 0.2 and this one write to one search index on SQLite, whose trigger this one replaces. */
+/** This build and the previous release continue a search index of 0.2 on SQLite, whose trigger they replace. */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../../docs/samples.ts'
-import { builtRelease, releases } from '../../golden/stores.mjs'
+import { builtRelease, previousRelease, releases } from '../stores.mjs'
 
 /** Each step opens the index, or uses the handle that its release has open. It prints what the last step's release finds. */
 const program = `
@@ -29,12 +29,16 @@ const found = await Promise.all(['', 'soap', 'kelp', 'changed kelp'].map((text) 
 console.log(JSON.stringify(found.map(({ hits }) => hits.map(({ id, score }) => [id, score.toFixed(9)]))))
 for (const { node } of open.values()) await node.stop()`
 
-it('an index that both releases write ranks as one that 0.2 wrote alone', {
+it('an index that later releases continue ranks as one that 0.2 wrote alone', {
   timeout: 900_000,
 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-search-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  const builds = { old: pathToFileURL(builtRelease(releases['0.2'])), new: pathToFileURL(root) }
+  const builds = {
+    old: pathToFileURL(builtRelease(releases['0.2'])),
+    previous: pathToFileURL(builtRelease(previousRelease)),
+    new: pathToFileURL(root),
+  }
   function run(file: string, steps: readonly unknown[][]): unknown[][] {
     const given = JSON.stringify([join(folder, file), builds, steps])
     return JSON.parse(
@@ -42,14 +46,13 @@ it('an index that both releases write ranks as one that 0.2 wrote alone', {
     )
   }
   const together = [
-    ['old', 'added', 0, 40],
     ['new', 'changed', 20, 80],
-    ['old', 'added', 70, 100],
-    ['old', 'delete', 30, 50],
+    ['previous', 'added', 70, 100],
+    ['previous', 'delete', 30, 50],
     ['new', 'delete', 0, 10],
   ]
   const afterRestart = [
-    ['old', 'changed', 90, 120],
+    ['previous', 'changed', 90, 120],
     ['new', 'added', 110, 140],
   ]
   const alone = (steps: unknown[][]) =>
@@ -57,9 +60,10 @@ it('an index that both releases write ranks as one that 0.2 wrote alone', {
       'alone.db',
       steps.map(([, ...step]) => ['old', ...step]),
     )
+  for (const file of ['alone.db', 'both.db']) run(file, [['old', 'added', 0, 40]])
   expect(run('both.db', together)).toEqual(alone(together))
   const expected = alone(afterRestart)
   expect(expected[0]).toHaveLength(110)
   expect(run('both.db', afterRestart)).toEqual(expected)
-  expect(run('both.db', [['old', 'added', 0, 0]])).toEqual(expected)
+  expect(run('both.db', [['previous', 'added', 0, 0]])).toEqual(expected)
 })

@@ -8,11 +8,11 @@ import { sqlite } from '../../../src/drivers/sqlite/index.ts'
 import { topic } from '../../../src/messaging/index.ts'
 import { holdfast } from '../../../src/node/index.ts'
 import { childProcess, eventually } from '../../drivers/postgres/fixture.ts'
-import { builtRelease, previousRelease, releases } from '../../golden/stores.mjs'
 import { batchResult, lineOf, type Sale } from '../../scenarios/windows/batch-result.sim.ts'
 import { entriesOf } from '../../scenarios/windows/windows.sim.ts'
+import { builtRelease, previousRelease, releases } from '../stores.mjs'
 
-const program = new URL('release.live-child.mjs', import.meta.url)
+const program = new URL('windows.live-child.mjs', import.meta.url)
 const current = join(import.meta.dirname, '../../..')
 
 test.each([
