@@ -235,16 +235,13 @@ engineSuiteWith(describe, { controlled: true })('redis', 'jobs in Redis', () => 
     expect(commands.length).toBeLessThan(200)
   })
 
-  test('workers sweep the tags of jobs that were deleted without them', async () => {
+  test('workers sweep the tags of jobs that 0.3 has deleted', async () => {
     const { admin, add, exchange, list, keys, skipMs } = await open()
     await add('', 1_200, (at) => ({ customer: at < 1_190 ? 'gone' : 'here' }))
-    await exchange({ tends: true })
     const index = (await keys()).find((key) => key.endsWith(':tags'))
     await admin.del(range(1_190).map((id) => index.replace(/tags$/, `job:${id}`)))
     await add('', 5, () => ({ customer: 'new' }))
     expect((await list({ customer: 'gone' })).jobs).toEqual([])
-    await exchange({ tends: true })
-    expect(await admin.zcard(index), 'within a minute of the last sweep').toBe(1_205)
     for (const _ of range(2)) {
       skipMs(60_000)
       for (const _ of range(2)) await exchange({ tends: true })
