@@ -1,7 +1,7 @@
 /**
  * Dead waiters of leases. When a waiter misses its turn, the lease table wakes all the others. The leader then repeats
  * the requests of those that stay silent as unfair ones, so that they block no other waiter. A waiter that was only slow becomes
- * fair again with its next request. These are ordinary commands, which members of earlier releases apply alike.
+ * fair again with its next request. These are ordinary commands.
  */
 import { isHoldfastError } from '../../errors.ts'
 import { sleep } from '../../runtime/sleep.ts'

@@ -7,7 +7,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 
 type PeerKind = 'member' | 'client'
 
-/** `HF`, the kind of peer, and the protocol version. Release 0.1 sent 1, which is rejected. */
+/** `HF`, the kind of peer, and the protocol version. */
 const tags: Readonly<Record<PeerKind, Uint8Array>> = {
   member: Uint8Array.of(0x48, 0x46, 0x4d, 2),
   client: Uint8Array.of(0x48, 0x46, 0x43, 2),

@@ -1,7 +1,7 @@
 /**
  * The two wire formats. Both are read everywhere.
  *
- * - Envelope: `holdfast1 `, one line of JSON, then the body as text. It is the only one that 0.2 reads.
+ * - Envelope: `holdfast1 `, one line of JSON, then the body as text.
  * - Plain: the body's bytes, with headers of NATS and the id in `Nats-Msg-Id`, as other programs write and read.
  *   `Holdfast-Envelope` holds as JSON what headers cannot, and the state of a retry or a dead letter.
  */

@@ -54,7 +54,7 @@ export interface NatsOptions {
    */
   readonly domain?: string
   /**
-   * How messages in Holdfast's own streams are written. Other programs can read `plain`; Holdfast 0.2 needs `envelope`.
+   * How messages in Holdfast's own streams are written. Other programs can read `plain`.
    * @defaultValue 'envelope'
    */
   readonly format?: 'envelope' | 'plain'

@@ -50,8 +50,7 @@ export interface RabbitmqOptions {
   /** Maps the name in `queue(node, name)` to an existing queue or exchange. A string names a queue. */
   readonly existing?: Readonly<Record<string, string | ExistingRabbitmqQueue>>
   /**
-   * Whether Holdfast's own queues carry binary bodies as bytes, as existing ones do. Otherwise they carry Base64, because a
-   * consumer of Holdfast 0.2 damages other bytes.
+   * Whether Holdfast's own queues carry binary bodies as bytes, as existing ones do. Otherwise they carry Base64.
    * @defaultValue false
    */
   readonly rawBodies?: boolean

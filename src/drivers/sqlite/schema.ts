@@ -1,8 +1,8 @@
 /**
  * Additive migrations of Holdfast's own SQLite file. To change a table, append one: CONTRIBUTING.md has the rules.
  *
- * Opening the file creates the baseline (`migrations.ts`) and sets `PRAGMA user_version`. Release 0.2 refuses a higher
- * version, so later changes go here.
+ * Opening the file creates the baseline (`migrations.ts`) and sets `PRAGMA user_version`. A process refuses a higher
+ * version than its own, so later changes go here.
  */
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
 

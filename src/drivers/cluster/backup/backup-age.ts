@@ -2,7 +2,7 @@
  * Counts the time between a backup and its restore. The cluster's clock stands still in a backup, so without this an expired
  * record, such as a login code, would be valid again.
  *
- * The operator rewrites the text, and members apply it as it is. Release 0.4 ignores `savedAtMs`.
+ * The operator rewrites the text, and members apply it as it is.
  */
 import { toMarkedJson } from '../connection/marked-json.ts'
 import { parseLine } from '../state-machine/snapshot.ts'

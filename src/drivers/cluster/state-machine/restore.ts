@@ -5,7 +5,7 @@
  * The old cluster may have issued tokens, incarnations and versions after the backup, so the counter jumps far ahead to keep
  * fencing safe. The clock continues from the later of the two times. Client sessions are not restored.
  *
- * Members of 0.4 keep the pieces as text and parse them at the end. To stay in step with them, a malformed piece fails only
+ * These rules are part of the format, because all members must apply a log alike: a malformed piece fails only
  * the final command, and a snapshot holds a pending restore as equivalent text in the same number of pieces.
  */
 import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'

@@ -1,7 +1,6 @@
 /**
  * Message codec. The body, the id and the headers are those of AMQP, so that other programs can send and read. The header
- * `holdfast` holds the envelope as JSON: what AMQP has no field for, and on Holdfast's own queues the headers once more,
- * because 0.2 reads them only there.
+ * `holdfast` holds the envelope as JSON: what AMQP has no field for, and on Holdfast's own queues the headers once more.
  */
 import { createHash } from 'node:crypto'
 import { InvalidArgumentError } from '../../../errors.ts'

@@ -177,7 +177,7 @@ export function openNamespace(
       unprefixed,
       settings,
       moveMark,
-      // Release 0.2 can use a cluster with one primary through a single-server client, but reads only unsharded data.
+      // A cluster with one primary can be used through a single-server client, and its data is then not sharded.
       spreads: isClusterClient(client) || primaries.length > 1,
       migrations: withPrefixMove(migrationTarget, unprefixed, { namespace, keyPrefix }),
       close() {

@@ -12,7 +12,7 @@ import { allowOom } from '../server/out-of-memory.ts'
 import { markerKeys, readPlacement, redisFormat, withKeyPrefix } from './markers.ts'
 
 const migrationName = 'key-prefix'
-/** An idle consumer, and every process of a release after 0.2, touches a key more often than this. */
+/** Every running process touches a key more often than this. */
 const idleSecondsMin = 7
 
 /** `OBJECT` fails under an LFU policy, which only a server for caches has. */

@@ -19,7 +19,7 @@ const capabilities: RateCapabilities = {
  * KEYS: for each limit of each request, its key and those of its saved value and its block.
  * ARGV: for each request the number of its limits, then the algorithm, count,
  * everyMs, capacity and cost of each. A stored value is `time:used:previous:everyMs`, interpreted as in `stored-rate.ts`.
- * Leading zeros, which earlier releases ignore, name its algorithm: one for a window, two for a bucket.
+ * Leading zeros name its algorithm: one for a window, two for a bucket.
  */
 const takeScript = allowOom(`
 local call = redis.call

@@ -2,7 +2,7 @@
  * Migrations of one namespace in Redis, also under Sentinel and on a Redis Cluster. To change stored keys, append one:
  * CONTRIBUTING.md has the rules.
  *
- * They are recorded in a hash that release 0.2 does not read. A migration works in short batches, so the server keeps
+ * They are recorded in a hash of their own. A migration works in short batches, so the server keeps
  * answering, and its cursor is stored after each batch, so another process resumes it after a crash.
  */
 

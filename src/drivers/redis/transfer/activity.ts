@@ -1,6 +1,6 @@
 /**
- * Finds the running processes of a namespace on Redis. Since release 0.3, every process increments a key in its health check,
- * even when idle. Processes of release 0.2 are visible only through their locks and consumers.
+ * Finds the running processes of a namespace on Redis. Every process increments a key in its health check,
+ * even when idle. Held locks and consumers count too.
  */
 import type { Activity } from '../../../ports/transfer/transfer.ts'
 import { scopeOf } from '../../shared/names.ts'

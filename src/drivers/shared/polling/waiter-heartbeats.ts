@@ -3,7 +3,7 @@
  * waiters are removed together, so the queue does not wait for each in turn.
  *
  * Fair waiters are removed only while the name is free or about to be, and not by a waiter that is itself overdue, because
- * then the engine may have stalled. Waiters of releases up to 0.3 send no heartbeats, and keep their positions.
+ * then the engine may have stalled.
  */
 export const waiterHeartbeats = {
   /** The longest pause of a fair waiter in a short queue. */

@@ -31,7 +31,7 @@ export const valueTerm = (field: string, value: FieldValue): string =>
 
 /**
  * The column `words`, in which a phrase is a substring. One space separates words, two separate passages, and three precede
- * the variants. This is a format. 0.2 wrote single spaces only, and keeps the others when it copies a row.
+ * the variants. This is a format. Rows of 0.2 have single spaces only.
  */
 export function wordsColumn(document: IndexedDocument): string {
   const { words, breaks = [], variants = [] } = document
@@ -145,7 +145,7 @@ export function batchedApply(
   })
 }
 
-/** Earlier releases never write such an index, so they need not maintain its B-tree. */
+/** Only format 2 has a B-tree of numbers and dates. */
 export const hasNumberIndex = ({ layout }: ShardDefinition): boolean =>
   layout.startsWith('format 2;')
 

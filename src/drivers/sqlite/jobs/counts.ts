@@ -1,6 +1,6 @@
 /**
  * Stored job counts on SQLite. For each name and status with many jobs, one row holds the number of jobs whose status changed
- * before a watermark. Triggers keep it exact, even under release 0.3, and write nothing for a job after the watermark.
+ * before a watermark. Triggers keep it exact, and write nothing for a job after the watermark.
  */
 import { endStatuses } from '../../../ports/jobs/stored-job.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'

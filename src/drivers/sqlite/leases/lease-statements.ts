@@ -13,10 +13,7 @@ import { readersMax, turnMs, waitersMax, waiterTtlMs } from './limits.ts'
 /** The number of names in one page of a listing, and in one sweep. */
 export const pageMax = 1_000
 
-/**
- * A waiter's position is its arrival time in microseconds × `positionStep`. Releases up to 0.5 add 1 to the last position
- * instead, so their waiters seem to have arrived earlier than they did.
- */
+/** A waiter's position is its arrival time in microseconds × `positionStep`. */
 const positionStep = 1_024
 const arrivalMs = `place / ${positionStep} / 1000.0`
 /** Whether later requests must wait behind this waiter. */

@@ -1,6 +1,6 @@
 /**
  * Renumbers the entries of a namespace's logs after a restore, from the file's clock on. A gap in the numbers would look
- * like removed entries, also to release 0.2, so the retained entries and the checkpoints of their groups move along.
+ * like removed entries, so the retained entries and the checkpoints of their groups move along.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { SqlFile } from '../../../runtime/sql.ts'

@@ -7,8 +7,8 @@
  */
 
 /**
- * Has a row only inside the transaction of a bulk write: the position after which that write indexes the rows itself. 0.2
- * leaves it empty, so the trigger indexes its writes.
+ * Has a row only inside the transaction of a bulk write: the position after which that write indexes the rows itself. The
+ * trigger indexes all other writes.
  */
 export const bulkTable = 'holdfast_search_bulk'
 
@@ -28,11 +28,10 @@ function addedTrigger(id: string): string {
     END`
 }
 
-/** Finds the trigger as 0.2 creates it, which does not know bulk writes. */
+/** Finds the trigger as 0.2 created it, which does not know bulk writes. */
 export const outdatedTrigger = (id: string): string =>
   `SELECT name FROM sqlite_schema WHERE name = '${shardTable(id)}_added' AND instr(sql, '${bulkTable}') = 0`
 
-/** The name stays, so 0.2 finds that the trigger exists, and does not create its own beside it. */
 export const triggerReplacement = (id: string): readonly string[] => [
   `DROP TRIGGER ${shardTable(id)}_added`,
   addedTrigger(id),

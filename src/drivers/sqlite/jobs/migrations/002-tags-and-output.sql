@@ -1,4 +1,4 @@
--- | Triggers keep these tables consistent, even when release 0.3 changes or deletes a job. `holdfast_job` gets no new column,
+-- | Triggers keep these tables consistent. `holdfast_job` gets no new column,
 -- | because SQLite reads a whole strict table to add one.
 CREATE TABLE IF NOT EXISTS holdfast_job_history (
     namespace TEXT NOT NULL, width INTEGER NOT NULL, start_ms INTEGER NOT NULL, name TEXT NOT NULL,
@@ -44,7 +44,7 @@ CREATE TRIGGER IF NOT EXISTS holdfast_job_moved AFTER UPDATE OF status ON holdfa
     WHEN (NEW.status <> OLD.status OR NEW.changed <> OLD.changed) AND EXISTS (SELECT 1 FROM holdfast_job_tag WHERE scope = NEW.scope AND job = NEW.id)
     BEGIN UPDATE holdfast_job_tag SET job_status = NEW.status, job_changed = NEW.changed WHERE scope = NEW.scope AND job = NEW.id; END
 ;
--- | A debounce assigns `latest` to itself to fire this trigger, which drops the old tags. A debounce by release 0.3 keeps them.
+-- | A debounce assigns `latest` to itself to fire this trigger, which drops the old tags.
 CREATE TRIGGER IF NOT EXISTS holdfast_job_debounced AFTER UPDATE OF latest ON holdfast_job
     BEGIN DELETE FROM holdfast_job_tag WHERE scope = NEW.scope AND job = NEW.id; END
 ;
