@@ -26,7 +26,7 @@ export const pauseName = (client: JobClient, options?: PauseOptions): Promise<vo
 async function pause(client: JobClient, options?: PauseOptions): Promise<void> {
   const { node, name, kind } = client.options
   const subject = `pause() of ${client.subject}`
-  // Other arguments are ignored, because programs of 0.4 may pass this method as a listener.
+  // Other arguments are ignored, because a program may pass this method as a listener.
   if (typeof options === 'number') requireOptions(`options of ${subject}`, options)
   checkOptionNames(node, subject, options, names)
   if (!('forMs' in Object(options))) return client.pause(true)

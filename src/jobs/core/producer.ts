@@ -245,13 +245,11 @@ export function prepareJob(
       : Math.max(0, dueAtMs - nowMs())
   const encodedInput = client.values.encodeInput(debounce === undefined ? id : undefined, input)
   const trace = creationContext(node.observer, name, id)
-  // A negative version makes workers of release 0.3 skip the job, because they would ignore these options, or give the
-  // steps of a run other ids.
-  const needsNewWorker = isRun || (attemptsMax ?? backoff ?? timeoutMs) !== undefined
+  const isVersionNegated = isRun || (attemptsMax ?? backoff ?? timeoutMs) !== undefined
   const meta = JSON.stringify({
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
-    version: needsNewWorker ? -version : version === 1 ? undefined : version,
+    version: isVersionNegated ? -version : version === 1 ? undefined : version,
     isStrict: isRun || undefined,
     isValidated: (isRun && extras.isValidated) || undefined,
     attemptsMax,

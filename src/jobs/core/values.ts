@@ -24,8 +24,8 @@ export const progressLengthMax = 16_384
 /** Stored format: the settings of a job that only workers interpret. It is unencrypted JSON, which is opaque to drivers. */
 export interface JobMeta extends TraceHeaders, AttemptOptions {
   /**
-   * The version of the definition; 1 if absent. Read it with `versionOf`. It is negated if the job has a salt or options that
-   * release 0.3 would ignore, because that release skips versions that it does not know.
+   * The version of the definition; 1 if absent. Read it with `versionOf`. It is negated for a workflow run, and for a job with
+   * its own `attemptsMax`, `backoff` or `timeoutMs`.
    */
   readonly version?: number
   /** Replay parks the run at the first difference. Set on every workflow run, unless release 0.3 began it. */
@@ -36,16 +36,16 @@ export interface JobMeta extends TraceHeaders, AttemptOptions {
   readonly deadlineAtMs?: number
   /** The rules of a workflow run. Absent if release 0.5 or earlier began it, or the run that it is a fork of. */
   readonly rules?: 2
-  /** Ends the ids of a run's steps: a hash of the namespace, or `Runtime.runSalt`. Every release from 0.4 on appends it. */
+  /** Ends the ids of a run's steps: a hash of the namespace, or `Runtime.runSalt`. */
   readonly salt?: string
   /** The run and position from which this run was forked. */
   readonly forkOf?: string
   readonly parent?: JobParent
   /** The input may belong to a job of another id, so its ciphertext is not bound to one. */
   readonly isDebounced?: true
-  /** It has a debounce key or a unique key, so a job in the outbox may join it. Release 0.4 does not write it. */
+  /** It has a debounce key or a unique key, so a job in the outbox may join it. Absent in jobs of 0.4. */
   readonly hasKey?: true
-  /** The unique key that it holds until it has ended, and that a retry takes again. Release 0.4 does not write it. */
+  /** The unique key that it holds until it has ended, and that a retry takes again. Absent in jobs of 0.4. */
   readonly uniqueKey?: string
   /** The option `retainMs`, if it is longer than a day. */
   readonly retainMs?: number
@@ -234,7 +234,7 @@ export function withUnknownOutcome(error: JobError): JobError {
   return { ...error, outcome: 'unknown', ...(isRefused && { isLateRefusal: true }) }
 }
 
-/** A replay on release 0.3 recognizes a refusal only by `not-applied`. Later releases read `isLateRefusal`. */
+/** Stored format: in a journal every refusal is `not-applied`, and `isLateRefusal` marks one whose outcome is unknown. */
 export const toJournalError = (error: JobError): JobError =>
   error.isLateRefusal ? { ...error, outcome: 'not-applied' } : error
 

@@ -3,7 +3,7 @@
  * schedule can begin the next job without an overlap, and a workflow can compensate its child.
  *
  * The request is a journal entry whose key names the lease. So it is stored once, and does not apply to a later attempt or to an
- * operator's `retry`. A child's next attempt does not start, though. A worker of 0.3 ignores it.
+ * operator's `retry`. A child's next attempt does not start, though.
  */
 
 import { CancelledError, LeaseLostError } from '../../errors.ts'

@@ -1,6 +1,6 @@
 /**
  * Remembers the unfinished job of a deleted schedule. A new schedule with the same key inherits it, so that their jobs do not
- * overlap. It has its own record space, because release 0.3 treats every record in a set's space as a schedule.
+ * overlap. It has its own record space, because every record in a set's space is a schedule.
  */
 import { hasEnded, type StoredJob } from '../../ports/jobs/stored-job.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'

@@ -94,7 +94,7 @@ function waitAfterStop(
   return { inMs: recheckDelayMs(waitedMs), stopping }
 }
 
-/** The grace period covers a handler that ignores its signal, a worker of 0.3, and a crashed one whose lease has not expired. */
+/** The grace period covers a handler that ignores its signal, and a crashed worker whose lease has not expired. */
 async function stopRunningJob(
   config: ScheduleSetConfig,
   due: DueSchedule,

@@ -3,7 +3,7 @@
  *
  * The store's `nextInMs` is wrong while another process works on a record: it shows the end of that lease, or omits a locked
  * row. That process then stores the real due time without a notification, and may stop or crash before that time. So whenever
- * a record may have been due, the runner polls again with backoff. This also works alongside release 0.3, and when
+ * a record may have been due, the runner polls again with backoff. This also works when
  * notifications are lost.
  */
 import { untilNextPollMs } from '../../ports/options/slow-poll.ts'

@@ -287,7 +287,6 @@ export function validateTiming(
   return timing
 }
 
-/** Release 0.3 knows only these two options. */
 export const chooseFormat = (options: ScheduledJobOptions): StoredSchedule['format'] =>
   Object.keys(options).every((name) => name === 'group' || name === 'priority') ? 1 : 2
 

@@ -18,7 +18,7 @@ type Recurrence =
   | { readonly everyMs: number; readonly fromMs: number }
 
 export interface StoredSchedule extends Position, ScheduledJobOptions {
-  /** 2 if it has options that release 0.3 would drop, and 3 if it has bounds, which 0.4 would ignore. */
+  /** 2 if it has other job options than `group` and `priority`, and 3 if it has bounds. */
   readonly format: 1 | 2 | 3
   readonly timing: Timing
   /** In the lossless encoding. */

@@ -2,8 +2,8 @@
  * The second phase gets the input that the first phase accepted. Running the schema again would give other defaults, and a
  * deploy or a rule such as "in the future" could reject a request that must succeed.
  *
- * The marker keeps what the schema returned, or only a digest if that equals the input. Replicas of 0.5 parse the marker's
- * `result` as the handler's JSON, so this follows it as whitespace, which they ignore. That needs no column and no statement.
+ * The marker keeps what the schema returned, or only a digest if that equals the input. The marker's `result` is
+ * the handler's JSON, and this follows it as whitespace. That needs no column and no statement.
  */
 import { parseWith, type Schema } from '../../ports/schema.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'

@@ -14,7 +14,7 @@ export type ProtocolName = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
 /** The stored state. The owner changes a copy, and writes that. */
 export interface CommitState {
-  /** 2 has a `gid`. Release 0.4 reads both, but continues only 1. */
+  /** 2 has a `gid`. */
   readonly format: 1 | 2
   /** The global transaction id. */
   readonly gid?: string

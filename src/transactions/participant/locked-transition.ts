@@ -20,7 +20,7 @@ export interface MarkerOps {
   refused(refusal: Refusal): void
 }
 
-/** Programs of 0.4 and earlier may pass a function whose parameter has a default, which must still apply. */
+/** A program may pass a function whose parameter has a default, which must still apply. */
 const withResult = (work: Work, result: string) => () =>
   work.length === 0 ? work() : work(JSON.parse(result))
 

@@ -65,11 +65,11 @@ export function* isRefusedIn({ scope, id }: MarkerKey): TransactionPart<boolean>
 
 /**
  * Added to `at_ms` of an applied marker, which a compensation or confirm may still need. That moves it out of the range that
- * the purge scans, including the purge of 0.2.
+ * the purge scans.
  */
 export const heldMs = 4_000_000_000_000_000
 
-/** Takes the place of `heldMs` for the try of a TCC branch, which must get a second phase. Release 0.5 never purges it. */
+/** Takes the place of `heldMs` for the try of a TCC branch, which must get a second phase. */
 export const triedMs = 5_000_000_000_000_000
 
 export interface Retention {

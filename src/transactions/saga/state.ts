@@ -8,7 +8,7 @@ import type { Ownership } from '../../primitives/decision/types.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 
 export interface SagaState {
-  /** 2 has a `gid`. Processes of 0.4 and earlier read it but do not run it, because they would send other step ids. */
+  /** 2 has a `gid`. */
   readonly format: 1 | 2
   /** The global transaction id. */
   readonly gid?: string
@@ -27,8 +27,8 @@ export interface SagaState {
    */
   readonly shape?: string
   /**
-   * Its definition was changed without a new version. Not `parked`, so that a process with the original definition,
-   * also one of 0.2, goes on by itself. It holds only while `epoch` is that of the record.
+   * Its definition was changed without a new version. Not `parked`, so that a process with the original definition
+   * goes on by itself. It holds only while `epoch` is that of the record.
    */
   readonly blocked?: ParkedInfo & { readonly epoch: number }
   /** Wall time of the process that opened it. */

@@ -2,8 +2,7 @@
  * Prevents starvation between the processes of one store. Any commit by another process fails a transaction, so a slow one
  * would never succeed beside a busy writer. It therefore reserves the log, and the others wait until it has ended.
  *
- * A reservation is advisory, and safety rests on the version of the log. Release 0.2 ignores it, and the next commit removes
- * it.
+ * A reservation is advisory, and safety rests on the version of the log. The next commit removes it.
  */
 import { sleep } from '../../runtime/sleep.ts'
 import { type LogContext, logSpace, readHead, type StoredLog } from './redo-log.ts'

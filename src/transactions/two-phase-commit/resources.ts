@@ -133,7 +133,7 @@ export async function databaseIdOf(store: BranchNotes): Promise<string | undefin
 export const branchPrefix = (namespace: string, name: string, version: number): string =>
   `hf-${sha256Hex(`${namespace}/${name}@${version}`).slice(0, 16)}-`
 
-/** The leading zero hides a branch from the recovery scan of 0.4, which rolls back what its own log does not have. */
+/** Part of the stored name of a prepared branch. */
 export const branchSuffix = ({ format }: CommitState, index: number): string =>
   format === 1 ? `-${index}` : `-0${index}`
 

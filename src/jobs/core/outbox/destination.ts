@@ -24,7 +24,7 @@ export interface RelayedJob {
   readonly kind: JobKind
   readonly job: NewJob
   readonly atMs: number
-  /** Identifies this message, which an id that the caller chose does not. Release 0.3 does not write it. */
+  /** Identifies this message, which an id that the caller chose does not. Absent in rows of 0.3. */
   readonly delivery?: string
 }
 

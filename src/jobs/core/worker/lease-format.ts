@@ -34,7 +34,7 @@ export const hasLostLease = ({ receipt }: StoredJob): boolean =>
 /**
  * How the attempts of a job with its own `attemptsMax` are stored: as the count minus an offset.
  *
- * The number is negative because a worker of release 0.3 fails any job whose count is above its own limit. And the offset says
+ * The number is negative, and the offset says
  * whether the last attempt has started, which a take cannot tell because the store does not know the job's limit.
  */
 const offset = 2 ** 21

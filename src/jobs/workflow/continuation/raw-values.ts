@@ -1,5 +1,5 @@
 /**
- * `continueAsNew` takes the schema's output, but programs for release 0.4 pass what the schema accepts. This tells the two apart, by
+ * `continueAsNew` takes the schema's output, but runs that release 0.4 executed pass what the schema accepts. This tells the two apart, by
  * comparing what the function passed with what it got, and with what the schema would make of it.
  */
 import { isSameValue } from '../../../ports/values/same-value.ts'

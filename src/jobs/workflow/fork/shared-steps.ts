@@ -129,7 +129,6 @@ export async function shareSteps(
 
 /**
  * Records a fork in its original, which then does not compensate the copied steps outside the ledger if a deploy gives them a compensation.
- * A ledger for every fork would keep release 0.4 from reading both runs.
  */
 export async function pinSteps(
   client: JobClient,

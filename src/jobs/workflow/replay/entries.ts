@@ -310,7 +310,7 @@ export type Entry =
       /** The input is that of a `signalOrBegin`. */
       readonly isRestart?: true
     }
-  /** Follows `continued` if the run is on another version than its job. Release 0.4 leaves such a run alone. */
+  /** Follows `continued` if the run is on another version than its job. */
   | { readonly type: 'version'; readonly version: number }
   /**
    * With a key, it deduplicates a message that was read before `continueAsNew`. Without one, it marks that the function has
@@ -324,11 +324,11 @@ export type Entry =
       /** Messages that waits have consumed, but that the function returned without taking. */
       readonly untaken?: readonly number[]
     }
-  /** Release 0.4 does not know this type, so it leaves the run alone. Without a ledger, that is its only purpose. */
+  /** The run shares steps with a fork or its original. Without a ledger, the entry has no effect. */
   | { readonly type: 'shared'; readonly ledger?: Ledger }
   /** The tags have changed. A fork from before this point gets the previous ones. */
   | { readonly type: 'tagged'; readonly previous: JobTags }
-  /** The run uses something that release 0.3 lacks. That release does not know this type, so it leaves the run alone. */
+  /** Facts about the run. Without any, the entry has no effect. */
   | {
       readonly type: 'extended'
       readonly hasOutput?: true

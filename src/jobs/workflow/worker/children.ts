@@ -32,7 +32,7 @@ export interface Children {
   cancel(calls: readonly Call[], waitsForHandler: (call: Call) => boolean): Promise<unknown>
 }
 
-/** A child job whose worker has crashed, or is of release 0.4, may not report. It is read again after this time. */
+/** A child job whose worker has crashed may not report. It is read again after this time. */
 const recheckMs = 5_000
 
 export function createChildren(
