@@ -32,7 +32,7 @@ export interface SplitCounts {
   records: number
   skipped: number
   readonly badRecords: (BadRecord & Place)[]
-  /** Fails the job whatever `skipMax` is. It is also the first of `badRecords`, for a coordinator of 0.2. */
+  /** Fails the job whatever `skipMax` is. It is also the first of `badRecords`. */
   readonly ambiguity?: BadRecord & Place
 }
 

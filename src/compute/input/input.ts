@@ -185,7 +185,7 @@ export function validateInput(input: Input): Input {
 
 /** An input in the record of a job. */
 export interface StoredInput {
-  /** The input as release 0.2 stores it, because both releases compare it when a job's id is reused. */
+  /** The input without what is detected. It is compared when a job's id is reused. */
   readonly input: Input
   /** Absent if 0.2 began the job. */
   readonly reading?: { readonly detectsDelimiter: boolean }

@@ -22,7 +22,7 @@ export type ReadAt = (position: number, length: number) => Promise<Uint8Array>
 const splitPointsMax = 4_096
 
 /**
- * The ranges depend only on names and sizes, and are those of 0.2. If a file turns out to be readable only from its start,
+ * The ranges depend only on names and sizes, and are part of the stored format. If a file turns out to be readable only from its start,
  * its first split reads all of it.
  */
 export function computeSplits(stored: StoredInput, files: readonly SourceFile[]): Split[] {

@@ -1,6 +1,6 @@
 /**
  * The text of values in the shuffle and in results: JSON in which a bigint is written as `12n`. No JSON has that form, so
- * what earlier releases stored keeps its meaning, and they fail on a bigint instead of misreading it.
+ * plain JSON keeps its meaning.
  */
 import { stringEnd } from '../../runtime/reading/json.ts'
 

@@ -27,7 +27,7 @@ export function effectiveAfterMs(
 ): number {
   const { throughMs, line } = stored
   if (throughMs >= seenMs) return throughMs
-  // Release 0.2 stores no expression. If its last run matches ours, assume that the expression is unchanged.
+  // Release 0.2 stored no expression. If its last run matches ours, assume that the expression is unchanged.
   if (line === undefined) return isDue(times, throughMs) ? throughMs : seenMs
   const missedMs = times.last(throughMs, seenMs)
   return missedMs !== undefined && wasDue(line, missedMs) ? missedMs - 1 : seenMs

@@ -30,9 +30,9 @@ export interface EndedRun {
 
 export interface ScheduleState extends Position {
   readonly open: readonly OpenRun[]
-  /** The cron expression that last started a run or claimed the record. Release 0.2 drops it when it writes. */
+  /** The cron expression that last started a run or claimed the record. Absent in records of 0.2. */
   readonly line?: CronSpec | undefined
-  /** The last runs, oldest first. Release 0.2 drops this and the next two fields as well. */
+  /** The last runs, oldest first. Records of 0.2 lack this and the next two fields. */
   readonly recent?: readonly EndedRun[] | undefined
   /** Nothing is due until the schedule is resumed. */
   readonly isPaused?: boolean | undefined

@@ -1,9 +1,8 @@
 /**
- * The plan of a computation, in a form that releases before 0.6 cannot misread.
+ * The stored plan of a computation.
  *
- * They know no pages. So the tasks of a paged computation have keys and a queue of their own, and the plan also lists the files
- * if they fit: an older coordinator then runs the whole computation with a task for each file. If they do not fit, the version
- * is stored negated, and an older coordinator leaves the computation to others.
+ * The tasks of a paged computation have keys and a queue of their own. Its plan also lists the files if they fit. If they do not,
+ * the version is stored negated.
  */
 import type { SourceFile } from '../../ports/data/object-store.ts'
 import { listFiles } from '../input/files.ts'

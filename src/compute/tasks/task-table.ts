@@ -30,7 +30,7 @@ export interface Task {
 
 export interface TaskTable {
   readonly queue: Queue<string>
-  /** The queue of tasks that read pages. Workers before 0.6 do not consume it. */
+  /** The queue of tasks that read pages. */
   pagedQueue(): Queue<string>
   /** They expire when the computation is overdue, also if it was never opened. */
   createPages(computationKey: string, pages: readonly FileRange[][]): Promise<void>

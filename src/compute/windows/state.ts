@@ -57,7 +57,7 @@ export interface State extends Head {
 
 export type Row = ['head', Head] | ['window', WindowRow] | ['output', Output]
 
-/** The format of the definition. A higher one would fail the whole `node.start()` of 0.5. */
+/** The format of the definition. A process that finds a higher one does not start. */
 const format = 1
 
 export function createState(options: OperatorOptions, importedMs: number = beforeAllMs): State {

@@ -33,8 +33,7 @@ interface Extras {
 }
 
 /**
- * The `freshMs` in the head of a tagged entry. Release 0.4 cannot check tags. It concludes from this TTL that the entry is far
- * older than it allows, and misses.
+ * The `freshMs` in the head of a tagged entry. It marks the entry, so that `hasTags` need not parse it.
  */
 const taggedFreshMs = '1e15'
 

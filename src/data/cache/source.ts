@@ -109,7 +109,7 @@ export function createSource<Value>(
     discard: unsaved.discard,
     ...latest,
     async write(key, value, ready) {
-      // Any process may save a record of the journal, and release 0.4 would pass a digest to `save`.
+      // Any process may save a record of the journal, and needs the key itself for `save`.
       if (storedKey(key) !== key) {
         throw new InvalidArgumentError(
           `with saveEveryMs, a key of the cache "${name}" must be valid Unicode of 1 to 512 characters, not blank and without NUL; encode or shorten it`,

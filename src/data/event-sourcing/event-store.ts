@@ -39,7 +39,7 @@ import { writtenFormReader } from './written-form.ts'
 /** What the caller of `run` has attached to a command, such as the user or a correlation id. */
 export type EventMetadata = Readonly<Record<string, string>>
 
-/** The first event of a command carries its metadata, in a field that earlier releases ignore. */
+/** The first event of a command carries its metadata. */
 type StoredEvent = StoredValue & { readonly metadata?: EventMetadata }
 
 export interface Command {

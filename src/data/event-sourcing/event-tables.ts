@@ -35,13 +35,13 @@ export const eventSchema: SqlSchema = {
   migrations: [{ ...publishers, isOptional: true }],
 }
 
-/** What `publish` needs. An aggregate without it starts on the tables of 0.5. */
+/** What `publish` needs. An aggregate without it starts without that migration. */
 export const publisherSchema: SqlSchema = { ...eventSchema, migrations: [publishers] }
 
 /** The most commands in one page. */
 export const pageMax = 256
 
-/** Stored: the id of every row that `erase` appends begins with it. The row has no events, which any release can read. */
+/** Stored: the id of every row that `erase` appends begins with it. The row has no events. */
 export const erasurePrefix = 'holdfast:erasure'
 export const isErasureSql: string = `substr(e.id, 1, ${erasurePrefix.length}) = '${erasurePrefix}'`
 

@@ -114,7 +114,7 @@ export interface SearchedIndex<Document> extends Mapping<Document> {
   /** The user's name of the index, for messages. */
   readonly index: string
   readonly match: 'all' | 'best'
-  /** Identifies the generation in cursors. `undefined` for the one that earlier releases search. */
+  /** Identifies the generation in cursors. `undefined` for the first one of an index in format 1. */
   readonly generation: string | undefined
   shards(): Promise<readonly ReplicaSet[]>
 }

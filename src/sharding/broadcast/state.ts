@@ -21,7 +21,7 @@ export interface BroadcastState {
   readonly cascades?: { readonly last: number; readonly knownAt: number } | undefined
 }
 
-/** How this version came from the one before. Older releases drop these fields when they write the next. */
+/** How this version came from the one before. Absent in versions that 0.5 or an earlier release wrote. */
 export interface Changes {
   /** Set if the row log of the source has its events: their number, and the `shapesDigest` of their tables. */
   readonly log?: { readonly count: number; readonly shapes: string } | undefined

@@ -96,7 +96,7 @@ export async function installGuardIn(
     if (plan.length === 0) return
     if (shard.database.migrate === false)
       return warn('its driver has migrate: false', 'start once without that option')
-    // A mover of release 0.4 would roll back if the databases differed in their triggers.
+    // Triggers do not change while rows move.
     if (map.resharding !== undefined) throw new StoreBusyError('a resharding is under way')
     const failures: unknown[] = []
     for (const steps of plan) {

@@ -100,7 +100,7 @@ function* planOnPostgres(shard: Shard, context: RuleContext): Steps<Plan> {
             create('_truncate', 'BEFORE TRUNCATE', 'STATEMENT'),
         )
       }
-      // Release 0.5 expects this trigger to count rows, unless it is enabled in this way. It would refuse every cascading deletion.
+      // Part of the format: a trigger that is enabled in this way does not count rows.
       if (!context.set.tables.has(table))
         yield* query(`ALTER TABLE ${relation} ENABLE ALWAYS TRIGGER "${trigger}"`)
     }
@@ -132,7 +132,6 @@ function mysqlBody(
         SET @holdfast_guard_earlier = CONCAT(${readVariable(dialect, 'earlier')}, @holdfast_guard_recent), @holdfast_guard_recent = '';
       END IF; END IF;`)
   }
-  // The mover of release 0.4 accepts a trigger that tests its variable.
   return `IF @holdfast_resharding IS NULL AND ${isActive(context, table)} THEN ${steps.join('\n')}${logMovingRow} END IF`
 }
 

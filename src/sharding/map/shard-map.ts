@@ -40,7 +40,7 @@ export interface ShardSet extends Definition {
 }
 
 export interface ShardMap {
-  /** 2 once a range has been split: release 0.2 would put keys into retired buckets. 3 with a `lowercase` shard key, which 0.4 lacks. */
+  /** 2 once a range has been split, and 3 with a `lowercase` shard key. */
   readonly format: 1 | 2 | 3
   /** The placement at the first start. */
   readonly placement: string

@@ -90,7 +90,7 @@ function nextHistory(
   mayBegin: boolean,
 ): History | undefined {
   const { history, isEmpty, members } = state
-  // A process of an earlier release starts without ending it.
+  // Shards that 0.5 or an earlier release has started still have an open history.
   if (history) return wasStarted ? { ...history, isEnded: true } : history
   if (!mayBegin || !isEmpty || wasStarted) return undefined
   return { home: (members[0] as Shard).name, names: [] }

@@ -54,8 +54,7 @@ export interface ReshardingState extends RowProgress {
 export const committed: End = { status: 'committed', results: undefined }
 
 /**
- * Fake entries among the required tables, which stop older releases from taking over. Release 0.2 deletes rows without verifying
- * them, releases up to 0.4 delete misplaced ones, and 0.5 would miss the writes that only the row log has.
+ * Stored among the required tables, so that only a process with these abilities takes over.
  */
 export const moverAbilities: readonly string[] = [
   'a mover that verifies',

@@ -72,7 +72,7 @@ export async function moveBuckets(mover: Mover): Promise<MoveResult> {
   if (goal.length === 0) return stayInPlace(mover)
   const sides = new Map<string, Side>()
   for (const shard of shards) sides.set(shard.name, await readSide(shard, mover.tables))
-  // The schema may have changed since the preflight, and that of release 0.2 checked less.
+  // The schema may have changed since the preflight.
   if (!mover.isRollback) requireMovable([...sides.values()])
   const formats = new Map<string, MoveFormat>()
   for (const side of sides.values()) {

@@ -39,7 +39,7 @@ export interface Tags {
 /** In a store without a log of deletions, each of them drops this version, which serves as the position. */
 const anyTagKey = `${reservedPrefix}any-tag`
 /**
- * Where release 0.5 relies on `anyTagKey` but the cache's own log is readable, a deletion drops a second key with it, which
+ * Where deletions drop `anyTagKey` although the cache's own log is readable, a deletion drops a second key with it, which
  * names the tag. A drop of `anyTagKey` alone may concern any tag.
  */
 const deletedPrefix = `${reservedPrefix}deleted:`

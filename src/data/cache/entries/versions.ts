@@ -1,8 +1,8 @@
 /**
  * During a deploy that raises `version`, the values of both versions share one stored entry. So whatever removes or replaces
- * it, in any release, drops both.
+ * it drops both.
  *
- * The stored format is the first entry with more elements, which older releases ignore. A space marks it, and line breaks,
+ * The stored format is the first entry with more elements. A space marks it, and line breaks,
  * which no entry contains, separate its parts:
  *
  *     [ 1,60000,0,4,"old"

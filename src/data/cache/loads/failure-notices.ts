@@ -1,6 +1,6 @@
 /**
  * Tells other processes that the load which they wait for has stored nothing. They then load at once, and each gets its own
- * value or error. A notice is a random id under a key of its own, which older releases never read.
+ * value or error. A notice is a random id under a key of its own.
  */
 import type { CacheContext } from '../context.ts'
 import { toNoticeKey } from '../entries/keys.ts'

@@ -24,7 +24,7 @@ interface LastPart {
   readonly sessions: readonly { id: string; cache: string; nonce: string; untilMs: number }[]
 }
 
-/** Part 0 is the offer, and has no lines. Release 0.3 and older ignore it. */
+/** Part 0 is the offer, and has no lines. */
 export type HandoverMessage<Value> =
   | {
       readonly kind: 'handover'

@@ -5,7 +5,7 @@ import type { Counts } from './counters.ts'
 import type { HotKey } from './hot-keys.ts'
 import type { RecentFigures } from './recent-activity.ts'
 
-/** The snapshot section `caches/NAME`. Up to 0.5 it has neither `loadFailures` nor the optional fields. */
+/** The snapshot section `caches/NAME`. */
 export interface CacheSection extends Readonly<Counts> {
   readonly nearEntries: number
   readonly recent?: RecentFigures<keyof Counts>

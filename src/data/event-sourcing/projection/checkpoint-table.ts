@@ -6,7 +6,7 @@
  * that need both rows lock `live` first.
  *
  * `holdfast_projection_source` names the aggregates of a copy. The cursor of a single aggregate is in the checkpoint's own
- * row, where 0.5 reads and moves it. With several, that row has the sum of their positions.
+ * row. With several, that row has the sum of their positions.
  */
 
 import type {
@@ -57,7 +57,7 @@ export interface Checkpoint extends Cursor {
   readonly generation: number
   readonly version: number
   readonly phase: Phase
-  /** It lacks commands of a parked key. The version is then stored as a negative number, which makes 0.5 leave it alone. */
+  /** It lacks commands of a parked key. The version is then stored as a negative number. */
   readonly hasGaps: boolean
   readonly tables: readonly string[]
   /** By aggregate. Empty as read from a copy that 0.5 has created. */

@@ -29,8 +29,8 @@ const lengthMax = 16_000
 const skippedMax = 5_000
 
 /**
- * Where earlier releases can continue the search, it is their cursor, which has no generation and no offset.
- * @param generation `undefined` for the one that earlier releases search.
+ * The short form of a cursor has no generation and no offset.
+ * @param generation `undefined` for the first one of an index in format 1.
  */
 export function encodeCursor(
   { ranking, after, candidateCount, isPartial }: Cursor,

@@ -1,6 +1,6 @@
 /**
  * The analysis of indexes that 0.2 to 0.5 created. Each text has two spellings. A document is indexed under both, and a query
- * matches by either. Without a language, the second is that of 0.2, so that each release finds what the other wrote.
+ * matches by either. Without a language, the second is that of 0.2, so that its documents are found.
  */
 import { allOf, anyOf } from '../../../ports/search/text-conditions.ts'
 import { eachWord, tokenize } from '../analyzer.ts'

@@ -16,7 +16,7 @@ import { advanceSequences, followSequences } from './sequences.ts'
 /** Brings the target up to date. @param relayMs how long the relay of an outbox may take. */
 export type AuxiliarySync = (copy: CopyContext, relayMs: number) => Promise<void>
 
-/** Allows for a step in a writer's clock, and for writers of release 0.2, which log no time. */
+/** Allows for a step in a writer's clock. */
 const slackMs = 2_000
 const timesMax = 5_000
 

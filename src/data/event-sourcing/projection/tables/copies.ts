@@ -121,7 +121,7 @@ export function* planRebuild(
   const start = { live, dormant: yield* readDormantCursors(model) }
   const stored = yield* readSignature(model)
   if (next !== undefined && isOwn(model, next) && next.generation !== discarded) {
-    // 0.5 signs nothing.
+    // Tables that 0.5 created have no signature.
     const isUnsigned = stored.generation !== next.generation || stored.signature === ''
     if (isUnsigned) yield* writeSignature(model, next.generation, signature)
     if (isUnsigned || stored.signature === signature)
