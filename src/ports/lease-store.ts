@@ -196,7 +196,7 @@ export interface LeaseCapabilities {
   /** How long a crashed process at the head of the wait queue can block a free name. */
   readonly turnMs: number
   /**
-   * Whether the store itself stops requests from overtaking a long waiter, also one of an earlier release. If not, a process
+   * Whether the store itself stops requests from overtaking a long waiter. If not, a process
    * that keeps a name busy pauses briefly every 100 ms, so that others can take it. Default: `false`.
    */
   readonly preventsStarvation?: boolean

@@ -12,7 +12,7 @@ export interface Endpoint {
   /** The name of the process, such as `order-1`. */
   readonly instance: string
   readonly metadata: Readonly<Record<string, string>>
-  /** Present if `serve` has registered it. Release 0.3 and older do not publish it. */
+  /** Present if `serve` has registered it. */
   readonly server?: ServerDescription
 }
 

@@ -55,7 +55,7 @@ export function loadSecrets(path: string | undefined): readonly string[] | undef
 function readText(flag: string, path: string): string {
   try {
     const bytes = readFileSync(path)
-    // UTF-8 is not normalized, because 0.2 members treat a byte order mark or carriage return as part of the secret.
+    // UTF-8 is not normalized, because a byte order mark or carriage return is part of the secret.
     const encoding = byteOrderMark(bytes)?.encoding ?? 'utf-8'
     if (!isWide(encoding)) return bytes.toString()
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)

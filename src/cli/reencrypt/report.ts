@@ -16,7 +16,6 @@ export function formatReport(
 ): string {
   const records = kinds.find(({ kind }) => kind === 'record')
   return [
-    // Scripts for release 0.2 read this line.
     ...(isCheck ? [] : [`records written again: ${records?.rewritten ?? 0}`]),
     ...kinds.map(({ about, checked, rewritten, remaining, until }) => {
       const counts = [`${checked} checked`, ...(isCheck ? [] : [`${rewritten} rewritten`])]

@@ -6,7 +6,7 @@
 export interface Activity {
   readonly served: readonly CallSummary[]
   readonly made: readonly CallSummary[]
-  /** Backend responses by gateway route, whose path is in `service`. Absent in 0.2, and without a gateway. */
+  /** Backend responses by gateway route, whose path is in `service`. Absent without a gateway. */
   readonly routed?: readonly CallSummary[]
   readonly sent: readonly (readonly [queue: string, perSecond: number])[]
   readonly handled: readonly (readonly [queueOrGroup: string, perSecond: number])[]
@@ -30,7 +30,7 @@ export interface RecentEvent {
   readonly level: string
   readonly sentence: string
   readonly atMs: number
-  /** Identifies the group. It is absent up to 0.3, which groups only by name. */
+  /** Identifies the group. */
   readonly key?: string
   readonly count: number
 }

@@ -3,7 +3,7 @@
  * record. Only the first few waiters of a process therefore watch the space. The others share a listing of hints: short-lived
  * records that name the changed keys.
  *
- * Like any notification, a hint can be lost, and releases up to 0.5 write none. The waiter then finds the change at its next
+ * Like any notification, a hint can be lost. The waiter then finds the change at its next
  * poll, which also reports an outage.
  */
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'

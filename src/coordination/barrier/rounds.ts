@@ -15,8 +15,8 @@ export interface BarrierRecord {
   /** The current round, and the latest ended ones, whose end a party may not have seen yet. */
   readonly rounds: readonly Round[]
   /**
-   * Every round that broke since the round `since`, so that one which is in neither list was complete. 0.2 drops this field
-   * when it writes, and the list then starts again.
+   * Every round that broke since the round `since`, so that one which is in neither list was complete. Absent in records
+   * of 0.2, where the list starts again.
    */
   readonly broken?: { readonly since: string; readonly ids: readonly string[] }
 }

@@ -164,7 +164,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
   }
 }
 
-/** Names of groups and of processes may both have slashes, so the key does not tell. Release 0.2 does not write it. */
+/** Names of groups and of processes may both have slashes, so the key does not tell. Absent in records of 0.2. */
 function parseGroup(text: string): unknown {
   try {
     return (JSON.parse(text) as { group?: unknown }).group

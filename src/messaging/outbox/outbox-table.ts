@@ -60,8 +60,7 @@ export interface InsertOptions {
   /** Unless it holds, nothing is inserted. Only on MySQL. */
   readonly condition?: PartStatement | undefined
   /**
-   * If given, the server's clock replaces `at`, so that a row's age does not depend on two machines' clocks. Releases up to
-   * 0.4 always write `at`.
+   * If given, the server's clock replaces `at`, so that a row's age does not depend on two machines' clocks.
    */
   readonly dialect?: SqlDialect
 }

@@ -27,7 +27,7 @@ import {
 
 /** Holds the form of the payload: its version, and `+codec` if a codec has changed it. Absent: `1`. */
 export const versionHeader = 'holdfast-version'
-/** Processes without a codec, also of 0.2, take it for an unknown version. */
+/** Processes without a codec take it for an unknown version. */
 const codecMark = '+codec'
 /** Only in the rows of an outbox: the payload is the body of a byte codec, as a JSON string. */
 const bytesMark = '+bytes'

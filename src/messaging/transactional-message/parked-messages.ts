@@ -17,7 +17,7 @@ export interface ParkedMessage {
   readonly reason: string
 }
 
-/** The two kinds have their own keys, so that a process of 0.3 never looks for the marker of a message that has none. */
+/** The two kinds have their own keys: a message has either a marker or a check-back. */
 export const markerPrefix = (name: string): string => `half-message/${name}/`
 export const functionPrefix = (name: string): string => `checked-message/${name}/`
 

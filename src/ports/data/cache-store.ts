@@ -145,6 +145,6 @@ export interface CacheCapabilities {
   readonly revives: 'never' | 'on-failover-or-restart' | 'on-power-cut'
   /** Whether `drop` calls `onDropped`. */
   readonly reportsDrops?: boolean
-  /** The store had no `changes` in release 0.5, whose processes therefore do not log which tag they delete. */
+  /** Deletions of tags have no log of their own in this store, although it has `changes`. All processes must agree on this. */
   readonly lackedChanges?: boolean
 }

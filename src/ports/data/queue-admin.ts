@@ -26,7 +26,6 @@ export interface QueueAdmin {
 
   /**
    * Stops or resumes deliveries to all consumers, also those that start later. Publishing and settling continue.
-   * Consumers of release 0.2 ignore it.
    */
   pause(queue: string, isPaused: boolean): Promise<void>
 

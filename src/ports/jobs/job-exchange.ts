@@ -94,7 +94,7 @@ export interface JobWrite {
   readonly entries?: readonly JournalEntry[] | undefined
   /**
    * Under a lease, without a move: the value of an entry that has no effect at the end of this journal. A store may append
-   * copies of it, to make later appends cheaper. It hides them, unless an earlier release changes the job meanwhile.
+   * copies of it, to make later appends cheaper. It hides them.
    */
   readonly padding?: string | undefined
   /** Under a lease: appended to the job's output. See `JobStore.output`. */

@@ -18,7 +18,7 @@ export interface Gap {
 export interface Position {
   /** Every due time up to here has been begun, or passed over. */
   readonly throughMs: number
-  /** Oldest first. Releases before 0.4 ignore or drop them. */
+  /** Oldest first. */
   readonly gaps?: readonly Gap[] | undefined
 }
 

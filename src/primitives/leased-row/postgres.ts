@@ -1,7 +1,7 @@
 /**
  * Waits for a leased row on Postgres, in short rounds on the transaction's own connection. It therefore works with every
- * client, with a pool of one connection, and behind PgBouncer. A transaction that has the row without its gate, as in
- * release 0.4, blocks the statement instead, because looking for one beforehand would triple the cost of a free row.
+ * client, with a pool of one connection, and behind PgBouncer. A transaction that has the row without its gate
+ * blocks the statement instead, because looking for one beforehand would triple the cost of a free row.
  */
 import { LeaseLostError } from '../../errors.ts'
 import type { PartAnswer, PartStatement } from '../../ports/transaction.ts'

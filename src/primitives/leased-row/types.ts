@@ -38,7 +38,7 @@ export interface LeasedRow {
   readonly holder: RowHolder
   /** For a table with the column `token`. Without it, every other transaction on the row is a former holder's. */
   readonly token?: bigint
-  /** On Postgres, first looks for transactions without advisory locks, as of release 0.4, which is slow. The statement must be idempotent. */
+  /** On Postgres, first looks for transactions without advisory locks, which is slow. The statement must be idempotent. */
   readonly findsUnmarked?: boolean
 }
 

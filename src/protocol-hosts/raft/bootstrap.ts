@@ -69,7 +69,7 @@ export function createBootstrap(context: MemberContext, hooks: BootstrapHooks): 
       waitedMs >= self.greetingMs &&
       isQuorum(configuration, (peer) => !silent.includes(peer))
     if (silent.length === 0 || isEnough) return undefined
-    return `${silent.join(', ')} must answer first, because the group may exist already. Start all founders, or, for a group that is surely new, set bootstrap to "majority", which starts without them as release 0.2 did`
+    return `${silent.join(', ')} must answer first, because the group may exist already. Start all founders, or, for a group that is surely new, set bootstrap to "majority", which starts without them`
   }
 
   function check(): void {

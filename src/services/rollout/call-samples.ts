@@ -8,15 +8,15 @@ import { decodeRecord } from './traffic-split.ts'
 export interface Sample {
   calls: number
   errors: number
-  /** Calls that were cancelled before their answer. They are not among `calls`. Release 0.4 does not count them. */
+  /** Calls that were cancelled before their answer. They are not among `calls`. */
   cancelled?: number
-  /** Those of `errors` that only lost against a hedged attempt. Release 0.4 does not tell them apart. */
+  /** Those of `errors` that only lost against a hedged attempt. */
   overtaken?: number
-  /** Those of `calls` that were due for a hedged attempt, but got none. Not counted by 0.4. */
+  /** Those of `calls` that were due for a hedged attempt, but got none. */
   unhedged?: number
-  /** Those of `calls` that were rejected, as with HTTP 4xx. Not counted by 0.4. */
+  /** Those of `calls` that were rejected, as with HTTP 4xx. */
   unserved?: number
-  /** Those of `calls` whose caller gave up on the body. Not counted by 0.4. */
+  /** Those of `calls` whose caller gave up on the body. */
   abandoned?: number
   /** Calls by the bucket of their duration. Each bucket ends 9 % above the one before. */
   readonly buckets: Record<number, number>

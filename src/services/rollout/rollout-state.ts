@@ -16,7 +16,7 @@ import {
 export interface RolloutState {
   readonly format: 1
   readonly release: string
-  /** As it was defined when it began. Release 0.3 does not store it. */
+  /** As it was defined when it began. Absent in records of 0.3. */
   readonly service?: string
   /** The release before it, once one was seen. */
   readonly present?: string

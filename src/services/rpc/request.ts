@@ -46,7 +46,7 @@ export function flagsOf(
   )
 }
 
-/** Older servers ignore flags that they do not know. They reject this route, so they never run an ordered call unlocked. */
+/** Ends the route of an ordered call on the wire. */
 export const orderedSuffix = '#ordered'
 
 export function wireRoute(route: string, flags: number): string {

@@ -14,7 +14,6 @@ interface Endpoint {
 
 interface GatewayPart {
   readonly inFlight: number
-  /** Absent in 0.2, as are all fields of a route but `path` and `endpoints`. */
   readonly address?: string
   readonly routes: readonly {
     readonly path: string

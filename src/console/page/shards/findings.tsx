@@ -39,7 +39,7 @@ function Finding(props: {
   )
 }
 
-/** Draws nothing for a process of an earlier release, which lacks the command. */
+/** Draws nothing while no process offers the command. */
 export function SchemaFindings({ view, name }: Props): JSX.Element | null {
   const command = `shards/${name}/check/list`
   const instance = findOffers(view, command)[0]?.instance

@@ -2,8 +2,8 @@
  * The folder of a member, with two checks before its log is opened: it belongs to a group with these founders, and no other
  * process runs on it. Both are kept in the names of empty files, which a crash cannot tear.
  *
- * The folder's lock keeps out a second process. The check by name remains for releases up to 0.4, which take no lock; it does
- * not notice a process that is paused or unreachable.
+ * The log's lock keeps out a second process. The check by name comes earlier and says where the first one runs, but it does
+ * not notice one that is paused or unreachable.
  */
 import { ConfigurationError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'

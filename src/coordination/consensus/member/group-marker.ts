@@ -48,7 +48,6 @@ export function createGroupMarker(options: LogOptions): GroupMarker {
     const checkedAtMs = clock.monotonicMs()
     const others = peers.current().filter((peer) => peer.process !== process)
     const responses = await Promise.all(others.map((peer) => peers.describe(peer.address)))
-    // Release 0.2 does not report `hasLog`. It still refuses a founder that it knew with another folder.
     const areEmpty = responses.every(
       (response) => response !== undefined && response.hasLog !== true,
     )

@@ -27,11 +27,11 @@ export interface MemberDescription {
   readonly version: number
   readonly isRunning: boolean
   readonly port: LogPort | undefined
-  /** The members as this process knows them. Absent in release 0.2. */
+  /** The members as this process knows them. */
   readonly members?: readonly string[] | undefined
-  /** Whether its Raft log has ever had an entry. Absent in release 0.2. */
+  /** Whether its Raft log has ever had an entry. */
   readonly hasLog?: boolean | undefined
-  /** In the reply to `compare`. Absent up to release 0.4. */
+  /** In the reply to `compare`. */
   readonly checkpoints?: readonly Checkpoint[] | undefined
 }
 
@@ -69,7 +69,7 @@ export interface GroupPeers extends Pick<Peers<never>, 'self' | 'current' | 'has
 }
 
 type Failure = readonly [code: string, outcome: Outcome, message: string]
-/** An empty one asks for a description, which is also how earlier releases answer `checkpoints`. */
+/** An empty one asks for a description. */
 type Request = { readonly change?: Change; readonly checkpoints?: readonly Checkpoint[] }
 type Message =
   | ({ readonly kind: 'request'; readonly id: string } & Request)

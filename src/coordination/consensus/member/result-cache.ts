@@ -5,7 +5,7 @@
 
 /**
  * A record is the fingerprint, a line break, and the result as JSON. `sorted` is the fingerprint of the command with its
- * properties sorted, if that differs. It is separate because release 0.2 compares only the first.
+ * properties sorted, if that differs.
  */
 export type StoredResults = readonly (readonly [id: string, record: string, sorted?: string])[]
 

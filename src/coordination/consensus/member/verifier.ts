@@ -2,7 +2,7 @@
  * Compares this member's digests with those of the others. A result counts once a majority has computed the same. A member
  * stops only if a majority agrees on something else, so one that diverges cannot stop the others.
  *
- * A member that cannot compare counts as agreeing: one of release 0.4 or earlier, or one that has forgotten the position.
+ * A member that has no digest for the position counts as agreeing.
  */
 import { ClosedError, ConfigurationError, UnavailableError } from '../../../errors.ts'
 import type { Timer } from '../../../runtime/clock.ts'

@@ -25,7 +25,7 @@ const keyHeader = 'group-key'
 const originalVersionHeader = 'group-version'
 /** Holds the rest of the original message. See `originals.ts`. */
 const originalHeader = 'group-original'
-/** The version of a dead letter whose body is truncated, so that release 0.2 does not handle it. */
+/** The version of a dead letter whose body is truncated. */
 const shortened = 'shortened'
 const letterHeaders = new Set([
   reasonHeader,

@@ -76,7 +76,7 @@ export interface Hello {
   readonly codec: string
   /** What the peer calls itself. Not proven by anything. */
   readonly name: string
-  /** The namespace of a node's server. Release 0.3 and older send none. */
+  /** The namespace of a node's server. */
   readonly namespace?: string | undefined
 }
 

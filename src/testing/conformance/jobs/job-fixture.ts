@@ -47,13 +47,13 @@ export function jobCase(
   return { name, shows: [], run: async (fixture) => run(await createFixture(fixture)) }
 }
 
-/** A case of output, tags or `keepsLater`. A driver that was written for release 0.3 has none of them. */
+/** A case of output, tags or `keepsLater`. They are optional. */
 export const optionalJobCase: typeof jobCase = (name, run) => ({
   ...jobCase(name, run),
   skip: (store) => (store.output ? undefined : 'the store keeps neither output nor tags'),
 })
 
-/** A case of `JobAdmin`, or of what only a store with it supports. A driver that was written for release 0.3 has none. */
+/** A case of `JobAdmin`, or of what only a store with it supports. It is optional. */
 export const adminJobCase = (
   name: string,
   run: (fixture: JobFixture, admin: JobAdmin) => Promise<void>,
