@@ -1,5 +1,5 @@
 // Sagas of five empty steps on one SQLite file, fully synced. The floor writes one row a step, and sagas of one turn
-// share a commit. `HOLDFAST_BEFORE=FOLDER` adds a built version 0.1. Instance: run() => Promise.
+// share a commit. Instance: run() => Promise.
 import path from 'node:path'
 import { holdfast } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
@@ -42,22 +42,12 @@ async function today() {
   return { run: () => five.run({ a: 1 }), close: () => node.stop() }
 }
 
-async function before() {
-  const old = await import(path.resolve(process.env.HOLDFAST_BEFORE, 'dist/index.js'))
-  const file = path.join(root, 'before.db')
-  const node = await old.holdfast({ namespace: 'bench', path: file, sagas: { concurrency: 64 } })
-  const five = withSteps(node.saga('five', { version: 1 }))
-  await node.start()
-  return { run: () => five.run({ a: 1 }), close: () => node.close() }
-}
-
 await bench({
   subject: 'saga',
   rounds: 5,
   contestants: [
     { name: 'raw SQLite', floor: true, open: floor },
     { name: 'holdfast', open: today },
-    ...(process.env.HOLDFAST_BEFORE ? [{ name: 'holdfast 0.1', open: before }] : []),
   ],
   measures: [1, 64].map((width) => ({
     metric: `sagas-${width}`,

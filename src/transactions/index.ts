@@ -31,12 +31,6 @@ export type {
   IdempotentRunOptions,
 } from './idempotency/idempotency.ts'
 export { idempotency } from './idempotency/idempotency.ts'
-export type {
-  EffectKey,
-  EffectOnce,
-  EffectOnceOptions,
-  EffectState,
-} from './idempotency/idempotent-effect.ts'
 export type { IdempotentAnswer } from './idempotency/idempotent-keys.ts'
 export type {
   TransactionAttempt,
@@ -56,7 +50,6 @@ export type {
   UndoOptions,
 } from './participant/node-participant.ts'
 export { participant } from './participant/node-participant.ts'
-export type { Undone } from './participant/participant.ts'
 export { type BranchUrls, type RemoteBranchOptions, remoteBranch } from './remote/remote-branch.ts'
 export type { BranchCall } from './remote/wire.ts'
 export type { Branch, NestedSaga, Saga } from './saga/saga.ts'

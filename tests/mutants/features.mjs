@@ -280,9 +280,9 @@ export const features = [
   mutant(
     'note-outside-transaction',
     'saga',
-    'src/transactions/idempotency/idempotent-effect.ts',
-    "const outcome = await db.run({ statements: [marker.insert('applied', result), ...statements] })",
-    "const note = await db.run({ statements: [marker.insert('applied', result)] })\n  const rest = note.refusedAt === undefined ? await db.run({ statements }) : note\n  const outcome = rest === note ? note : {\n    results: [...note.results, ...rest.results],\n    ...(rest.refusedAt === undefined ? {} : { refusedAt: rest.refusedAt + 1 }),\n  }",
+    'src/transactions/participant/batch-transition.ts',
+    'const outcome = await database.run({ statements: batch })',
+    'const note = await database.run({ statements: batch.slice(0, 1) })\n    const isAlone = note.refusedAt !== undefined || work.length === 0\n    const rest = isAlone ? note : await database.run({ statements: work })\n    const outcome = rest === note || rest.refusedAt === undefined ? rest : { ...rest, refusedAt: rest.refusedAt + 1 }',
     'the note that deduplicates is written outside the transaction of the effect',
   ),
   mutant(

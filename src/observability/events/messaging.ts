@@ -37,7 +37,6 @@ export const messages: Section = {
     'consumer {consumer} of the NATS stream {stream} has max_deliver {deliveriesMax}; Holdfast copies a message that reaches it, so that attemptsMax decides and the message can become a dead letter',
   ),
   claimFailed: warn('{queue}: could not fetch messages[: {error}][; {next}]'),
-  workDropped: error('{queue}: the queue is full, so the oldest were dropped: {dropped} × {what}'),
   partitionDelayed: warn('{group}: partition {partition} waits[: {error}][; {next}]'),
   partitionsIgnored: warn(
     '{topic}: the topic keeps its {partitions} partitions, although this process names {wanted}; for another number, use a new topic, or on Kafka add partitions with its tools',

@@ -6,7 +6,7 @@ import { InvalidArgumentError, isRefusal, type Refusal, refuse } from '../../err
 import { requireList } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
-import { effectMarker } from '../idempotency/idempotent-effect.ts'
+import { effectMarker } from '../participant/batch-marker.ts'
 import { databaseParticipant, withTable } from '../participant/database-participant.ts'
 import type { Applied } from '../participant/participant.ts'
 import { refusedResponse, requireMarker, stateResponse } from './responses.ts'

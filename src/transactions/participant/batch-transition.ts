@@ -5,7 +5,7 @@
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
-import { type EffectKey, type EffectState, effectMarker } from '../idempotency/idempotent-effect.ts'
+import { type EffectKey, type EffectState, effectMarker } from './batch-marker.ts'
 import {
   type MarkerState,
   type Operation,

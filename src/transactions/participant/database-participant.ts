@@ -5,7 +5,7 @@ import { errorText } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlStatement } from '../../runtime/sql.ts'
-import { effectOnceTables } from '../idempotency/idempotent-effect.ts'
+import { markerTable } from './batch-marker.ts'
 import { runBatchTransition } from './batch-transition.ts'
 import { heldMs, type Retention } from './marker-table.ts'
 import { type Applied as BatchResult, participant } from './participant.ts'
@@ -97,7 +97,7 @@ export async function withTable<Result>(
     return await work()
   } catch (error) {
     if (!errorText(error).includes('no such table: holdfast_effects')) throw error
-    const statements = effectOnceTables.split(';').filter((sql) => sql.trim() !== '')
+    const statements = markerTable.split(';').filter((sql) => sql.trim() !== '')
     await database.run({ statements: statements.map((sql) => ({ sql })) })
     return work()
   }

@@ -5,7 +5,7 @@
  */
 import type { SqlDatabase } from '../../ports/sql-database.ts'
 import type { SqlOutcome, SqlStatement } from '../../runtime/sql.ts'
-import type { EffectKey } from '../idempotency/idempotent-effect.ts'
+import type { EffectKey } from './batch-marker.ts'
 import { runBatchTransition } from './batch-transition.ts'
 
 export interface Participant {
@@ -36,10 +36,10 @@ export type Undone =
 /** `scope` separates participants that share a table. `nowMs` timestamps the markers. */
 export function participant(
   db: SqlDatabase,
-  options: { readonly scope: string; readonly table?: string; readonly nowMs?: () => number },
+  options: { readonly scope: string; readonly nowMs?: () => number },
 ): Participant {
-  const { nowMs, ...location } = options
-  const key = (id: string): EffectKey => ({ ...location, id, ...(nowMs ? { atMs: nowMs() } : {}) })
+  const { scope, nowMs } = options
+  const key = (id: string): EffectKey => ({ scope, id, ...(nowMs ? { atMs: nowMs() } : {}) })
 
   return {
     async apply(id, statements, result = null) {

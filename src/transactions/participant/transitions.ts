@@ -3,7 +3,7 @@
  * user's transaction, and `batch-transition.ts` on a database that only runs batches.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import type { EffectState } from '../idempotency/idempotent-effect.ts'
+import type { EffectState } from './batch-marker.ts'
 
 export type Operation = 'apply' | 'confirm' | 'undo'
 

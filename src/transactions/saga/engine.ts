@@ -5,18 +5,13 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError } from '../../errors.ts'
-import { silentObserver } from '../../observability/observer.ts'
 import { childSpanOptions, traceHeaders } from '../../observability/tracing/propagation.ts'
-import { requireInteger, requireLength, requireText } from '../../ports/arguments.ts'
+import { requireLength, requireText } from '../../ports/arguments.ts'
 import type { StopOptions } from '../../ports/node.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
 import { decisions, retainMsDefault } from '../../primitives/decision/decision.ts'
-import {
-  type Begun,
-  type DecisionKind,
-  decisionRunner,
-} from '../../primitives/decision/decision-runner.ts'
+import type { Begun, DecisionKind } from '../../primitives/decision/decision-runner.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { settledWithin } from '../../runtime/sleep.ts'
 import { resumeParked } from '../steps/parking.ts'
@@ -52,34 +47,21 @@ import {
 
 type SagaKind = DecisionKind<SagaState, SagaEnd>
 
+const concurrencyDefault = 16
+const ttlMsDefault = 10_000
+
 export function createSagaEngine(
   runtime: Runtime,
   records: RecordStore,
   options: SagaEngineOptions,
 ): SagaEngine {
-  const { observer = silentObserver, concurrency = 16, ttlMs = 10_000 } = options
-  const { retainMs = retainMsDefault, parked = () => {}, namespace } = options
-  requireInteger('concurrency', concurrency, 1, 1_000)
-  requireInteger('ttlMs', ttlMs, 100, 3_600_000)
-  if (options.pollMs !== undefined) requireInteger('pollMs', options.pollMs, 10, 600_000)
-  const stored = decisions(runtime, records, { retainMs })
-  const inputs = createInputStore(runtime, records, retainMs)
+  const { observer, namespace, runner, newId, parked } = options
+  const stored = decisions(runtime, records, { retainMs: retainMsDefault })
+  const inputs = createInputStore(runtime, records, retainMsDefault)
   const registry = createDefinitionRegistry(observer, options.replaces)
   const kinds = new Map<string, SagaKind>()
-  const newId = options.newId ?? createIdGenerator(runtime)
-  /** A node admits or refuses the calls of its engine. */
-  const opensWhileDraining = options.runner !== undefined
   let closed = false
 
-  const runner =
-    options.runner ??
-    decisionRunner({
-      runtime,
-      records,
-      observer,
-      retainMs,
-      ...(options.pollMs === undefined ? {} : { pollMs: options.pollMs }),
-    })
   runner.hearOfForeign(sagaPrefix, (due) =>
     registry.reportUnclaimable(due as readonly { readonly state: SagaState }[]),
   )
@@ -93,7 +75,7 @@ export function createSagaEngine(
     if (match === undefined) return // its lease expires, and a process that knows it takes over
     const { plan, change } = match
     const id = idOf(ownership.key)
-    const localWaitMaxMs = (plan.ttlMs ?? ttlMs) / 2
+    const localWaitMaxMs = (plan.ttlMs ?? ttlMsDefault) / 2
     const { deadlines } = runner
     // It stays true even if a caller starts to wait, because a batch may have skipped items by then.
     let isLeaving = false
@@ -146,7 +128,6 @@ export function createSagaEngine(
     input: unknown,
     { id: requestedId, isAwaited }: RunOptions,
   ): Promise<string> {
-    if (closed && !opensWhileDraining) throw new ClosedError('the saga engine is closed')
     const plan = registry.newest(name)
     const kind = kinds.get(name)
     if (kind === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
@@ -231,13 +212,14 @@ export function createSagaEngine(
       const newest = registry.newest(name)
       const kind: SagaKind = {
         prefix: prefixOf(name),
-        concurrency: newest.concurrency ?? concurrency,
-        ttlMs: newest.ttlMs ?? ttlMs,
+        concurrency: newest.concurrency ?? concurrencyDefault,
+        ttlMs: newest.ttlMs ?? ttlMsDefault,
         retainMs: newest.retainMs,
         accepts: (state, record) =>
           isClaimable(registry.matchPlan(state, record), state, record.epoch),
         isRecovery,
-        opensWhileDraining,
+        // The node admits or refuses the calls of its engine.
+        opensWhileDraining: true,
         groupsCommits: newest.steps.some(({ remote }) => remote),
         work: runSaga,
         listingOf: sagaListing,

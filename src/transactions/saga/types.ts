@@ -135,20 +135,12 @@ export interface SagaView {
 export interface SagaEngineOptions {
   /** A second definition of a name and version replaces the first, instead of throwing. */
   readonly replaces?: boolean | undefined
-  readonly observer?: Observer
+  readonly observer: Observer
   readonly namespace: string
-  /** The process's shared runner. By default the engine creates its own. */
-  readonly runner?: DecisionRunner
+  /** The process's shared runner. */
+  readonly runner: DecisionRunner
   /** Makes the id of a saga that has none. */
-  readonly newId?: () => string
+  readonly newId: () => string
   /** Called when a saga is parked. */
-  readonly parked?: (saga: string, id: string, step: string) => void
-  /** The default `concurrency` of definitions. 1 to 1_000. Default 16. */
-  readonly concurrency?: number
-  /** The default `ttlMs` of definitions. 100 to 3_600_000. Default 10_000. */
-  readonly ttlMs?: number
-  /** The poll interval for due instances. 10 to 600_000. Default 5_000. */
-  readonly pollMs?: number
-  /** How long an ended saga is remembered, against late repeats. Default 7 days. */
-  readonly retainMs?: number
+  readonly parked: (saga: string, id: string, step: string) => void
 }

@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { holdfast, OutcomeUnknownError, refuse } from 'holdfast'
+import { holdfast, refuse } from 'holdfast'
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { workflow } from 'holdfast/jobs'
+import { OutcomeUnknownError } from 'holdfast/ports'
 import {
   type EngineServer,
   engineSuiteWith,

@@ -14,12 +14,10 @@ import type { RecordStore } from '../../../src/ports/record-store.ts'
 import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
 import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
-import {
-  effectOnce,
-  effectOnceTables,
-} from '../../../src/transactions/idempotency/idempotent-effect.ts'
 import { createIdempotentKeys } from '../../../src/transactions/idempotency/idempotent-keys.ts'
 import type { KeyAttempt } from '../../../src/transactions/idempotency/key-attempt.ts'
+import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
+import { participant } from '../../../src/transactions/participant/participant.ts'
 import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
@@ -94,7 +92,7 @@ async function open(runtime: Runtime, plant: IdempotencyPlant, share: number) {
   const [records, db] = await untilSuccess(runtime, () =>
     Promise.all([
       openUnreliableRecords(runtime, { share, durability }),
-      openDatabase(runtime, { path: '/bank.db', migrations: [effectOnceTables, tables] }),
+      openDatabase(runtime, { path: '/bank.db', migrations: [markerTable, tables] }),
     ]),
   )
   return {
@@ -156,7 +154,7 @@ async function work(
   { careless = false }: IdempotencyPlant,
 ): Promise<string> {
   const id = careless ? `${key} ${attempts}` : key
-  await effectOnce(db, { scope: 'pay', id }, [
+  await participant(db, { scope: 'pay' }).apply(id, [
     { sql: 'INSERT INTO payment VALUES (?1, ?2)', parameters: [key, attempts] },
   ])
   return `${attempts} ${runtime.random.id('answer').slice(0, 8)}`

@@ -24,10 +24,8 @@ import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
 import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 import { changedQueues } from '../../../src/testing/changed-queues.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
-import {
-  effectOnce,
-  effectOnceTables,
-} from '../../../src/transactions/idempotency/idempotent-effect.ts'
+import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
+import { participant } from '../../../src/transactions/participant/participant.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 export interface QueueScenarioOptions {
@@ -61,7 +59,7 @@ const isEarly = ({ clock }: Runtime, due: Due): boolean =>
   due.bootId === clock.bootId && clock.monotonicMs() < due.monotonicMs - 2
 
 const ledgerTables = `
-  ${effectOnceTables}
+  ${markerTable}
   CREATE TABLE effect (place INTEGER PRIMARY KEY, key TEXT NOT NULL, number INTEGER NOT NULL);`
 /** Messages of the last one have no key in the queue, and are delayed. */
 const keys = ['a', 'b', 'c', 'delayed'] as const
@@ -224,8 +222,8 @@ async function consume(
       await ledger.run({ statements: [effect] })
       return
     }
-    const once = await effectOnce(ledger, { scope: 'orders', id }, [effect])
-    if (!once.applied) world.reached('a message came twice')
+    const once = await participant(ledger, { scope: 'orders' }).apply(id, [effect])
+    if (once.status === 'applied' && !once.first) world.reached('a message came twice')
   }
   queue<Numbered>(node, 'orders').consume(
     async (numbered, delivery) => {

@@ -8,7 +8,7 @@ import { OutcomeUnknownError } from '../../../src/errors.ts'
 import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
 import { type Runtime, type SqlRow, type SqlStatement, sleep } from '../../../src/runtime/index.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
-import { effectOnceTables } from '../../../src/transactions/idempotency/idempotent-effect.ts'
+import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
 import { type Participant, participant } from '../../../src/transactions/participant/participant.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
@@ -46,7 +46,7 @@ export function participants(world: World, plant: MutantParticipant = (sound) =>
       const db = await untilSuccess(runtime, () =>
         openDatabase(runtime, {
           path: '/participant.db',
-          migrations: [effectOnceTables, place === 'stock' ? stockTables : bankTables],
+          migrations: [markerTable, place === 'stock' ? stockTables : bankTables],
         }),
       )
       const sound = participant(db, { scope: place })

@@ -24,10 +24,8 @@ import type { HoldfastNode } from '../../../src/ports/node.ts'
 import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
 import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
-import {
-  effectOnce,
-  effectOnceTables,
-} from '../../../src/transactions/idempotency/idempotent-effect.ts'
+import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
+import { participant } from '../../../src/transactions/participant/participant.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 export interface TopicScenarioOptions {
@@ -56,7 +54,7 @@ interface ScenarioContext {
 }
 
 const ledgerTables = `
-  ${effectOnceTables}
+  ${markerTable}
   CREATE TABLE effect (place INTEGER PRIMARY KEY, key TEXT NOT NULL, number INTEGER NOT NULL);`
 const keys = ['a', 'b', 'c', 'd'] as const
 const perKey = 12
@@ -144,8 +142,8 @@ async function consume(
       parameters: [key, number],
     }
     if (options.noNote) return void (await ledger.run({ statements: [effect] }))
-    const once = await effectOnce(ledger, { scope: group, id }, [effect])
-    if (!once.applied) world.reached('a message came twice')
+    const once = await participant(ledger, { scope: group }).apply(id, [effect])
+    if (once.status === 'applied' && !once.first) world.reached('a message came twice')
   }
   const events = topic<Numbered>(node, 'events', { partitions: 2 })
   events.group(group).consume(

@@ -6,7 +6,7 @@ import { sqliteDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
 import { isRefusal, refuse } from '../../../src/errors.ts'
 import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
-import { effectOnceTables } from '../../../src/transactions/idempotency/idempotent-effect.ts'
+import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
 import { runBatchTransition } from '../../../src/transactions/participant/batch-transition.ts'
 import { runLockedTransition } from '../../../src/transactions/participant/locked-transition.ts'
 import { runSync } from '../../../src/transactions/participant/savepoints.ts'
@@ -87,7 +87,7 @@ describe('the transitions of a marker', () => {
   it(
     'TC-2: batches follow the same table, and read the marker only after their writes have failed',
     withNode(async ({ node }) => {
-      const migrations = [`${effectOnceTables} CREATE TABLE work (id TEXT)`]
+      const migrations = [`${markerTable} CREATE TABLE work (id TEXT)`]
       const database = await sqliteDatabase(node, { path: '/markers.db', migrations })
       const query = async (sql: string, ...parameters: string[]) =>
         (await database.run({ statements: [{ sql, parameters }] })).results[0]?.rows ?? []

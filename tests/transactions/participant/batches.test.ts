@@ -4,10 +4,7 @@ import { InvalidArgumentError } from '../../../src/errors.ts'
 import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
 import type { SqlStatement } from '../../../src/runtime/index.ts'
 import { inVirtualTime } from '../../../src/testing/index.ts'
-import {
-  effectOnce,
-  effectOnceTables,
-} from '../../../src/transactions/idempotency/idempotent-effect.ts'
+import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
 import { participant } from '../../../src/transactions/participant/participant.ts'
 
 const tables = `
@@ -35,7 +32,7 @@ function withDatabase(
   return inVirtualTime(async (_world, runtime) => {
     const db = await openDatabase(runtime, {
       path: '/bank.db',
-      migrations: [effectOnceTables, tables],
+      migrations: [markerTable, tables],
     })
     await body(db, async () => {
       const statements = [{ sql: 'SELECT balance FROM account' }]
@@ -45,72 +42,31 @@ function withDatabase(
   })
 }
 
-describe('effectOnce', () => {
-  it('IB-1: of two deliveries at the same instant one takes effect', () =>
+describe('participant', () => {
+  it('applies one of two concurrent deliveries, and keeps scopes apart', () =>
     withDatabase(async (db, balance) => {
-      const options = { scope, id: 'm1', result: { receipt: 7 } }
-      const both = await Promise.all([
-        effectOnce(db, options, take(10)),
-        effectOnce(db, { ...options, result: { receipt: 8 } }, take(10)),
+      const apply = (scope: string, receipt: number) =>
+        participant(db, { scope }).apply('m1', take(10), receipt)
+      expect(await Promise.all([apply(scope, 7), apply(scope, 8), apply('other', 9)])).toEqual([
+        { status: 'applied', first: true, result: 7 },
+        { status: 'applied', first: false, result: 7 },
+        { status: 'applied', first: true, result: 9 },
       ])
-      expect(both.map(({ applied }) => applied).sort()).toEqual([false, true])
-      const duplicate = both.find(({ applied }) => !applied)
-      const first = both.find(({ applied }) => applied)
-      expect(duplicate).toEqual({ applied: false, reason: 'duplicate', result: first?.result })
-      expect(await balance()).toBe(90)
-    }))
-
-  it('IB-1: note and effect are one: without the effect there is no note', () =>
-    withDatabase(async (db, balance) => {
-      const options = { scope, id: 'm1' }
-      const refused = await effectOnce(db, options, take(1_000))
-      expect(refused).toMatchObject({ applied: false, reason: 'refused', refusedAt: 0 })
-      expect(await effectOnce(db, options, take(10))).toMatchObject({ applied: true })
-      expect(await balance()).toBe(90)
-    }))
-
-  it('a refusal can be remembered, and then a repeat gets the same', () =>
-    withDatabase(async (db, balance) => {
-      const options = { scope, id: 'm1', onRefused: { result: 'too poor' } }
-      const fresh = await effectOnce(db, options, take(1_000))
-      expect(fresh).toEqual({
-        applied: false,
-        reason: 'refused',
-        result: 'too poor',
-        refusedAt: 0,
-      })
-      const again = await effectOnce(db, options, take(10))
-      expect(again).toEqual({ applied: false, reason: 'refused', result: 'too poor' })
-      expect(await balance()).toBe(100)
-    }))
-
-  it('IB-2: scopes do not meet', () =>
-    withDatabase(async (db, balance) => {
-      await effectOnce(db, { scope, id: 'm1' }, take(10))
-      expect((await effectOnce(db, { scope: 'other', id: 'm1' }, take(10))).applied).toBe(true)
-      expect((await effectOnce(db, { scope, id: 'm1' }, take(10))).applied).toBe(false)
       expect(await balance()).toBe(80)
-    }))
-
-  it('results of the statements come back without the note', () =>
-    withDatabase(async (db) => {
-      const sql = 'UPDATE account SET balance = balance - 1 RETURNING balance'
-      const effect = await effectOnce(db, { scope, id: 'm1' }, [{ sql }])
-      expect(effect.applied && effect.outcome.results.map(({ rows }) => rows)).toEqual([
-        [{ balance: 99 }],
-      ])
     }))
 
   it('G-9: bad names are refused', () =>
     withDatabase(async (db) => {
-      for (const bad of [{ id: '' }, { id: 'x'.repeat(401) }, { scope: ' ' }, { table: 'a; b' }]) {
-        const work = effectOnce(db, { scope, id: 'm1', ...bad }, take(1))
+      for (const [name, id] of [
+        [scope, ''],
+        [scope, 'x'.repeat(401)],
+        [' ', 'm1'],
+      ]) {
+        const work = participant(db, { scope: name }).apply(id, take(1))
         await expect(work).rejects.toThrow(InvalidArgumentError)
       }
     }))
-})
 
-describe('participant', () => {
   it('applies once and undoes once', () =>
     withDatabase(async (db, balance) => {
       const bank = participant(db, { scope })

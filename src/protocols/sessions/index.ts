@@ -1,8 +1,0 @@
-export {
-  type Admission,
-  type ClientSessions,
-  type CommandNumber,
-  clientSessions,
-  type SessionLimits,
-  type SessionPicture,
-} from './sessions.ts'
