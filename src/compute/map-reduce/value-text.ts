@@ -2,7 +2,7 @@
  * The text of values in the shuffle and in results: JSON in which a bigint is written as `12n`. No JSON has that form, so
  * plain JSON keeps its meaning.
  */
-import { stringEnd } from '../../runtime/reading/json.ts'
+import { stringEnd } from '../../runtime/text/exact-json.ts'
 
 function hasBigint(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'bigint'

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { nodeDisk } from '../../../src/runtime/nodejs/disk.ts'
 import { decompress, peekHead } from '../../../src/runtime/reading/compression.ts'
 import { encodingOf } from '../../../src/runtime/reading/encoding.ts'
-import { parseJson } from '../../../src/runtime/reading/json.ts'
 import { blockDecoder, type Line, splitLines } from '../../../src/runtime/reading/lines.ts'
+import { parseJson } from '../../../src/runtime/text/exact-json.ts'
 
 async function linesOf(
   bytes: Uint8Array,

@@ -2,13 +2,14 @@
  * The JSON reader: gives a record for each line of a split. A file that is one array, or whose values span lines, is read by
  * its first split.
  */
+
+import { splitLines } from '../../../runtime/reading/lines.ts'
 import {
   type JsonOptions,
   jsonDepthMax,
   mayHaveBigInteger,
   parseJson,
-} from '../../../runtime/reading/json.ts'
-import { splitLines } from '../../../runtime/reading/lines.ts'
+} from '../../../runtime/text/exact-json.ts'
 import { BadRecord, type Batch, reasonOf } from '../bad-record.ts'
 import type { Split } from '../splits.ts'
 import type { Sample, TextFile } from '../text-file.ts'

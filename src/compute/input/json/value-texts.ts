@@ -7,8 +7,8 @@
 import { SchemaMismatchError } from '../../../errors.ts'
 import { concatBytes } from '../../../runtime/bytes.ts'
 import { strictDecode, utf8 } from '../../../runtime/reading/encoding.ts'
-import { jsonDepthMax } from '../../../runtime/reading/json.ts'
 import { blockBytes, lineBytesMax, UnreadableLine } from '../../../runtime/reading/lines.ts'
+import { jsonDepthMax } from '../../../runtime/text/exact-json.ts'
 import type { BadRecord } from '../bad-record.ts'
 import type { TextFile } from '../text-file.ts'
 

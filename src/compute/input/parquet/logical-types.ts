@@ -6,7 +6,7 @@
  */
 import type { FileMetaData, SchemaElement } from 'hyparquet'
 import { strictDecode, utf8 } from '../../../runtime/reading/encoding.ts'
-import { parseJson } from '../../../runtime/reading/json.ts'
+import { parseJson } from '../../../runtime/text/exact-json.ts'
 import type { ParquetOptions } from '../options.ts'
 import { intern } from '../row-builder.ts'
 import type { Converter } from './conversion.ts'
