@@ -198,6 +198,7 @@ describe('no guess drops or relabels a row', () => {
     ['unnamed columns and doubled line ends', `big city,,\n${words}`.replaceAll('\n', '\r\r\n'), 3],
     ['one unnamed column', 'city,\nLyon,Rhone\nNice,Paillon\n', 2],
     ['a missing number in the first record', `city,,\nLyon,n/a,east\n${amounts}`, 3],
+    ['a word above numbers', `city,,\nLyon,unknown,east\n${amounts}`, 3],
     ['an empty line above numbers', `city,,\n\n${amounts}`, 2],
     ['a number above numbers', `Lyon,3,east\n${amounts}`, 2],
     ['a second header', `Place,Stock,Area\ncity,count,side\n${amounts}`, 3],
@@ -211,6 +212,8 @@ describe('no guess drops or relabels a row', () => {
   it.each([
     ['unnamed columns above numbers', `city,,\n${amounts}`, 'city', 2],
     ['unnamed columns above years', 'city,,\nLyon,1990,2001\nNice,1985,2020\n', 'city', 2],
+    ['a Chinese title above words', `法国城市,,\n,,\ncity,river,side\n${words}`, 'city', 3],
+    ['a title above a typo', `Stock\ncity,n,side\n${amounts}Lyon,3x,east\n`, 'city', 3],
     ['some unnamed columns', `city,,side\n${words}`, 'city', 3],
     ['a padded title above words', `Cities of France,,\n,,\ncity,river,side\n${words}`, 'city', 3],
     ['dated notes above two columns', 'Exported,2026-03-01\n\ncity,n\nLyon,3\nNice,5\n', 'city', 2],
@@ -224,6 +227,7 @@ describe('no guess drops or relabels a row', () => {
 
   it.each([
     ['one column of two sums', 'brand,pumps,staff\nAral,4,9\nEsso,2,8\nTotal,6,7\n'],
+    ['a year beside the sum', 'brand,year,pumps\nAral,2020,4\nEsso,2020,2\nTotal,2020,6\n'],
     ['text beside the sum', 'brand,land,pumps\nAral,DE,4\nEsso,US,2\nTotal,FR,6\n'],
     ['a sum of subtotals', 'brand,pumps\nAral,4\nEsso,2\nSubtotal,6\nTotal,6\n'],
     ['a gap and no number', 'brand,land,note\nAral,DE,a\nEsso,US,b\nTotal,,c\n'],

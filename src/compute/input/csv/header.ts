@@ -31,7 +31,11 @@ const isYear = (cell = ''): boolean => /^(19|20)\d\d$/.test(cell.trim())
 const isMissing = (cell = ''): boolean => usualMissing.test(cell.trim())
 const isWords = ({ cells }: SampleRow): boolean => !cells.some(isValue)
 const hasOnlyFirstCell = ({ cells, filled }: SampleRow): boolean => filled === 1 && cells[0] !== ''
-const isPhrase = ({ cells }: SampleRow): boolean => /\S\s+\S/.test(cells[0] ?? '')
+/** Several words. Chinese and Japanese have no spaces between them. */
+const isPhrase = ({ cells }: SampleRow): boolean =>
+  /\S\s+\S|[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}]{4}/u.test(cells[0] ?? '')
+/** As programs name columns, and as people write no title. */
+const isIdentifier = ({ cells }: SampleRow): boolean => /^[a-z_]\w*$/.test(cells[0] ?? '')
 /** `Exported by:,Ann` or `Exported,2026-03-01`. */
 const isNote = ({ cells }: SampleRow): boolean =>
   /:$/.test(cells[0] ?? '') || isDate(cells[1] ?? '')
@@ -45,14 +49,22 @@ const cellsOf = (rows: readonly SampleRow[], column: number): string[] =>
     .map(({ cells }) => cells[column]?.trim() ?? '')
     .filter((cell) => !isMissing(cell))
 
-/** Whether the row differs from the rows below it as a header does: it has a word above values, or years above amounts. */
-function namesColumns(row: SampleRow, rest: readonly SampleRow[]): boolean {
+/**
+ * Whether the row differs from the rows below it as a header does: it has a word above values, or years above amounts.
+ * @param share how many cells of that column must be values.
+ */
+function namesColumns(
+  row: SampleRow,
+  rest: readonly SampleRow[],
+  share: 'all' | 'most' = 'all',
+): boolean {
   const below = rest.filter(({ cells }) => cells[0] !== row.cells[0] || cells[1] !== row.cells[1])
   const values = row.cells.filter(isValue)
   if (values.length === 1 || !values.every(isYear)) return false
   return row.cells.some((cell, column) => {
     const cells = cellsOf(below, column)
-    if (isMissing(cell) || cells.length === 0 || !cells.every(isValue)) return false
+    const needed = share === 'all' ? cells.length : Math.floor(cells.length / 2) + 1
+    if (isMissing(cell) || cells.filter(isValue).length < Math.max(1, needed)) return false
     return !isYear(cell) || !cells.some(isYear)
   })
 }
@@ -75,7 +87,7 @@ function countComments(rows: readonly SampleRow[]): number {
   if (count < 1 || next === undefined) return 0
   // `# sku,quantity` is a header, whatever the next row has.
   const isProse = count > 1 || rows[0]?.cells.slice(1).every((cell) => cell.startsWith(' '))
-  return isProse && namesColumns(next, rows.slice(count + 1)) ? count : 0
+  return isProse && namesColumns(next, rows.slice(count + 1), 'most') ? count : 0
 }
 
 function tableWidth(rows: readonly SampleRow[]): number {
@@ -123,12 +135,14 @@ function judgeFirstFullRow(rows: readonly SampleRow[], index: number): HeaderCho
   const above = rows.slice(0, index)
   const [row, ...below] = rows.slice(index) as [SampleRow, ...SampleRow[]]
   const first = above[0] as SampleRow
-  if (namesColumns(row, below)) return { index }
+  const fitsTable = first.cells.length === row.cells.length && !isComment(first)
+  if (namesColumns(row, below, fitsTable && !isPhrase(first) ? 'all' : 'most')) {
+    return fitsTable && isIdentifier(first) ? { index: 0, rival: row } : { index }
+  }
   const belowNotes = findBelowNotes(rows)
   if (belowNotes.index > 0) return belowNotes
   // Between the rows of a file with doubled line ends, an empty line means nothing.
   const isSetOff = row.isSetOff && below[0]?.isSetOff !== true
-  const fitsTable = first.cells.length === row.cells.length && !isComment(first)
   if (!fitsTable) {
     const isTitle = above.every(hasOnlyFirstCell)
     // Otherwise the first row is the header, and the rows fail because they do not fit it.

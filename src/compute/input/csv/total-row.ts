@@ -101,7 +101,9 @@ function compare(text: string, numbers: readonly number[], isWhole: boolean): Re
   if (Math.abs(sum - total) <= tolerance + 1e-9) return 'sum'
   // One record hardly exceeds all those of the sample together.
   if (!isWhole && sum !== 0 && total / sum > 1) return 'sum'
-  if (Math.abs(sum / numbers.length - total) <= 1 / 10 ** digits / 2) return 'mean'
+  // A record continues a constant column, such as a year, as well as a mean does.
+  const varies = numbers.some((number) => number !== total)
+  if (varies && Math.abs(sum / numbers.length - total) <= 1 / 10 ** digits / 2) return 'mean'
   const isExceeded = numbers.every((one) => one >= 0) && numbers.some((one) => one > total)
   return isExceeded ? 'smaller' : 'larger'
 }
