@@ -5,6 +5,7 @@
  * Expected negative results, such as a held lock, a missing record or a version conflict, are return values and not errors.
  */
 
+import { concealValues } from './errors/foreign-values.ts'
 import { redact } from './errors/redact.ts'
 
 /**
@@ -32,6 +33,7 @@ export class HoldfastError extends Error {
     // A refusal's message belongs to the application, so it reaches the caller unredacted.
     const shown = code === 'refused' || typeof message !== 'string' ? message : redact(message)
     super(shown, options.cause === undefined ? undefined : { cause: options.cause })
+    concealValues(options.cause)
     this.name = new.target.name
     this.code = code
     this.outcome = outcome

@@ -5,7 +5,9 @@
  * cause is itself. No function here throws. Every result is bounded, free of credentials that `redact` recognises, and
  * valid in every store (no NUL, no unpaired surrogate).
  */
+
 import { isHoldfastError, type Outcome } from '../errors.ts'
+import { withoutQuotedValues } from './foreign-values.ts'
 import { isSecretName, redact } from './redact.ts'
 
 /** A thrown value as JSON. */
@@ -208,7 +210,8 @@ function tryGet<Value>(get: () => Value): Value | undefined {
 
 /** Redacts before it cuts: half a URL would no longer be recognised. */
 function sanitize(text: string, lengthMax: number): string {
-  return truncate(redact(text.slice(0, lengthMax + 4_000)).replaceAll('\0', ''), lengthMax)
+  const shown = redact(withoutQuotedValues(text.slice(0, lengthMax + 4_000)))
+  return truncate(shown.replaceAll('\0', ''), lengthMax)
 }
 
 function truncate(text: string, lengthMax: number): string {

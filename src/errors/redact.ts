@@ -1,5 +1,5 @@
 /**
- * Removes credentials from text that goes into an error, a log line or a stored failure reason.
+ * Removes credentials from free text that goes into an error, a log line or a stored failure reason.
  *
  * It recognises a secret by its form or by the name in front of it. A bare secret in free text cannot be recognised, so
  * code must not put one there. Every pattern runs in linear time.
@@ -7,60 +7,136 @@
 
 const hidden = '***'
 
-const secretWords =
-  'password|passwd|passphrase|pwd|secret|secret[-_]?key|token|api[-_]?key|access[-_]?key|private[-_]?key|authorization|credentials?|signature|cookie'
+/** A person may choose an ordinary word for one of these. */
+const passwordWords =
+  'pass(?:word|wd|phrase|code)(?:[-_]?(?:hash|confirmation))?|pwd|(?<![a-z])pass|(?:db|smtp|mail|user|admin|root|pg)pass'
+const secretWords = `${passwordWords}|secret(?:[-_]?key(?:[-_]?base)?)?|token|(?:api|access|private|account|signing|encryption|master|subscription)[-_]?key|authorization|credentials?|signature|cookie`
 
-const secretName = new RegExp(`(?:${secretWords})$|^(?:pass|auth|sig)$`, 'i')
+const secretName = new RegExp(`(?:${secretWords})$|^(?:auth|sig)$`, 'i')
+const passwordName = new RegExp(`^(?:${passwordWords})$`, 'i')
 
 /** The user information of a URL. A password that was not percent-encoded may contain `@`, `/`, `#` or `?`. */
-const urlPassword = /(:\/\/[^\s:/?#]{0,256}:)(?!\d{1,5}(?:[/?#]|[\s"']|$))[^\s"]{1,1024}@/g
+const urlPassword = /(\b[a-z][a-z\d+]{0,20})?:\/\/([^\s:/?#]{0,256}):([^\s"]{1,1024})@/gi
 /** A token in place of a user name, as NATS and Git hosts take it. */
 const urlToken = /(:\/\/)[^\s:/?#@"]{1,1024}@/g
-/** `password=…`, as in query strings and connection strings. */
+
+/** In single or double quotes. Those may be escaped themselves, as in JSON within JSON. */
+const quotedValue = String.raw`\\"(?:[^"\\]|\\[^"]){0,1024}(?:\\")?|"(?:[^"\\]|\\.){0,1024}"?|'(?:[^'\\]|\\.){0,1024}'?`
+
+/** `password=…`, as in query strings, connection strings and environments. */
 const assigned = new RegExp(
-  `((?:${secretWords}|\\b(?:pass|auth|sig)|[?&]key)=)('[^']{0,1024}'|"[^"]{0,1024}"|[^\\s&;,'"]+)`,
+  String.raw`((?:${secretWords}|\b(?:auth|sig)|[?&]key)(?:=(?![=>])|%3D))(${quotedValue}|[^\s&;,'"]+)`,
   'gi',
 )
-/** `"password": "…"`, as in JSON and in what `util.inspect` prints. */
+/** `"password": "…"`, as in JSON, YAML, TOML and what `util.inspect` prints. */
 const quoted = new RegExp(
-  `((?:${secretWords})\\\\?["']?: ?\\\\?)("(?:[^"\\\\]|\\\\[^"]){0,1024}\\\\?"|'[^']{0,1024}')`,
+  String.raw`((?:${secretWords})\\?["']?(?:[ \t]{0,8}(?::|=>|=)[ \t]{0,8}\[? ?))(${quotedValue})`,
   'gi',
 )
-const authorization = /\b(Bearer|Basic) (?=[A-Za-z]{0,64}[\d+/=._~-])[\w+/=.~-]{12,}/g
-/** After the name of the header, a value of any length and alphabet is a credential. */
-const authorizationHeader = /(authorization: ?(?:Bearer|Basic)) [\w+/=.~-]+/gi
-const jsonWebToken = /\beyJ[\w-]{8,2048}\.[\w-]{8,8192}\.[\w-]*/g
-const webhookSecret = /\bwhsec_[\w+/=]+/g
+/** `"password": 123456`. */
+const numeric = new RegExp(String.raw`((?:${secretWords})\\?" ?: ?)(\d{4,})(?= ?[,}\n])`, 'gi')
+/** `password: …` and `--password …`, which also occur in sentences. */
+const unquoted = new RegExp(
+  String.raw`(${secretWords})(:[ \t]{1,8}|[ \t]{1,8}[:=][ \t]{1,8}|(?<=--[\w-]{1,40}) (?!-)|(?<=(?<![\w:/.-])(?:password|passwd|(?:x-)?api[-_]?key)):)([^\s,;"'\\{}[\]()<][^\s,;"}]{0,1024})(?=( [^\s=]{1,40}(?!\S))?)`,
+  'gi',
+)
+/** `dbPass`, whose end cannot be told from that of `bypass` without its case. */
+const camelCasePass =
+  /([a-z]Pass\\?["']?(?:=|: ?))(?:(\\?["'])[^"'\\]{0,1024}|[^\s&;,"'}]{4,1024})/g
+const xmlElement = new RegExp(`(<[\\w:-]{0,40}(?:${secretWords})>)[^<]{1,1024}(?=</)`, 'gi')
+const sqlPassword = /\b((?:IDENTIFIED (?:WITH \w{1,40} )?BY|PASSWORD) )'[^']{0,1024}'/g
+const curlUser = /((?<!\S)(?:-u|--user) ["']?[\w.@-]{1,256}:)[^\s"']+/g
+
+/** These headers have a list of parameters, any of which may be the credential. */
+const listHeader =
+  /(authorization: ?(?:Digest|OAuth|AWS4-[\w-]{1,40}) |cookie: ?(?=[\w.-]{1,100}=))[^\r\n]+/gi
+/** After the name of the header and a scheme, a value of any length and alphabet is a credential. */
+const schemeHeader =
+  /(authorization[:=] ?(?:Bearer|Basic|Token|Bot|Api-?Key|Key|Negotiate|NTLM|DPoP|JWT|(?=[\w-]{1,30} [A-Za-z]{0,64}[\d+/=_~])[A-Za-z-]{1,30})) [\w+/=.:~-]+/gi
+const bearerToken = /\b(Bearer|Basic) (?=[A-Za-z]{0,64}[\d+/=._~-])[\w+/=.~-]{12,}/g
+const jsonWebToken = /(?<![\w-])eyJ[\w-]{8,2048}\.[\w-]{8,8192}\.[\w-]*/g
+/** The secrets of webhooks, and the keys of Stripe, GitHub, GitLab and Slack. */
+const prefixedKey =
+  /\b(?:whsec_[\w+/=]+|(?:[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-)[\w-]{16,})/g
 const privateKey = /-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----[\w\s+/=\\:,]*/g
 
 /** Most texts have none of these, and cost one search. */
-const suspicious = /[@=]|: ?\\?["']|[Bb]earer |[Bb]asic |eyJ|whsec_|PRIVATE KEY/
+const suspicious =
+  /@|pass|pwd|secret|token|key|auth|credential|sig|cookie|bearer |basic |identified |-u |--user |eyJ|whsec_|k_live_|k_test_|gh[pousr]_|_pat_|glpat-|xox/i
 
 /** Replaces passwords in URLs, named secrets, bearer tokens and private keys with `***`. */
 export function redact(text: string): string {
   if (!suspicious.test(text)) return text
   return text
     .replace(privateKey, hidden)
-    .replace(urlPassword, `$1${hidden}@`)
+    .replace(urlPassword, hideUrlPassword)
     .replace(urlToken, `$1${hidden}@`)
-    .replace(assigned, (all, name: string, value: string) =>
-      isFencingToken(name, value) ? all : name + hidden,
-    )
-    .replace(quoted, (all, name: string, value: string) =>
-      isFencingToken(name, value) ? all : `${name}${value[0]}${hidden}${value[0]}`,
-    )
-    .replace(authorization, `$1 ${hidden}`)
-    .replace(authorizationHeader, `$1 ${hidden}`)
+    .replace(listHeader, `$1${hidden}`)
+    .replace(schemeHeader, `$1 ${hidden}`)
+    .replace(assigned, hideValue)
+    .replace(numeric, hideValue)
+    .replace(quoted, hideQuotedValue)
+    .replace(unquoted, hideUnquotedValue)
+    .replace(camelCasePass, `$1$2${hidden}`)
+    .replace(xmlElement, `$1${hidden}`)
+    .replace(sqlPassword, `$1'${hidden}'`)
+    .replace(curlUser, `$1${hidden}`)
+    .replace(bearerToken, `$1 ${hidden}`)
     .replace(jsonWebToken, hidden)
-    .replace(webhookSecret, hidden)
+    .replace(prefixedKey, hidden)
 }
 
 /** Whether a field or header of this name holds a credential. */
 export function isSecretName(name: string): boolean {
-  return secretName.test(name)
+  return secretName.test(name) || /[a-z]Pass$/.test(name)
+}
+
+/** In `http://shop:8080/users/ann@example.com` the digits are a port. The URL of an engine has no such path. */
+function hideUrlPassword(all: string, scheme = '', user: string, password: string): string {
+  const isWeb = /^(?:https?|wss?|webpack|file|)$/i.test(scheme)
+  const afterDigits = /^\d{1,5}([/?#',;)])/.exec(password)?.[1] ?? ''
+  const isPort = isWeb ? /[/?',;)]/.test(afterDigits) : /[',;)]/.test(afterDigits)
+  const hasPath = isPort || (afterDigits !== '' && /[?&][\w-]+=/.test(password))
+  // A second URL in a list may still have a password.
+  const next = password.indexOf('://')
+  if (hasPath && next < 0) return all
+  if (hasPath) return `${scheme}://${user}:${password.slice(0, next + 3)}${hidden}@`
+  return `${scheme}://${user}:${hidden}@`
+}
+
+function hideValue(all: string, name: string, value: string): string {
+  return isFencingToken(name, value) ? all : name + hidden
+}
+
+function hideQuotedValue(all: string, name: string, value: string): string {
+  const quote = value.slice(0, value.startsWith('\\') ? 2 : 1)
+  return isFencingToken(name, value) ? all : `${name}${quote}${hidden}${quote}`
+}
+
+const plainWord = /^[A-Z]?[a-z'’-]{1,20}[.:!?)]?$|^[A-Za-z]*Error:?$|^E[A-Z]{3,12}[:,]?$/
+const stateWord =
+  /^(?:required|missing|invalid|incorrect|wrong|expired|empty|undefined|null|none|true|false|yes|no|ok|done|failed|string)\W?$/i
+const authorizationScheme = /^authorization$/i
+
+/** `password: hunter2` is a secret. `password: must have a digit` and `invalid token: expired` are sentences. */
+function hideUnquotedValue(
+  all: string,
+  name: string,
+  separator: string,
+  value: string,
+  nextWord: string | undefined,
+): string {
+  const isWord = plainWord.test(value)
+  // The next word may be the next name, as in `password: letmein port: 25`.
+  const isLast = nextWord === undefined || (nextWord.endsWith(':') && /^[a-z]/.test(value))
+  const mayBePassword = passwordName.test(name) && isLast
+  const isSentence = (isWord && !mayBePassword) || /^(?:\d{1,3}\W?$|[^\x21-\x7e])/.test(value)
+  const isScheme = authorizationScheme.test(name) && nextWord === ` ${hidden}`
+  if (isSentence || isScheme || stateWord.test(value) || isFencingToken(name, value)) return all
+  return name + separator + hidden
 }
 
 /** A fencing token is a number, and no secret. */
 function isFencingToken(name: string, value: string): boolean {
-  return /token\W*$/i.test(name) && /^["']?\d{1,19}["']?$/.test(value)
+  return /token\W*$/i.test(name) && /^\\?["']?\d{1,19}\W{0,2}$/.test(value)
 }

@@ -21,7 +21,35 @@ it.each([
   ['authorization: Basic dXNlcjpwYXNz', 'authorization: Basic ***'],
   ['bad eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxIn0.c2ln token', 'bad *** token'],
   ['key -----BEGIN PRIVATE KEY-----\nMIIEvQ==\n-----END', 'key ***-----END'],
-])('hides the credential in %s', (text, expected) => expect(redact(text)).toBe(expected))
+  ['x-api-key: Tr0ub4dor', 'x-api-key: ***'],
+  ['login failed, password: letmein', 'login failed, password: ***'],
+  ['user: ann\npassword: letmein\nport: 5', 'user: ann\npassword: ***\nport: 5'],
+  ['{User:ann Password:Tr0ub4dor}', '{User:ann Password:***}'],
+  ['SMTP_PASS=letmein', 'SMTP_PASS=***'],
+  ["{ dbPass: 'letmein' }", "{ dbPass: '***' }"],
+  ['password = "let me in"', 'password = "***"'],
+  ['secret_key = Tr0ub4dor', 'secret_key = ***'],
+  ["Map(1) { 'token' => 'abc' }", "Map(1) { 'token' => '***' }"],
+  ['{"passcode":731902}', '{"passcode":***}'],
+  ['{"password":"a\\"b"}', '{"password":"***"}'],
+  ['"{\\"password\\":\\"letmein\\"}"', '"{\\"password\\":\\"***\\"}"'],
+  ['Command failed: dump --password Tr0ub4dor --all', 'Command failed: dump --password *** --all'],
+  ['curl -u ann:letmein host', 'curl -u ann:*** host'],
+  ['<password>letmein</password>', '<password>***</password>'],
+  ["CREATE USER a IDENTIFIED BY 'letmein'", "CREATE USER a IDENTIFIED BY '***'"],
+  ['Authorization: Token letmein', 'Authorization: Token ***'],
+  ['Authorization: SSWS 00aB3', 'Authorization: SSWS ***'],
+  ['Authorization: Tr0ub4dor', 'Authorization: ***'],
+  ['Authorization: Digest username="a", response="b"', 'Authorization: Digest ***'],
+  ['Cookie: theme=dark; sid=abc\nHost: a', 'Cookie: ***\nHost: a'],
+  ['AccountName=a;AccountKey=abc+d==;', 'AccountName=a;AccountKey=***;'],
+  ['redis://app:19/letmein@cache', 'redis://app:***@cache'],
+  ['https://app:19#letmein@api.test', 'https://app:***@api.test'],
+  [`bad key ghp_${'a1'.repeat(18)}`, 'bad key ***'],
+])('hides the credential in %s', (text, expected) => {
+  expect(redact(text)).toBe(expected)
+  expect(redact(expected)).toBe(expected)
+})
 
 it.each([
   'http://shop:8080/users/ann@example.com',
@@ -32,10 +60,43 @@ it.each([
   'Basic authentication is not supported',
   'at handler (file:///app/node_modules/@scope/a/index.js:1:2)',
   'key=customer-7 bypass=true',
+  'invalid token: expired',
+  'Unexpected token: }',
+  'password: Required',
+  'password: must have a digit',
+  'password: Too small: expected string to have >=8 characters',
+  'password: 8 characters at least',
+  'password: 至少需要八个字符',
+  'second pass: 12 rows',
+  'fencing token: 1234567',
+  'Authorization: header is missing',
+  'could not read the secret: ENOENT: no such file',
+  'the queue "reset-password": order-17 failed',
+  'the key reset-password:1234 is locked',
+  'compass: NNW-2',
+  'if (token === other)',
+  'set --password or --token',
+  'postgres://db:5432/shop?user=ann@example.com',
 ])('leaves %s alone', (text) => expect(redact(text)).toBe(text))
 
 it('applies to the messages of our errors, but not to refusals', () => {
   const error = new InvalidArgumentError('client is "redis://:s3cret@cache"')
   expect(`${error.message} ${error.stack}`).not.toContain('s3cret')
   expect(refuse('send password=new').message).toBe('send password=new')
+})
+
+it('takes linear time', () => {
+  // A quadratic pattern would need minutes for each of these.
+  const pieces = [
+    'password: ',
+    'pass',
+    'a://b:',
+    'token="',
+    'eyJ-',
+    '--',
+    'cookie: ',
+    '<token>',
+    '@',
+  ]
+  for (const piece of pieces) redact(`pwd ${piece.repeat(200_000 / piece.length)}`)
 })
