@@ -193,7 +193,13 @@ function invalidArgument(
 
 const shownLengthMax = 60
 
-/** Formats any value briefly for an error message. It never throws, and its cost does not depend on the value's size. */
+/** Names the type of the application's data, such as a payload, a result or a column, which no error may quote. */
+export function shownType(value: unknown): string {
+  const isData = typeof value === 'string' || typeof value === 'bigint' || Number.isFinite(value)
+  return isData || typeof value === 'boolean' ? `a ${typeof value}` : shownValue(value)
+}
+
+/** Formats an option or a name briefly for an error message. It never throws, and its cost does not depend on the value's size. */
 export function shownValue(value: unknown): string {
   switch (typeof value) {
     case 'string':

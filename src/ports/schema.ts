@@ -6,6 +6,7 @@
 import { errorMessage } from '../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../errors.ts'
 import { shownValue } from './arguments.ts'
+import { describeIssues, type SchemaIssue, withoutValue } from './values/schema-issues.ts'
 
 export interface Schema<Output> {
   readonly '~standard': {
@@ -44,10 +45,7 @@ export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] }
 
-export interface SchemaIssue {
-  readonly message: string
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
-}
+export type { SchemaIssue }
 
 /** Declared as a method, so that a step can name the type that it takes. */
 type UpgradeStep<Next> = { step(old: unknown): Next }['step']
@@ -111,7 +109,7 @@ export function mismatchOf(error: object): Mismatch | undefined {
  * Validates a value with a Standard Schema, and returns the schema's output. Without a schema it returns the value.
  * @param subject Names the value in the error message, such as `payload of queue "orders"`.
  * @throws {SchemaMismatchError} With at most 20 issues in `details.issues`, or with what the schema threw as its
- * cause.
+ * cause. Neither quotes the value.
  */
 export async function parseForApplication<Output>(
   schema: Schema<Output> | undefined,
@@ -149,15 +147,16 @@ export function parseMaybeAsync<Output>(
     return Promise.resolve(result)
       .then((settled) => unwrapResult(settled, value, subject))
       .catch((error: unknown) => {
-        throw schemaFailure(subject, error)
+        throw schemaFailure(subject, error, value)
       })
   } catch (error) {
-    throw schemaFailure(subject, error)
+    throw schemaFailure(subject, error, value)
   }
 }
 
-function schemaFailure(subject: string, cause: unknown): unknown {
-  if (isHoldfastError(cause)) return cause
+function schemaFailure(subject: string, thrown: unknown, value: unknown): unknown {
+  if (isHoldfastError(thrown)) return thrown
+  const cause = withoutValue(thrown, value)
   const message = `${subject} could not be validated, because its schema threw: ${errorMessage(cause)}`
   return new SchemaMismatchError(message, { cause })
 }
@@ -168,15 +167,10 @@ function unwrapResult<Output>(
   subject: string,
 ): Output {
   if (result.issues === undefined) return result.value
-  const issues = result.issues.slice(0, 20).map(formatIssue)
+  const issues = describeIssues(result.issues.slice(0, 20), value)
   const error = new SchemaMismatchError(`${subject} does not match its schema: ${issues[0]}`, {
     details: { issues },
   })
   setMismatch(error, { value, isRequested: false })
   throw error
-}
-
-function formatIssue({ message, path = [] }: SchemaIssue): string {
-  const steps = path.map((step) => String(typeof step === 'object' ? step.key : step))
-  return steps.length === 0 ? message : `${steps.join('.')}: ${message}`
 }

@@ -3,7 +3,7 @@
  * cannot store what every reader would reject, such as a `Date` that JSON turns into a string.
  */
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
-import { shownValue } from '../arguments.ts'
+import { shownType } from '../arguments.ts'
 import type { MisuseContext } from '../options/misuse.ts'
 import { parseMaybeAsync, type Schema } from '../schema.ts'
 import type { Codec } from './codec.ts'
@@ -50,7 +50,7 @@ export function checkedEncoder(
   function encode(value: unknown): EncodedValue {
     const text = values.stringify(value)
     if (text !== undefined) return { text, needsCodec }
-    throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
+    throw new InvalidArgumentError(`${subject} is ${shownType(value)}; expected a JSON value`)
   }
   if (schema === undefined) return encode
 
