@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-/** The `holdfast` executable dispatches to a command, and turns errors into one line and an exit code. */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import { errorMessage } from '../errors/describe-error.ts'
@@ -8,6 +7,8 @@ import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import { exitCodeOf } from './command-line/exit-code.ts'
 import { formatHelp, formatOverview } from './command-line/help.ts'
+/** The `holdfast` executable dispatches to a command, and turns errors into one line and an exit code. */
+import { printErrorLine } from './command-line/output.ts'
 import { commands, sections } from './commands.ts'
 
 // The command must keep running if the reader closes the pipe.
@@ -24,7 +25,7 @@ try {
   process.exitCode = await run(args[0] === 'help' ? [...args.slice(1), '--help'] : args)
 } catch (error) {
   const message = isHoldfastError(error) ? error.message : errorMessage(error)
-  process.stderr.write(`holdfast: ${message.replace(/\s*\n\s*/g, ' ')}\n`)
+  printErrorLine(`holdfast: ${message.replace(/\s*\n\s*/g, ' ')}`)
   process.exit(isHoldfastError(error) ? exitCodeOf[error.outcome] : 1)
 }
 

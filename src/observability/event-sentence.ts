@@ -119,7 +119,7 @@ function asText(value: unknown): string {
 export function oneLine(text: string, lengthMax: number = valueLengthMax): string {
   const safe = redact(text.slice(0, 4_000))
   const short = safe.length > lengthMax ? `${safe.slice(0, lengthMax)}…` : safe
-  return short.replace(/[\p{Cc}\p{Zl}\p{Zp}]+/gu, ' ').trim()
+  return short.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]+/gu, ' ').trim()
 }
 
 const units = [

@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { errorText } from '../errors/describe-error.ts'
 import { InvalidArgumentError } from '../errors.ts'
+import { fileMode, folderMode } from '../runtime/nodejs/private-files.ts'
 import { expectClean, formatFailure, SimulationError } from './simulator/expect-clean.ts'
 import type { SimulateOptions, SimulationFailure, SimulationReport } from './simulator/world.ts'
 import { type Scenario, simulate } from './world.ts'
@@ -117,8 +118,8 @@ async function writeTimeline(
   const file = join(folder, `${slug}-${failure.seed}.html`)
   try {
     const page = (await failure.timeline()).html()
-    await mkdir(folder, { recursive: true })
-    await writeFile(file, page)
+    await mkdir(folder, { recursive: true, mode: folderMode })
+    await writeFile(file, page, { mode: fileMode })
     return `picture: ${file}`
   } catch (error) {
     // An error in writing the timeline must not hide the test's failure.

@@ -1,9 +1,10 @@
 /**
  * `holdfast agent` runs a node with only an agent, and drains its replicas on SIGTERM.
  */
-import process from 'node:process'
+
 import { type AgentOptions, agent } from '../../compute/agent/agent.ts'
 import { leaseName } from '../../compute/workload/controller.ts'
+import { printText } from '../command-line/output.ts'
 import { createNode, type EngineChoice } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
@@ -20,7 +21,7 @@ export async function runAgent(request: AgentRequest, options: AgentOptions): Pr
     await node.start()
     const standby =
       'stands by until the process that has this name ends; set --name for a second agent'
-    process.stdout.write(`the agent ${name} ${holders.length > 0 ? standby : 'has started'}\n`)
+    printText(`the agent ${name} ${holders.length > 0 ? standby : 'has started'}\n`)
     await stopping
   } finally {
     await node.stop()

@@ -3,12 +3,11 @@
  * invalid input or usage, and 3 for unknown.
  */
 
-import { writeFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
-import process from 'node:process'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { CorruptDataError, InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import { writePrivateFile } from '../../runtime/nodejs/private-files.ts'
 import { resolveEncoding } from '../../runtime/reading/encoding.ts'
 import { type EdnValue, readEdn } from '../../verification/formats/edn.ts'
 import {
@@ -18,6 +17,7 @@ import {
 } from '../../verification/formats/history-file.ts'
 import { HistoryFormatError } from '../../verification/formats/history-format-error.ts'
 import type { IsolationLevel } from '../../verification/isolation/levels.ts'
+import { printText } from '../command-line/output.ts'
 import { type CheckOptions, type CheckResult, checkers } from './checkers.ts'
 import { withHistory } from './history-input.ts'
 import { renderHistoryPage } from './history-page.ts'
@@ -47,9 +47,9 @@ export async function checkFile(request: CheckRequest): Promise<number> {
   const elapsedMs = Math.round(performance.now() - startedMs)
   const { path, model, html } = request
   const details = evidence === undefined ? {} : { evidence }
-  process.stdout.write(`${toJson({ verdict, model, operations, elapsedMs, ...details })}\n`)
+  printText(`${toJson({ verdict, model, operations, elapsedMs, ...details })}\n`)
   if (html !== undefined)
-    writeFileSync(html, renderHistoryPage({ path, model, verdict, operations, drawn }))
+    writePrivateFile(html, renderHistoryPage({ path, model, verdict, operations, drawn }))
   return exitCodes[verdict]
 }
 

@@ -1,12 +1,14 @@
 /**
  * Streams a recorded history from a file or standard input, without loading all of it.
  */
+
 import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { InvalidArgumentError } from '../../errors.ts'
 import { nodeDisk } from '../../runtime/nodejs/disk.ts'
+import { fileMode } from '../../runtime/nodejs/private-files.ts'
 import { decompress, detectContainer } from '../../runtime/reading/compression.ts'
 import { type Encoding, encodingOf, hasInterleavedNul } from '../../runtime/reading/encoding.ts'
 import { blockDecoder, countLineFeeds, type Line } from '../../runtime/reading/lines.ts'
@@ -41,7 +43,7 @@ export async function withHistory<Result>(
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-check-'))
   try {
     const plain = join(folder, 'history')
-    await writeFile(plain, decompress(all, { name: path, disk: nodeDisk() }))
+    await writeFile(plain, decompress(all, { name: path, disk: nodeDisk() }), { mode: fileMode })
     return await readText(readChunks(plain))
   } finally {
     rmSync(folder, { recursive: true })

@@ -11,6 +11,7 @@ import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
 import { byteOrderMark, isWide } from '../../runtime/reading/encoding.ts'
 import type { MutualTls } from '../../runtime/tls/credentials.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
+import { printErrorLine, printText } from '../command-line/output.ts'
 import { type CommandOutput, type OperatorCommand, operatorCommands } from './commands.ts'
 import type { ClusterAccess, OperatorRequest } from './request.ts'
 import { type MemberRequest, startMember } from './start.ts'
@@ -85,7 +86,7 @@ export function readSecretsFile(
 }
 
 function print({ asJson }: ClusterAccess, { json, text }: CommandOutput): void {
-  process.stdout.write(`${asJson ? JSON.stringify(json) : text}\n`)
+  printText(`${asJson ? JSON.stringify(json) : text}\n`)
 }
 
 function printError(
@@ -93,9 +94,9 @@ function printError(
   { code, outcome, message }: Error & { readonly code: string; readonly outcome: string },
 ): void {
   if (asJson) {
-    process.stdout.write(`${JSON.stringify({ error: { code, outcome, message } })}\n`)
+    printText(`${JSON.stringify({ error: { code, outcome, message } })}\n`)
     return
   }
   const advice = outcome === 'unknown' ? ' (it may have happened: look at the status)' : ''
-  process.stderr.write(`holdfast: ${message}${advice}\n`)
+  printErrorLine(`holdfast: ${message}${advice}`)
 }

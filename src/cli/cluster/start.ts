@@ -7,6 +7,7 @@ import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/
 import { silentObserver } from '../../observability/observer.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { eventWriter } from '../../runtime/nodejs/observers/standard-error.ts'
+import { printText } from '../command-line/output.ts'
 import { stopRequested } from '../stop-request.ts'
 import type { ClusterAccess } from './request.ts'
 
@@ -34,7 +35,7 @@ export async function startMember(request: MemberRequest): Promise<number> {
   const printEvent = (event: string, fields: Readonly<Record<string, unknown>>): void => {
     const text = asJson ? JSON.stringify({ event, ...fields }) : formatEvent(event, fields)
     if (text === undefined) warnings.event(event, fields)
-    else process.stdout.write(`${text}\n`)
+    else printText(`${text}\n`)
   }
   try {
     const member = await clusterMember(runtime, {

@@ -1,12 +1,14 @@
 /**
  * `holdfast doctor`: examines a server, a SQLite file, or the machine with a folder, and prints a line for each finding.
  */
+
 import { existsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Driver } from '../../ports/driver.ts'
+import { printText } from '../command-line/output.ts'
 import { loadEngines } from '../engine-choice.ts'
 import { withProgress } from '../progress.ts'
 import { checkDatabases, checkFiles } from './database-files.ts'
@@ -40,7 +42,7 @@ export async function runDoctor(request: DoctorRequest): Promise<number> {
     : report.findings.map(formatFinding).join('')
   // The user's client or a hanging connection would keep the process alive.
   const exit = (): void => void ('engine' in report && setImmediate(() => process.exit()))
-  process.stdout.write(text, exit)
+  printText(text, exit)
   return isBad ? 1 : 0
 }
 

@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { errorMessage } from '../../errors/describe-error.ts'
+import { fileMode } from '../../runtime/nodejs/private-files.ts'
 import { refuseNetworkFileSystem } from '../../runtime/nodejs/sqlite/file-systems.ts'
 import { type Finding, formatSize } from './finding.ts'
 
@@ -67,7 +68,7 @@ export async function checkSync(folder: string): Promise<Finding> {
   const page = new Uint8Array(4_096)
   const durationsMs: number[] = []
   try {
-    const file = await open(path, 'wx')
+    const file = await open(path, 'wx', fileMode)
     try {
       const untilMs = performance.now() + measureMs
       while (performance.now() < untilMs && durationsMs.length < syncsMax) {

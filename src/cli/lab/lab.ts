@@ -9,17 +9,20 @@ import type { AddressInfo } from 'node:net'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { fileMode } from '../../runtime/nodejs/private-files.ts'
 import { stopRequested } from '../stop-request.ts'
 
 const pageUrl = new URL('../../lab/index.html', import.meta.url)
 
 export async function saveLab(path: string, fragment: string): Promise<void> {
-  await writeFile(path, await readFile(pageUrl)).catch((cause: NodeJS.ErrnoException) => {
-    throw new InvalidArgumentError(
-      `--out is "${path}" (${cause.code}); expected a file that can be written`,
-      { cause },
-    )
-  })
+  await writeFile(path, await readFile(pageUrl), { mode: fileMode }).catch(
+    (cause: NodeJS.ErrnoException) => {
+      throw new InvalidArgumentError(
+        `--out is "${path}" (${cause.code}); expected a file that can be written`,
+        { cause },
+      )
+    },
+  )
   process.stdout.write(`The Lab is at ${pathToFileURL(path)}${fragment}\n`)
 }
 

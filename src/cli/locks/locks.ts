@@ -1,7 +1,7 @@
 /**
  * `holdfast locks …`: holders, waiters and leaders, read from the store. Each function returns the exit code.
  */
-import process from 'node:process'
+
 import { createActionLog } from '../../console/work/action-log.ts'
 import {
   type LockKind,
@@ -12,11 +12,11 @@ import {
 import { readBusyLocks, readLockNames } from '../../console/work/locks/reader.ts'
 import { createStoredLocks } from '../../console/work/locks/stored-locks.ts'
 import type { Eviction, StoredLock } from '../../console/work/locks/types.ts'
-import { visibleText } from '../../console/work/visible-text.ts'
 import { escapedKeyPrefix, toKeyText, toStoredKey } from '../../coordination/lock/key-path.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { printErrorLine, printLine } from '../command-line/output.ts'
 import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
 import { formatDetail, formatName, formatSummary } from './format.ts'
@@ -43,12 +43,11 @@ async function withNode(request: Request, run: (node: HoldfastNode) => Promise<n
 }
 
 function print({ json }: Request, value: object, ...lines: readonly string[]): void {
-  for (const line of json ? [JSON.stringify(value)] : lines)
-    process.stdout.write(`${visibleText(line)}\n`)
+  for (const line of json ? [JSON.stringify(value)] : lines) printLine(line)
 }
 
 function warn(text: string, exitCode: number): number {
-  process.stderr.write(`holdfast: ${visibleText(text)}\n`)
+  printErrorLine(`holdfast: ${text}`)
   return exitCode
 }
 

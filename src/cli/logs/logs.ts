@@ -7,6 +7,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import type { LogSource } from '../../log-collector/files/sources.ts'
 import type { LogFilter } from '../../log-collector/line-query.ts'
 import { type LogsOptions, logs } from '../../log-collector/logs.ts'
+import { printText } from '../command-line/output.ts'
 import { createNode, type EngineChoice, withNode } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
@@ -67,10 +68,8 @@ export function printLogs(request: LogsRequest): Promise<number> {
       const text = json
         ? JSON.stringify(line)
         : `${line.at.toISOString()} ${line.level.padEnd(5)} ${line.process} ${line.text}`
-      // Log text is untrusted, so it must not inject terminal escapes or forge a line.
-      process.stdout.write(
-        `${text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd').replaceAll('\n', '\n  ')}\n`,
-      )
+      // The indentation keeps the text from forging a line.
+      printText(`${text.replaceAll('\n', '\n  ')}\n`)
     }
     return 0
   })

@@ -3,9 +3,10 @@
  * first search, so unread logs cost only the writes.
  */
 
-import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs'
+import { renameSync, statSync } from 'node:fs'
 import { errorText } from '../../errors/describe-error.ts'
 import { parseLine } from '../../log-collector/line-parser.ts'
+import { appendPrivateFile, makePrivateFolder } from '../../runtime/nodejs/private-files.ts'
 import type { Supervisor } from '../up/supervisor.ts'
 
 export interface ProcessLogs {
@@ -33,7 +34,7 @@ async function openCollector(name: string, folder: string) {
 export function createProcessLogs(planName: string, dataFolder: string): ProcessLogs {
   const name = planName.slice(0, 50)
   const folder = `${dataFolder}/logs`
-  mkdirSync(folder, { recursive: true })
+  makePrivateFolder(folder)
   const states = new Map<string, string>()
   let opened: ReturnType<typeof openCollector> | undefined
   let isFailing = false
@@ -42,7 +43,7 @@ export function createProcessLogs(planName: string, dataFolder: string): Process
     const path = `${folder}/${instance}.log`
     const needsTime = /^[^\s{]/.test(line) && parseLine(line).atMs === undefined
     try {
-      appendFileSync(path, needsTime ? `${new Date().toISOString()} ${line}\n` : `${line}\n`)
+      appendPrivateFile(path, needsTime ? `${new Date().toISOString()} ${line}\n` : `${line}\n`)
       if (statSync(path).size > fileBytesMax) renameSync(path, `${path}.1`)
       isFailing = false
     } catch (error) {

@@ -1,6 +1,7 @@
 /**
  * `holdfast migrate`: applies, checks or prints the migrations of one store.
  */
+
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
 import {
@@ -11,6 +12,7 @@ import {
   pendingMigrations,
 } from '../../migrations/index.ts'
 import { standardErrorEvents } from '../../runtime/nodejs/index.ts'
+import { printText } from '../command-line/output.ts'
 import { loadEngines } from '../engine-choice.ts'
 import { type OpenStore, openStore } from './open-store.ts'
 
@@ -76,6 +78,6 @@ const formatNames = (verb: string, names: readonly string[]): string =>
   names.map((name) => `${verb} ${name}\n`).join('') || 'up to date\n'
 
 function finish(text: string, exitCode: number): number {
-  process.stdout.write(text)
+  printText(text)
   return exitCode
 }

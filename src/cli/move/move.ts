@@ -8,6 +8,7 @@ import { moveNamespace } from '../../move/move.ts'
 import { unlockSource } from '../../move/unlock.ts'
 import type { MovablePort } from '../../ports/transfer/move-mark.ts'
 import { nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { printText } from '../command-line/output.ts'
 import { withProgress } from '../progress.ts'
 import { defaultFile } from '../store/sqlite-store.ts'
 import { resolveAddress } from './address.ts'
@@ -44,7 +45,7 @@ export async function runMove(values: MoveValues): Promise<number> {
           ? `The copy in ${first.peer} stays, and work that was done there since the move will be done again here.`
           : `An incomplete copy may remain in ${first.peer}; a later move there needs --replace.`)
       : `No port of "${namespace}" is locked in ${from.place}.`
-    process.stdout.write(`${text}\n`)
+    printText(`${text}\n`)
     return 0
   }
   const to = await resolveAddress('to', target, values['to-schema'])
@@ -65,7 +66,7 @@ export async function runMove(values: MoveValues): Promise<number> {
     () => step,
   )
   const seconds = (runtime.clock.monotonicMs() - startMs) / 1_000
-  process.stdout.write(
+  printText(
     `${formatReport(report, { namespace, from: from.place, to: to.place, schema: values['to-schema'], seconds })}\n`,
   )
   return 0

@@ -1,10 +1,12 @@
 /**
  * The command line of `holdfast reencrypt`.
  */
+
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
 import { type Command, command } from '../command-line/command.ts'
 import { flag, optional } from '../command-line/option.ts'
+import { printText } from '../command-line/output.ts'
 import { listOf, text } from '../command-line/value-kinds.ts'
 import { storeForms, storeOptions } from '../store/store-options.ts'
 import { nodeOptions } from '../transactions/command-line.ts'
@@ -43,7 +45,7 @@ export const reencrypt: Command = command({
       const databases =
         engine === undefined ? undefined : (await importEngineModule(engine)).databases
       const report = await run(node, { check, ignore, databases })
-      process.stdout.write(`${json ? JSON.stringify(report) : formatReport(report, check)}\n`)
+      printText(`${json ? JSON.stringify(report) : formatReport(report, check)}\n`)
       return check && report.oldSecrets !== 'unused' ? 1 : 0
     })
   },

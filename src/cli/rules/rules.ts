@@ -1,15 +1,15 @@
 /**
  * `holdfast rules …`: dynamic rules, read and changed in the store. Each function returns the exit code.
  */
-import process from 'node:process'
+
 import { createActionLog } from '../../console/work/action-log.ts'
 import { createOperatorRules } from '../../console/work/rules/operator-rules.ts'
 import type { OperatorRules } from '../../console/work/rules/types.ts'
-import { visibleText } from '../../console/work/visible-text.ts'
 import type { RuleValue, RuleValues } from '../../dynamic-rules/types.ts'
 import { parseRuleValue } from '../../dynamic-rules/value-text.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
+import { printErrorLine, printLine } from '../command-line/output.ts'
 import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
 import { formatChange, formatTarget } from './format.ts'
@@ -33,12 +33,11 @@ async function withRules(
 }
 
 function print({ json }: Request, value: object, ...lines: readonly string[]): void {
-  for (const line of json ? [JSON.stringify(value)] : lines)
-    process.stdout.write(`${visibleText(line)}\n`)
+  for (const line of json ? [JSON.stringify(value)] : lines) printLine(line)
 }
 
 function note(text: string): void {
-  process.stderr.write(`holdfast: ${visibleText(text)}\n`)
+  printErrorLine(`holdfast: ${text}`)
 }
 
 export function list(request: Request, prefix: string): Promise<number> {

@@ -1,6 +1,7 @@
 /** Prints the progress of a simulation and the report of a failing seed. */
-import { writeFileSync } from 'node:fs'
+
 import process from 'node:process'
+import { writePrivateFile } from '../../runtime/nodejs/private-files.ts'
 import type { SimulateRequest } from './request.ts'
 import { explainSeed } from './seed-pool.ts'
 import type { SeedFailure } from './seed-worker.ts'
@@ -32,7 +33,7 @@ export async function explainFailure(
     lines.push(fixture)
   }
   if (request.html !== undefined) {
-    writeFileSync(request.html, html)
+    writePrivateFile(request.html, html)
     lines.push(`picture: ${request.html}`)
   }
   const plan: unknown = fixture === undefined ? undefined : JSON.parse(fixture)

@@ -2,8 +2,10 @@
  * The ledger is an append-only file with one JSON line for each section and each range of seeds. A line that a crash has
  * truncated is dropped, and its seeds run again.
  */
-import { appendFileSync, existsSync, readFileSync, truncateSync } from 'node:fs'
+
+import { existsSync, readFileSync, truncateSync } from 'node:fs'
 import { InvalidArgumentError } from '../../errors.ts'
+import { appendPrivateFile } from '../../runtime/nodejs/private-files.ts'
 import { addSums, emptySums, type Sums } from './summary.ts'
 
 /** Identifies the code that the following ranges were run on. */
@@ -60,7 +62,7 @@ export function openLedger(path: string): Ledger {
     } else byScenario.set(line.scenario, addRange(byScenario.get(line.scenario), line))
   }
   function write(line: Section | SeedRange): void {
-    appendFileSync(path, `${JSON.stringify(line)}\n`)
+    appendPrivateFile(path, `${JSON.stringify(line)}\n`)
     apply(line)
   }
   for (const line of readLines(path)) apply(line)

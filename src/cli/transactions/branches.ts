@@ -1,6 +1,7 @@
 /**
  * Lists and ends the prepared branches of a database that no stored transaction will finish.
  */
+
 import { InvalidArgumentError } from '../../errors.ts'
 import type {
   BranchDatabase,
@@ -15,8 +16,9 @@ import { nodeRuntime } from '../../runtime/nodejs/index.ts'
 import { commitPrefix, type StoredCommit } from '../../transactions/coordinator/state.ts'
 import { formatBranch, searchOwner } from '../../transactions/two-phase-commit/recovery.ts'
 import { parseBranch } from '../../transactions/two-phase-commit/resources.ts'
+import { printLine } from '../command-line/output.ts'
 import { serverDriver } from '../store/drivers.ts'
-import { type NodeTarget, print, warn, withRecords } from './transactions.ts'
+import { type NodeTarget, warn, withRecords } from './transactions.ts'
 
 interface BranchTarget extends NodeTarget {
   readonly 'database-schema': string | undefined
@@ -109,7 +111,7 @@ export async function listBranches(
       const age = ageMs === undefined ? 'unknown' : `${Math.round(ageMs / 1_000)} s`
       const hint = decision ? `its decision is ${decision}` : 'its record is in the calling service'
       const note = isRemote ? `  ${hint}` : ''
-      print(
+      printLine(
         target.json
           ? JSON.stringify({ branch, ageMs, isRemote, decision })
           : `${branch}  age: ${age}${note}`,
@@ -136,7 +138,7 @@ export async function endBranch(
       return warn(`nothing was changed: the transaction of this branch is ${decision}`, 1)
     }
     const status = await store.finish(id, target.as)
-    print(`${branch}: ${status}`)
+    printLine(`${branch}: ${status}`)
     return status === target.as ? 0 : warn('another process had ended it the other way', 1)
   })
 }

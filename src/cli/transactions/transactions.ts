@@ -1,6 +1,7 @@
 /**
  * `holdfast transactions` reads stored transactions and records operator requests. It never runs a step.
  */
+
 import { existsSync } from 'node:fs'
 import process from 'node:process'
 import { InvalidArgumentError } from '../../errors.ts'
@@ -15,6 +16,7 @@ import {
   runOperatorAction,
   type TransactionView,
 } from '../../transactions/find-transactions/stored-transactions.ts'
+import { printErrorLine, printLine } from '../command-line/output.ts'
 import { type EngineChoice, withNode } from '../engine-choice.ts'
 import { openNode } from '../store/open-node.ts'
 import { chooseNamespace, listSqliteNamespaces } from '../store/sqlite-store.ts'
@@ -57,7 +59,7 @@ export async function withRecords(
 
 export function retryAll(target: NodeTarget, name: string | undefined): Promise<number> {
   return withRecords(target, async (node) => {
-    print(`parked transactions to be retried: ${await retryStoredTransactions(node, name)}`)
+    printLine(`parked transactions to be retried: ${await retryStoredTransactions(node, name)}`)
     return 0
   })
 }
@@ -70,7 +72,7 @@ export function list({ name, status, limit, json, ...target }: ListRequest): Pro
     let count = 0
     for await (const view of found) {
       if (count++ === limit) return warn(`there are more than ${limit}; raise --limit`, 0)
-      print(json ? JSON.stringify(view) : formatListed(view))
+      printLine(json ? JSON.stringify(view) : formatListed(view))
     }
     return count === 0 && !(isPartial && status) ? warn('there is none', 0) : 0
   })
@@ -88,7 +90,7 @@ export function show(target: NodeTarget & { readonly json: boolean }, id: string
       const lines = target.json
         ? [JSON.stringify(view)]
         : [formatHeadline(view), ...decision, ...view.steps.map(formatStep)]
-      for (const line of lines) print(line)
+      for (const line of lines) printLine(line)
     }
     return views.length > 0 ? 0 : warn(`no transaction has the id ${shownValue(id)}`, 1)
   })
@@ -101,7 +103,9 @@ export function act(request: NodeTarget & OperatorRequest): Promise<number> {
       const where = step === undefined ? '' : ` at step ${step}`
       return warn(`${name} ${id} is not parked${where}; nothing was changed`, 1)
     }
-    print(`${name} ${id}: ${action} is requested; "holdfast transactions show" tells the result`)
+    printLine(
+      `${name} ${id}: ${action} is requested; "holdfast transactions show" tells the result`,
+    )
     return 0
   })
 }
@@ -137,12 +141,7 @@ function formatStep({
   return `  ${name}${address ? ` (${address})` : ''}  ${status}  attempts: ${attempts}  ${times.join(' to ')}  ${error ?? ''}`.trimEnd()
 }
 
-/** Ids and reasons are untrusted, so they must not inject terminal escapes. */
-export function print(line: string): void {
-  process.stdout.write(`${line.replaceAll(/\p{Cc}/gu, ' ')}\n`)
-}
-
 export function warn(text: string, exitCode: number): number {
-  process.stderr.write(`${text}\n`)
+  printErrorLine(text)
   return exitCode
 }

@@ -1,11 +1,13 @@
 /**
  * The data folder of `holdfast up` and `holdfast demo`.
  */
-import { accessSync, constants, mkdirSync, mkdtempSync } from 'node:fs'
+
+import { accessSync, constants, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { ConfigurationError } from '../../errors.ts'
+import { makePrivateFolder } from '../../runtime/nodejs/private-files.ts'
 import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import { SqliteFailure, sqliteCodes } from '../../runtime/sqlite/sqlite.ts'
 
@@ -14,7 +16,7 @@ export function createDataFolder(path: string | undefined): string {
   try {
     if (path === undefined) return mkdtempSync(join(tmpdir(), 'holdfast-'))
     const folder = resolve(path)
-    mkdirSync(folder, { recursive: true })
+    makePrivateFolder(folder)
     accessSync(folder, constants.W_OK | constants.X_OK)
     return folder
   } catch (cause) {

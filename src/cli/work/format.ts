@@ -17,9 +17,6 @@ export const joinFields = (...fields: readonly (string | undefined)[]): string =
   fields.filter((field) => field).join('  ')
 const indent = (text: string): string => text.replace(/^/gm, '  ')
 
-/** Ids and errors are untrusted, so they must not inject terminal escapes. */
-export const sanitize = (text: string): string => text.replace(/[^\P{Cc}\n\t]/gu, '\ufffd')
-
 export function formatEntry(entry: WorkEntry): string {
   const { kind, name, id, status, atMs, tags = {}, summary, error } = entry
   const pairs = Object.entries(tags).map((pair) => pair.join('='))

@@ -1,7 +1,7 @@
 /**
  * `holdfast work …`: the console's view of the store on the command line. Each function returns the exit code.
  */
-import process from 'node:process'
+
 import { createStoredWork, type StoredWork } from '../../console/work/stored-work.ts'
 import { findStore } from '../../console/work/stores.ts'
 import type { WorkAction, WorkFilter, WorkKind } from '../../console/work/types.ts'
@@ -13,9 +13,10 @@ import type { JobTags } from '../../ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { parseInstant } from '../../runtime/text/instant.ts'
 import { exitCodeOf } from '../command-line/exit-code.ts'
+import { printErrorLine, printText } from '../command-line/output.ts'
 import { openNode, operatorName } from '../store/open-node.ts'
 import type { StoreValues } from '../store/store-options.ts'
-import { formatDetail, formatEntry, formatWorker, sanitize } from './format.ts'
+import { formatDetail, formatEntry, formatWorker } from './format.ts'
 
 interface Request extends StoreValues {
   readonly json: boolean
@@ -47,11 +48,11 @@ async function withWork(
 }
 
 function print({ json }: Request, value: object, text: string): void {
-  process.stdout.write(`${json ? JSON.stringify(value) : sanitize(text)}\n`)
+  printText(`${json ? JSON.stringify(value) : text}\n`)
 }
 
 function warn(text: string, exitCode: number): number {
-  process.stderr.write(`holdfast: ${sanitize(text)}\n`)
+  printErrorLine(`holdfast: ${text}`)
   return exitCode
 }
 

@@ -1,12 +1,14 @@
 /**
  * An object store in a folder, for backups: `to: files('/mnt/backups')`. Each object is a file that only its owner can read.
  */
+
 import { randomUUID } from 'node:crypto'
 import { link, mkdir, open, opendir, readFile, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { ConfigurationError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { ObjectStorage, ObjectStore } from '../../ports/data/object-store.ts'
+import { fileMode, folderMode } from '../../runtime/nodejs/private-files.ts'
 import { codeOf, fileError, syncFolder } from '../shared/backup/file-system.ts'
 
 /**
@@ -31,7 +33,7 @@ function fileStore(root: string): ObjectStore {
   async function makeFolder(folder: string): Promise<void> {
     if (folder === root || (await stat(folder).catch(() => undefined))) return
     await makeFolder(dirname(folder))
-    await mkdir(folder, { mode: 0o700 }).catch((cause: unknown) => {
+    await mkdir(folder, { mode: folderMode }).catch((cause: unknown) => {
       if (codeOf(cause) !== 'EEXIST') throw cause
     })
     await syncFolder(dirname(folder))
@@ -40,7 +42,7 @@ function fileStore(root: string): ObjectStore {
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
     await makeFolder(dirname(path))
     const partial = `${path}.${randomUUID()}.partial`
-    const file = await open(partial, 'wx', 0o600)
+    const file = await open(partial, 'wx', fileMode)
     try {
       await file.writeFile(bytes)
       await file.datasync()

@@ -2,6 +2,7 @@
  * `Disk` on `node:fs`. Errors say whether the operation was applied. After a failed sync, every later sync of that file fails
  * too, because the kernel may have dropped the pages and would report success.
  */
+
 import { constants } from 'node:fs'
 import {
   type FileHandle,
@@ -20,6 +21,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../disk.ts'
+import { fileMode, folderMode, restrictDefaultFolder } from './private-files.ts'
 
 const readLengthMax = 2 ** 30
 const linkHopsMax = 8
@@ -37,7 +39,7 @@ const hasSyncedWrites =
 export function nodeDisk(): Disk {
   return {
     open: async (path, mode) =>
-      diskFile(path, await withDiskErrors(`open ${path}`, open(path, flags[mode], 0o644))),
+      diskFile(path, await withDiskErrors(`open ${path}`, open(path, flags[mode], fileMode))),
     rename: (source, target) => withDiskErrors(`rename ${source}`, rename(source, target)),
     async remove(path) {
       try {
@@ -76,14 +78,14 @@ export function nodeDisk(): Disk {
     linkTarget,
     gunzip,
     async lock(folder) {
-      await withDiskErrors(`make ${folder}`, mkdir(folder, { recursive: true }))
+      await withDiskErrors(`make ${folder}`, makeFolder(folder))
       const { lockExistingFolder } = await import('./folder-lock.ts')
       return lockExistingFolder(folder).catch((cause: unknown) => {
         throw isHoldfastError(cause) ? cause : toDiskError(`lock ${folder}`, cause)
       })
     },
     async makeDirectory(path) {
-      await withDiskErrors(`make ${path}`, mkdir(path, { recursive: true }))
+      await withDiskErrors(`make ${path}`, makeFolder(path))
     },
     async syncDirectory(path) {
       // Windows cannot open a folder; its file systems write names in order by themselves.
@@ -98,6 +100,11 @@ export function nodeDisk(): Disk {
       }
     },
   }
+}
+
+async function makeFolder(path: string): Promise<void> {
+  await mkdir(path, { recursive: true, mode: folderMode })
+  restrictDefaultFolder(path)
 }
 
 async function linkTarget(path: string): Promise<string | undefined> {

@@ -7,11 +7,14 @@
  * descriptor that it inherits, and the lock stays when the program exits. An image without that program uses an exclusive
  * SQLite transaction on `lock.db`.
  */
+
 import { constants } from 'node:fs'
-import { type FileHandle, open, stat } from 'node:fs/promises'
+import { type FileHandle, lstat, open, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type FolderLock, folderInUseError, lockFileNames } from '../disk.ts'
 import { requireAtRunTime, searchPaths } from './package-files/location.ts'
+import { createPrivateFile, fileMode } from './private-files.ts'
 
 type Attempt = FolderLock | 'in-use' | { readonly unsupported: string }
 
@@ -73,6 +76,7 @@ async function lockFile(path: string): Promise<Attempt> {
     throw error
   }
   lockedFiles.add(file)
+  await giveToFolderOwner(path, file)
   const lock = {
     async release() {
       if (lockedFiles.delete(file)) await file.close().catch(() => {})
@@ -86,12 +90,23 @@ async function lockFile(path: string): Promise<Attempt> {
 
 /** A file of another user, or on a read-only mount, can still be locked. NFS needs it open for writing. */
 function openLockFile(path: string, flags: number): Promise<FileHandle> {
-  return open(path, constants.O_RDWR | constants.O_CREAT | flags, 0o644).catch((error) => {
+  return open(path, constants.O_RDWR | constants.O_CREAT | flags, fileMode).catch((error) => {
     if (error.code !== 'EACCES' && error.code !== 'EROFS') throw error
     return open(path, constants.O_RDONLY | flags).catch((second) => {
       throw second.code === 'ENOENT' ? error : second
     })
   })
+}
+
+/** The file stays after a command that root has run, and the folder's owner must still be able to open it. */
+async function giveToFolderOwner(path: string, file: FileHandle): Promise<void> {
+  if (process.geteuid?.() !== 0) return
+  const { uid, gid } = await stat(dirname(path))
+  const own = await lstat(path)
+  // The folder's owner could have put a link to any other file there.
+  if (!own.isFile() || own.nlink > 1 || own.uid === uid || own.ino !== (await file.stat()).ino)
+    return
+  await file.chown(uid, gid).catch(() => {}) // a read-only mount, or NFS that maps root to nobody
 }
 
 type FlockResult = 'locked' | Exclude<Attempt, FolderLock>
@@ -142,6 +157,7 @@ parentPort.postMessage('locked')`
 function lockDatabase(path: string): Promise<Attempt> {
   const { Worker } = requireAtRunTime('node:worker_threads') as typeof import('node:worker_threads')
   return new Promise<Attempt>((resolve, reject) => {
+    createPrivateFile(path)
     const worker = new Worker(databaseLockProgram, {
       eval: true,
       execArgv: ['--no-warnings'],

@@ -48,6 +48,16 @@ test('lists the workers of a name with their jobs', async () => {
   await convert.cancelAll()
 })
 
+test('escapes the characters of an id that control a terminal', async () => {
+  const { node, run } = application()
+  const id = 'a\u202eb\u009bc'
+  await job(node, 'scan').begin(null, { id })
+  expect((await run('list job scan')).stdout).toContain('a\\u202eb\\u009bc')
+  const { stdout } = await run('list job scan --json')
+  expect(stdout).toMatch(/^[ -~]+\n$/)
+  expect(JSON.parse(stdout).id).toBe(id)
+})
+
 test('selects jobs by tags, and reschedules them', async () => {
   const { node, run } = application()
   const scan = job(node, 'scan')

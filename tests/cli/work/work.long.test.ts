@@ -57,7 +57,7 @@ async function operate(store) {
       .map((line) => JSON.parse(line).id)
       .sort(),
   ).toEqual(['a', 'b', 'c'])
-  expect(run('work show a', env).stdout).toMatch(/"month":11[\s\S]*disk \ufffd\[2Jfull\n +at fail/)
+  expect(run('work show a', env).stdout).toMatch(/"month":11[\s\S]*disk \\u001b\[2Jfull\n +at fail/)
   expect(run('work list job exprot', env).stderr).toContain('expected one of: export')
   expect(run('work retry job export a z', env)).toMatchObject({
     status: 1,

@@ -121,9 +121,12 @@ export function parseLine(text: string): Line {
   try {
     return parseMarkedJson(text) as Line
   } catch (cause) {
-    throw new CorruptDataError(`a snapshot with a line that cannot be read: ${text.slice(0, 60)}`, {
-      cause,
-    })
+    throw new CorruptDataError(
+      `a snapshot with a line of ${text.length} characters that cannot be read`,
+      {
+        cause,
+      },
+    )
   }
 }
 

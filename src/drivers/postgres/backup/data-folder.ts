@@ -1,10 +1,12 @@
 /**
  * The files that a restore adds to a data folder.
  */
+
 import { existsSync } from 'node:fs'
 import { chown, readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
+import { fileMode } from '../../../runtime/nodejs/private-files.ts'
 import { runProgram } from './programs.ts'
 
 /** The settings that the control file records, by their labels in `pg_controldata`. */
@@ -69,7 +71,7 @@ export async function writeMissingConfig(
 /** The file is synced, and belongs to the owner of the folder. */
 export async function writeDataFile(data: string, name: string, text: string): Promise<void> {
   const path = join(data, name)
-  await writeFile(path, text, { mode: 0o600, flush: true })
+  await writeFile(path, text, { mode: fileMode, flush: true })
   const { uid, gid } = await stat(data)
   if (process.getuid?.() === 0) await chown(path, uid, gid)
 }

@@ -1,6 +1,7 @@
 /**
  * Finds and runs the Postgres programs of a given version, with the connection settings of the user's pool.
  */
+
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -9,6 +10,7 @@ import process from 'node:process'
 import { text } from 'node:stream/consumers'
 import { rootCertificates } from 'node:tls'
 import { ConfigurationError, UnavailableError } from '../../../errors.ts'
+import { fileMode } from '../../../runtime/nodejs/private-files.ts'
 import type { PostgresClient } from '../client.ts'
 import { postgresSession } from '../database.ts'
 import { toPostgresError } from '../server/errors.ts'
@@ -142,7 +144,7 @@ export async function buildEnvironment(pool: PostgresClient, folder: string): Pr
   const texts = { PGSSLROOTCERT: verifies && ca, PGSSLCERT: cert, PGSSLKEY: key }
   for (const [name, pem] of Object.entries(texts).filter(([, value]) => value)) {
     env[name] = join(folder, name)
-    await writeFile(join(folder, name), [pem].flat().join('\n'), { mode: 0o600 })
+    await writeFile(join(folder, name), [pem].flat().join('\n'), { mode: fileMode })
   }
   return env
 }

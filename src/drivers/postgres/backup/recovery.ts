@@ -2,6 +2,7 @@
  * Archive recovery by Postgres itself: a private server replays the log up to the target and begins a new
  * timeline. It has no TCP port and none of the source's settings, so it archives nothing and subscribes to nothing.
  */
+
 import { createWriteStream, existsSync } from 'node:fs'
 import { chown, mkdir, readFile, rename, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import { createInterface } from 'node:readline'
 import { pipeline } from 'node:stream/promises'
 import { CorruptDataError, isHoldfastError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
+import { fileMode, folderMode } from '../../../runtime/nodejs/private-files.ts'
 import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { comparisonOptions } from './comparison.ts'
 import { readSourceSettings, writeMissingConfig } from './data-folder.ts'
@@ -60,7 +62,7 @@ export async function recover(
     join(folder, 'altered.conf'),
   ]
   if (existsSync(autoConf)) await rename(autoConf, savedAutoConf)
-  await writeFile(join(data, 'recovery.signal'), '')
+  await writeFile(join(data, 'recovery.signal'), '', { mode: fileMode })
   await writeFile(join(folder, 'empty.conf'), '')
   await writeFile(join(folder, 'hba.conf'), 'local all all trust\n')
   const owner = await chownToPostgres(folder)
@@ -117,7 +119,7 @@ async function removeReplicationSettings(path: string): Promise<void> {
 }
 
 async function unpack({ base, signal }: Recovery, data: string): Promise<void> {
-  await mkdir(data, { mode: 0o700 })
+  await mkdir(data, { mode: folderMode })
   const { child, ended } = startProgram('tar', ['-xf', '-', '--no-same-owner', '-C', data], {
     signal,
   })
@@ -133,12 +135,14 @@ async function writeWal(folder: string, chunk: Uint8Array): Promise<void> {
     throw new CorruptDataError(`"${header.file}" is not the name of a WAL file`)
   }
   if (header.history)
-    await writeFile(join(folder, `${header.file.slice(0, 8)}.history`), header.history)
+    await writeFile(join(folder, `${header.file.slice(0, 8)}.history`), header.history, {
+      mode: fileMode,
+    })
   const path = join(folder, header.file)
   const writeOptions = {
     flags: header.offset === 0 ? 'w' : 'r+',
     start: header.offset,
-    mode: 0o600,
+    mode: fileMode,
   }
   await pipeline([chunk.subarray(lineEnd + 1)], createWriteStream(path, writeOptions))
   if (header.offset === 0) await truncate(path, header.fileBytes)

@@ -1,11 +1,13 @@
 /**
  * Restores an SQLite file. It writes the base backup, and then the pages of each sample before the target time.
  */
+
 import { existsSync } from 'node:fs'
 import { link, open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { CorruptDataError, InvalidArgumentError, UnavailableError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
+import { fileMode } from '../../../runtime/nodejs/private-files.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { decodeRecords } from './page-log.ts'
 
@@ -45,7 +47,7 @@ export async function restoreFile(
 }
 
 async function replay({ base, log, atMs }: Recovery, path: string): Promise<number> {
-  const file = await open(path, 'wx', 0o600)
+  const file = await open(path, 'wx', fileMode)
   let sizeBytes: number | undefined
   let reachedMs = 0
   try {

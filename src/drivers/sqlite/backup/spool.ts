@@ -2,12 +2,14 @@
  * The spool buffers the page log until the archive has it. One chunk is in memory, and the others are in unlinked files, which
  * vanish with the process.
  */
+
 import { Buffer } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
 import { closeSync, openSync, unlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { LimitExceededError } from '../../../errors.ts'
 import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
+import { fileMode } from '../../../runtime/nodejs/private-files.ts'
 import { encodeRecord, type PageRecord } from './page-log.ts'
 import { readAt } from './wal-files.ts'
 
@@ -36,7 +38,7 @@ export function createSpool(folder: string): Spool {
       throw new LimitExceededError(`${filesMax * pieceBytes} bytes of log wait for the archive`)
     }
     const path = join(folder, `holdfast-spool-${randomUUID()}`)
-    const file = openSync(path, 'wx+', 0o600)
+    const file = openSync(path, 'wx+', fileMode)
     unlinkSync(path)
     files.push({ file, length, untilMs })
     writeFileSync(file, takeFromMemory())

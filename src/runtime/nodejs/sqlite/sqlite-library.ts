@@ -7,6 +7,7 @@ import { errorMessage } from '../../../errors/describe-error.ts'
 import { ConfigurationError } from '../../../errors.ts'
 import { SqliteFailure, type SyncDatabase } from '../../sqlite/sqlite.ts'
 import { isBundled, requireAtRunTime } from '../package-files/location.ts'
+import { createPrivateFile } from '../private-files.ts'
 import { type DatabaseLibrary, syncDatabase } from './sqlite-database.ts'
 
 export type SqliteLibraryName = 'node:sqlite' | '@photostructure/sqlite'
@@ -101,6 +102,8 @@ function withoutExperimentalWarning<Value>(load: () => Value): Value {
 /** Some libraries fail to open without a result code: 14 is SQLITE_CANTOPEN. */
 function withOpenErrors(path: string, open: () => SyncDatabase): SyncDatabase {
   try {
+    // SQLite gives the log and the shared memory the mode of this file.
+    if (path !== ':memory:') createPrivateFile(path)
     return open()
   } catch (cause) {
     if (cause instanceof SqliteFailure) throw cause

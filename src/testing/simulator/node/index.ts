@@ -1,8 +1,10 @@
 /**
  * The simulator on Node, with a real in-memory SQLite. Microtasks are drained between events.
  */
+
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { fileMode } from '../../../runtime/nodejs/private-files.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { inVirtualTimeOn } from '../in-virtual-time.ts'
 import { type Scenario, simulateOn } from '../simulate.ts'
@@ -35,7 +37,7 @@ async function saveTimeline(
 ): Promise<SimulationFailure> {
   if (failure.timeline === undefined) return failure
   const timelineFile = join(folder, `${failure.seed}.html`)
-  await writeFile(timelineFile, (await failure.timeline()).html())
+  await writeFile(timelineFile, (await failure.timeline()).html(), { mode: fileMode })
   return { ...failure, timelineFile }
 }
 
