@@ -8,7 +8,7 @@ import {
   requireList,
   requireNumber,
   requireText,
-  shownValue,
+  shownType,
 } from '../../ports/arguments.ts'
 import type { Probe } from '../../runtime/runtime.ts'
 import { createInputCounter, type SplitCounts } from '../input/input-counts.ts'
@@ -74,7 +74,7 @@ function toNumber(subject: string, value: unknown): unknown {
   const isNumber = typeof value === 'bigint' || (typeof value === 'string' && decimal.test(value))
   if (isNumber || typeof value !== 'string') return isNumber ? Number(value) : value
   throw new InvalidArgumentError(
-    `${subject} is ${shownValue(value)}; expected a number. The option types of the input reads decimal commas and missing values`,
+    `${subject} is ${shownType(value)}; expected a number. The option types of the input reads decimal commas and missing values`,
   )
 }
 

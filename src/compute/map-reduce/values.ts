@@ -3,7 +3,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { shownType, shownValue } from '../../ports/arguments.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { reasonOf } from '../input/bad-record.ts'
 
@@ -29,7 +29,7 @@ export function sizeOf(value: unknown): number {
     return sizeBytes
   }
   if (typeof value === 'bigint') return sizeBytes
-  if (typeof value !== 'object') throw notJson(shownValue(value))
+  if (typeof value !== 'object') throw notJson(shownType(value))
   const prototype = Object.getPrototypeOf(value)
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
     throw notJson(`a ${prototype.constructor?.name}`)

@@ -2,7 +2,7 @@
  * JSON without loss. A `Map` or a `Date` would work until the first snapshot, and then differ between the members.
  */
 import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { shownType } from '../../ports/arguments.ts'
 
 /** A property that is `undefined` is left out. @throws {InvalidArgumentError} anything else would not come back. */
 export function exactJson(subject: string, value: unknown): string {
@@ -35,7 +35,7 @@ export function isContainer(subject: string, value: unknown): value is object {
     return false
   if (Array.isArray(value)) return true
   if (type !== 'object')
-    throw new InvalidArgumentError(`${subject} holds ${shownValue(value)}; expected JSON`)
+    throw new InvalidArgumentError(`${subject} holds ${shownType(value)}; expected JSON`)
   const prototype = Object.getPrototypeOf(value)
   if (prototype === null || isRootPrototype(prototype)) return true
   const kind = Object.hasOwn(prototype, 'constructor') ? prototype.constructor?.name : undefined

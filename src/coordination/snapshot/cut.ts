@@ -3,7 +3,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireOneOf, shownValue } from '../../ports/arguments.ts'
+import { requireOneOf, shownType, shownValue } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { findJsonLoss } from '../../ports/values/json-loss.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
@@ -57,7 +57,7 @@ function toJson(
     checkJson(node, `a ${subject} of a distributed snapshot`, value, text)
     return text
   }
-  const problem = text === undefined ? `is ${shownValue(value)}` : `has ${text.length} characters`
+  const problem = text === undefined ? `is ${shownType(value)}` : `has ${text.length} characters`
   throw new InvalidArgumentError(
     `${subject} ${problem}; expected JSON of at most ${charactersMax} characters`,
   )

@@ -4,7 +4,7 @@
 
 import { escapedError, throwIfRefusal } from '../../errors/inner-outcome.ts'
 import { InvalidArgumentError, isRefusal, outcomeOf } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { shownType } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { copyValue } from '../../ports/values/copy-value.ts'
 import type { StoredValue, VersionedValues } from '../../ports/versioned.ts'
@@ -129,7 +129,7 @@ function withTextKeys(name: string, loadAll: LoadAll<unknown>): SourceLoadAll {
     const result = throwIfRefusal(await loadAll(keys, options))
     if (typeof result?.get !== 'function' || typeof result[Symbol.iterator] !== 'function') {
       throw new InvalidArgumentError(
-        `${subject} is ${shownValue(result)}; expected a Map from keys to values`,
+        `${subject} is ${shownType(result)}; expected a Map from keys to values`,
       )
     }
     const values = new Map<string, unknown>()

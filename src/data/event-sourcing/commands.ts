@@ -11,7 +11,7 @@ import {
   outcomeOf,
   type Refusal,
 } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { shownType } from '../../ports/arguments.ts'
 import type { HoldfastNode, Waiting } from '../../ports/node.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import type { RunningCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
@@ -166,7 +166,7 @@ function callDecide<State, Event>(
     if (isRefusal(events) || (Array.isArray(events) && events.length <= eventsMax)) return events
     catchRejection(events, () => {}) // the caller gets the error below
     throw new InvalidArgumentError(
-      `decide returned ${shownValue(events)}; expected a list of at most ${eventsMax} events or a refusal, and no promise`,
+      `decide returned ${shownType(events)}; expected a list of at most ${eventsMax} events or a refusal, and no promise`,
     )
   } catch (error) {
     if (isRefusal(error)) return error

@@ -5,7 +5,7 @@
  * gave it. The column now holds a slot above those numbers, so neither release reads the snapshots of the other.
  */
 import { FormatTooNewError, InvalidArgumentError } from '../../errors.ts'
-import { requireLength, shownValue } from '../../ports/arguments.ts'
+import { requireLength, shownType } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Codec } from '../../ports/values/codec.ts'
 import { isSameValue } from '../../ports/values/same-value.ts'
@@ -99,7 +99,7 @@ function losslessReplacer(
       : typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)
   if (isKept || (value === undefined && !Array.isArray(this))) return converted
   throw new InvalidArgumentError(
-    `"${field}" of the state is ${shownValue(value)}; expected JSON, or the option codec`,
+    `"${field}" of the state is ${shownType(value)}; expected JSON, or the option codec`,
   )
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import { requireInteger, requireText, shownType } from '../../ports/arguments.ts'
 import type { AsJson, IfJsonChanges } from '../../ports/values/codec.ts'
 import { findJsonLoss } from '../../ports/values/json-loss.ts'
 import { canonicalJson } from '../../primitives/canonical-json.ts'
@@ -88,7 +88,7 @@ function encodeValue(subject: string, value: unknown, lengthMax: number): string
     )
   }
   if (text !== 'null' || value === null) return text
-  throw new InvalidArgumentError(`${subject} is ${shownValue(value)}; expected a JSON value`)
+  throw new InvalidArgumentError(`${subject} is ${shownType(value)}; expected a JSON value`)
 }
 
 const encodeItem = (item: unknown): string => encodeValue('item of the set', item, keyLengthMax)

@@ -7,10 +7,10 @@ import {
   requireInteger,
   requireLength,
   requireList,
-  requireNumber,
   requireObject,
   requireOneOf,
   requireWellFormed,
+  shownType,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { FieldValue } from '../../ports/search/search-store.ts'
@@ -82,13 +82,15 @@ export function toNumber(subject: string, kind: FieldKind, value: unknown): numb
   const isDecimal = typeof value === 'string' && value.length <= 400 && decimal.test(value)
   if (kind === 'number') {
     const number = isDecimal || typeof value === 'bigint' ? Number(value) : (value as number)
-    requireNumber(subject, number, -numberMax, numberMax)
-    return number
+    if (typeof number === 'number' && Math.abs(number) <= numberMax) return number
+    throw new InvalidArgumentError(
+      `${subject} is ${shownType(value)}; expected a number from ${-numberMax} to ${numberMax}`,
+    )
   }
   const timeMs = toTimeMs(value)
   if (!Number.isNaN(timeMs)) return timeMs
   throw new InvalidArgumentError(
-    `${subject} is ${shownValue(value)}; expected a Date, milliseconds or ISO 8601`,
+    `${subject} is ${shownType(value)}; expected a Date, milliseconds or ISO 8601`,
   )
 }
 
@@ -106,7 +108,7 @@ function toText(subject: string, value: unknown): string {
   if (typeof value === 'boolean' || typeof value === 'bigint' || Number.isFinite(value))
     return String(value)
   throw new InvalidArgumentError(
-    `${subject} is ${shownValue(value)}; expected text, a number or a boolean`,
+    `${subject} is ${shownType(value)}; expected text, a number or a boolean`,
   )
 }
 

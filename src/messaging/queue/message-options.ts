@@ -4,7 +4,13 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
-import { requireBoolean, requireInteger, requireText, shownValue } from '../../ports/arguments.ts'
+import {
+  requireBoolean,
+  requireInteger,
+  requireText,
+  shownType,
+  shownValue,
+} from '../../ports/arguments.ts'
 import { isReservedHeader } from '../../ports/data/queue-message.ts'
 import type { Waiting } from '../../ports/node.ts'
 import { type OptionNames, optionNames } from '../../ports/options/option-names.ts'
@@ -117,7 +123,7 @@ export function checkMessage(queue: string, options: MessageOptions): void {
 export function checkHeaders(to: string, headers: Readonly<Record<string, string>>): void {
   const subject = `headers of a message for ${to}`
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) {
-    throw new InvalidArgumentError(`${subject} are ${shownValue(headers)}; expected an object`)
+    throw new InvalidArgumentError(`${subject} are ${shownType(headers)}; expected an object`)
   }
   const pairs = Object.entries(headers)
   requireInteger(`number of ${subject}`, pairs.length, 0, headersMax)
@@ -126,7 +132,7 @@ export function checkHeaders(to: string, headers: Readonly<Record<string, string
     requireText(`name in ${subject}`, name, 200)
     if (isReservedHeader(name) || typeof value !== 'string') {
       throw new InvalidArgumentError(
-        `${subject} have ${shownValue(name)}: ${shownValue(value)}; expected text, under a name that Holdfast and brokers do not reserve`,
+        `${subject} have ${shownValue(name)}: ${shownType(value)}; expected text, under a name that Holdfast and brokers do not reserve`,
       )
     }
     length += name.length + value.length

@@ -2,7 +2,7 @@
  * The hook for any other client that can run SQL.
  */
 import { InvalidArgumentError } from '../../errors.ts'
-import { requireFunction, requireObject, requireOneOf, shownValue } from '../../ports/arguments.ts'
+import { requireFunction, requireObject, requireOneOf, shownType } from '../../ports/arguments.ts'
 import type {
   PartAnswer,
   PartStatement,
@@ -106,7 +106,7 @@ const isCount = (value: unknown): boolean => typeof value === 'number' || typeof
 function toResult(text: string, result: unknown): PartAnswer {
   const invalidResult = (expected: string) =>
     new InvalidArgumentError(
-      `query of sqlTransaction() returned ${shownValue(result)}; expected ${expected}. Roll back`,
+      `query of sqlTransaction() returned ${shownType(result)}; expected ${expected}. Roll back`,
     )
   const { rows, rowCount } = Object(result) as SqlTransactionResult
   if (returnsRows(text)) {

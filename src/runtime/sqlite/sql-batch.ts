@@ -153,8 +153,8 @@ const safeMax = BigInt(Number.MAX_SAFE_INTEGER)
 function toNumber(column: string, value: bigint): number {
   if (value <= safeMax && value >= -safeMax) return Number(value)
   throw new InvalidArgumentError(
-    `column "${column}" holds ${value}, which a number cannot; ask for integers: 'bigint'`,
-    { details: { column, value: String(value) } },
+    `column "${column}" holds an integer past 2^53, which a number cannot; ask for integers: 'bigint'`,
+    { details: { column } },
   )
 }
 

@@ -84,9 +84,10 @@ function sizeOf(value: SqlValue, position: number, statement: number): number {
 }
 
 function show(value: unknown): string {
-  return typeof value === 'string'
-    ? JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value)
-    : String(value)
+  if (typeof value === 'string') return `${value.length} characters long`
+  return typeof value === 'number' || value === undefined
+    ? String(value)
+    : `of type ${typeof value}`
 }
 
 function refuse(message: string): never {

@@ -153,7 +153,10 @@ export function serviceView(
   const withdraw = observer.snapshot(`discovery/${options.shownAs ?? service}`, () => ({
     state: state(),
     ageMs: ageMs(),
-    endpoints: list.endpoints().slice(0, 100),
+    endpoints: list
+      .endpoints()
+      .slice(0, 100)
+      .map(({ id, address, weight, instance }) => ({ id, address, weight, instance })),
   }))
 
   return {

@@ -8,7 +8,7 @@ import {
   requireOneOf,
   requireOptions,
   requireText,
-  shownValue,
+  shownType,
 } from '../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
@@ -136,7 +136,7 @@ export function explainMethod(set: ShardSet, open: OpenOnce<Router>): ExplainMet
   return async (sql, values = [], options = {}) => {
     requireText('sql', sql, Number.POSITIVE_INFINITY)
     if (!Array.isArray(values))
-      throw new InvalidArgumentError(`values is ${shownValue(values)}; expected an array`)
+      throw new InvalidArgumentError(`values is ${shownType(values)}; expected an array`)
     requireOptions('options', options)
     checkOptionNames(set.node, `explain() of the shards "${set.name}"`, options, explainNames)
     const { acrossShards = 'refuse', signal } = options

@@ -50,18 +50,26 @@ export function publishFindings(
   }
 
   /** The examples are values of the user's rows, which only operators may see. */
-  const withoutExamples = (): Verification | undefined =>
-    verification?.findings
-      ? {
-          ...verification,
-          findings: verification.findings.map((one) => ({ ...one, examples: [] })),
-        }
-      : verification
+  function statusForViewer(): Verification | undefined {
+    if (verification?.findings === undefined) return verification
+    const findings = verification.findings.map(
+      ({ kind, table, databases, count, problem, remedy }) => ({
+        kind,
+        table,
+        databases,
+        count,
+        problem,
+        remedy,
+        examples: [],
+      }),
+    )
+    return { ...verification, findings }
+  }
 
   for (const unpublish of [
     observer.command(`shards/${name}/check/list`, { access: 'view' }, listSchemaFindings),
     observer.command(`shards/${name}/verify`, { access: 'act' }, beginVerification),
-    observer.command(`shards/${name}/verify/status`, { access: 'view' }, withoutExamples),
+    observer.command(`shards/${name}/verify/status`, { access: 'view' }, statusForViewer),
     observer.command(`shards/${name}/verify/read`, { access: 'act' }, () => verification),
   ])
     signal.addEventListener('abort', unpublish)

@@ -9,7 +9,7 @@ import {
   requireInteger,
   requireObject,
   requireWellFormed,
-  shownValue,
+  shownType,
 } from '../../ports/arguments.ts'
 import type { Joined, PartValue, Transaction, TransactionPart } from '../../ports/transaction.ts'
 import { join } from '../../primitives/join/join.ts'
@@ -69,6 +69,6 @@ function requireChange(column: string, value: unknown): void {
   const isPlain = value === null || ['string', 'number', 'bigint', 'boolean'].includes(typeof value)
   if (isPlain || value instanceof Uint8Array) return
   throw new InvalidArgumentError(
-    `change of "${column}" is ${shownValue(value)}; expected text, a number, a boolean, bytes or null`,
+    `change of "${column}" is ${shownType(value)}; expected text, a number, a boolean, bytes or null`,
   )
 }

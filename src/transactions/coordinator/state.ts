@@ -9,6 +9,7 @@ import type { Decision } from '../../primitives/decision/types.ts'
 import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { toStepSummary } from '../steps/step-summary.ts'
 
 export type ProtocolName = 'TCC' | 'two-phase commit' | 'three-phase commit'
 
@@ -148,22 +149,18 @@ export function listBranches(steps: readonly BranchState[]): BranchState[] {
   })
 }
 
-function withoutValues(step: BranchState) {
-  const {
-    result,
-    failed,
-    input,
-    isList,
-    parent,
-    item,
-    joined,
-    targetHash,
-    databaseId,
-    reportsState,
-    rejectedWith,
-    ...shown
-  } = step
-  return shown
+function toStepView(branch: BranchState): DurableView<unknown>['steps'][number] {
+  const { name, status, attempts, address, startedAtMs, endedAtMs, error } = branch
+  return {
+    name,
+    status,
+    attempts,
+    ...(address !== undefined && { address }),
+    ...(startedAtMs !== undefined && { startedAtMs }),
+    ...(endedAtMs !== undefined && { endedAtMs }),
+    ...(error && { error: error.message }),
+    ...(error?.stack && { errorStack: error.stack }),
+  }
 }
 
 export interface CommitDecision {
@@ -260,13 +257,9 @@ export function toCommitView(
 ): DurableView<End<unknown>> {
   const { key, state, outcome } = stored
   const [, name = ''] = key.split('/')
-  const steps = listBranches(state ? withRegistrations(state, stored.requests).steps : [])
-    .map(withoutValues)
-    .map(({ doubt: _, error, ...step }) =>
-      error === undefined
-        ? step
-        : { ...step, error: error.message, ...(error.stack && { errorStack: error.stack }) },
-    )
+  const steps = listBranches(state ? withRegistrations(state, stored.requests).steps : []).map(
+    toStepView,
+  )
   const end = toEnd(state, outcome, read)
   const decision = outcome && outcome.status !== end?.status && { decision: outcome.status }
   if (end !== undefined) return { name, id: idOf(key), status: 'ended', steps, end, ...decision }
@@ -316,6 +309,6 @@ export function toSnapshot(
     epoch: String(epoch),
     status: end ? consoleEnds[end.status] : open,
     cause: reason === undefined ? undefined : { kind: 'decided', reason },
-    steps: listBranches(state.steps).slice(0, snapshotBranchesMax).map(withoutValues),
+    steps: listBranches(state.steps).slice(0, snapshotBranchesMax).map(toStepSummary),
   }
 }

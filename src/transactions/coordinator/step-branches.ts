@@ -2,7 +2,7 @@
  * Turns the steps of a definition into branches: one for a step, or one for each of its items.
  */
 import { InvalidArgumentError, isRefusal } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { shownType } from '../../ports/arguments.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { voteRemotely } from './remote-calls.ts'
 import { decodeInput, type PlanStep, type Round, type RoundPlan } from './round.ts'
@@ -88,7 +88,7 @@ async function saveInputs(round: Round, index: number): Promise<number[]> {
     step.input = encoded
   } else {
     if (!Array.isArray(value))
-      throw new InvalidArgumentError(`items returned ${shownValue(value)}; expected an array`)
+      throw new InvalidArgumentError(`items returned ${shownType(value)}; expected an array`)
     const branches = Array.from(
       value,
       (element, item): BranchState => ({

@@ -62,7 +62,7 @@ export function decodeKey(key: string, text: string): KeyRecord {
   const { v, ...record } = JSON.parse(text)
   if (v > formatVersion) throw new FormatTooNewError(`the key "${key}" has format ${v}`)
   if (v !== formatVersion || typeof record.request !== 'string') {
-    throw new CorruptDataError(`the key "${key}" cannot be read: ${text.slice(0, 200)}`)
+    throw new CorruptDataError(`the key "${key}" is not a record of an idempotency key`)
   }
   return record
 }

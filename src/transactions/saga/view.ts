@@ -9,6 +9,7 @@ import { parkedWatch } from '../../primitives/decision/parked-watch.ts'
 import type { Listable } from '../../primitives/decision/status-index/format.ts'
 import type { Decision, Decisions } from '../../primitives/decision/types.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { toStepSummary } from '../steps/step-summary.ts'
 import { type DefinitionRegistry, resultReader } from './definition-registry.ts'
 import {
   collectResults,
@@ -176,6 +177,25 @@ const snapshotMax = 100
 /** Ended sagas kept in memory, for the console. */
 const recentMax = 50
 
+/** What every viewer of the console may see. */
+function toSagaSummary(saga: Parameters<typeof toSagaView>[0]): object {
+  const { name, id, version, status, epoch, owner, cause, parked, steps, startedAtMs, endedAtMs } =
+    toSagaView(saga)
+  return {
+    name,
+    id,
+    version,
+    status,
+    epoch,
+    owner,
+    cause,
+    parked,
+    startedAtMs,
+    endedAtMs,
+    steps: steps.map(toStepSummary),
+  }
+}
+
 interface SnapshotSources {
   readonly runner: DecisionRunner
   readonly stored: Decisions
@@ -220,9 +240,9 @@ export function publishSagaSnapshots(
       return {
         running: running
           .slice(0, snapshotMax)
-          .map((ownership) => toSagaView(ownership as SagaOwnership)),
+          .map((ownership) => toSagaSummary(ownership as SagaOwnership)),
         unclaimable: registry.unclaimable(),
-        recent: [...older, ...recent].map(toSagaView).reverse(),
+        recent: [...older, ...recent].map(toSagaSummary).reverse(),
       }
     }),
   }

@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
-import { requireObject, requireText, shownValue } from '../../../ports/arguments.ts'
+import { requireObject, requireText, shownType } from '../../../ports/arguments.ts'
 import { deferUnknownOptions } from '../../../ports/options/deferred-warnings.ts'
 import { optionNames } from '../../../ports/options/option-names.ts'
 import { requireSynchronous, requireSyncResult } from '../../input/synchronous.ts'
@@ -44,7 +44,7 @@ function copyState<State>(subject: string, state: State): State {
   if (Array.isArray(state)) return Array.from(state, (item) => copyState(subject, item)) as State
   if (!isJson(state)) {
     throw new InvalidArgumentError(
-      `the state of ${subject} has ${shownValue(state)}; expected plain objects, arrays, strings, finite numbers, booleans or null`,
+      `the state of ${subject} has ${shownType(state)}; expected plain objects, arrays, strings, finite numbers, booleans or null`,
     )
   }
   if (typeof state !== 'object' || state === null) return state

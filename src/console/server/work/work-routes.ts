@@ -2,17 +2,18 @@
  * The routes under `work/`. Roles for stored work are enforced only here: a viewer cannot act, and sees no bodies, inputs,
  * results or logs. The response is `{ output }` or `{ error }`.
  */
+
 import { HoldfastError } from '../../../errors.ts'
 import { commandFailure } from '../../../observability/publications.ts'
 import { requireInteger, requireText } from '../../../ports/arguments.ts'
-import type { LoggedAction } from '../../work/action-log.ts'
 import type { FormRequest } from '../../work/forms/types.ts'
 import type { HistoryQuery } from '../../work/history.ts'
 import type { Eviction } from '../../work/locks/types.ts'
 import type { SetRuleRequest, UnsetRuleRequest } from '../../work/rules/types.ts'
 import type { ActRequest, StoredWork } from '../../work/stored-work.ts'
-import type { WorkDetail, WorkKind, WorkQuery, WorkValue } from '../../work/types.ts'
+import type { WorkKind, WorkQuery } from '../../work/types.ts'
 import type { Session } from '../view.ts'
+import { actionForViewer, detailForViewer, entryForViewer } from './viewer-fields.ts'
 
 export interface WorkRequest {
   /** The method and route, such as `GET work/list`. */
@@ -24,7 +25,6 @@ export interface WorkRequest {
 type Route = (work: StoredWork, request: WorkRequest, session: Session) => Promise<unknown>
 
 const pageSize = 50
-const redacted: WorkValue = { hidden: 'Only operators can see this.' }
 const statusByCode: Readonly<Record<string, number>> = { forbidden: 403, 'invalid-argument': 400 }
 
 const routes: Readonly<Record<string, Route>> = {
@@ -36,19 +36,25 @@ const routes: Readonly<Record<string, Route>> = {
       name: query.get('name') ?? undefined,
       period: (query.get('period') ?? 'hour') as HistoryQuery['period'],
     }),
-  'GET work/list': (work, { query }, { access }) =>
-    work.list(kindOf(query), query.get('name') ?? '', parseListQuery(query, access === 'act')),
-  'GET work/find': (work, { query }) => work.find(query.get('id') ?? ''),
+  async 'GET work/list'(work, { query }, { access }) {
+    const listQuery = parseListQuery(query, access === 'act')
+    const page = await work.list(kindOf(query), query.get('name') ?? '', listQuery)
+    return access === 'act' ? page : { ...page, entries: page.entries.map(entryForViewer) }
+  },
+  async 'GET work/find'(work, { query }, { access }) {
+    const found = await work.find(query.get('id') ?? '')
+    return access === 'act' ? found : { ...found, entries: found.entries.map(entryForViewer) }
+  },
   async 'GET work/show'(work, { query }, { access }) {
     const detail = await work.show(kindOf(query), query.get('name') ?? '', query.get('id') ?? '')
-    return detail === undefined || access === 'act' ? detail : redactForViewer(detail)
+    return detail === undefined || access === 'act' ? detail : detailForViewer(detail)
   },
   async 'GET work/actions'(work, { query }, { access }) {
     const [after, limit = pageSize] = [query.get('after') || undefined, parseNumber(query, 'limit')]
     if (after !== undefined) requireText('after', after, 200)
     requireInteger('limit', limit, 1, 1_000)
     const page = await work.log.list({ after, limit })
-    return access === 'act' ? page : { ...page, actions: page.actions.map(withoutSearchedInput) }
+    return access === 'act' ? page : { ...page, actions: page.actions.map(actionForViewer) }
   },
   'GET work/locks': (work, { query }) =>
     work.locks.list({
@@ -116,30 +122,6 @@ function parseListQuery(query: URLSearchParams, isOperator: boolean): WorkQuery 
     hasPreviews: isOperator,
     after: param('after'),
     limit: parseNumber(query, 'limit') ?? pageSize,
-  }
-}
-
-function withoutSearchedInput(action: LoggedAction): LoggedAction {
-  const { filter } = action
-  return filter?.input === undefined ? action : { ...action, filter: { ...filter, input: '***' } }
-}
-
-function redactForViewer(detail: WorkDetail): WorkDetail {
-  return {
-    ...detail,
-    actions: [],
-    logs: undefined,
-    values: detail.values.map(({ label }) => ({ label, value: redacted })),
-    timeline: detail.timeline?.map((step) => ({
-      ...step,
-      value: step.value && redacted,
-      reply: step.reply && redacted,
-      fork: undefined,
-    })),
-    streams: detail.streams && {
-      count: detail.streams.count,
-      items: detail.streams.items.map((item) => ({ ...item, value: redacted })),
-    },
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
 import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
-import { shownValue } from '../../../ports/arguments.ts'
+import { shownType } from '../../../ports/arguments.ts'
 import type { MisuseContext } from '../../../ports/options/misuse.ts'
 import type { Schema } from '../../../ports/schema.ts'
 import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
@@ -87,7 +87,7 @@ export function createStreamPlan(
   const items = streamsInput && isAsyncIterable(input) ? input : undefined
   if (streamsInput && items === undefined) {
     throw new InvalidArgumentError(
-      `input of ${target.route} is ${shownValue(input)}; expected an async iterable`,
+      `input of ${target.route} is ${shownType(input)}; expected an async iterable`,
     )
   }
   const cancellation = new AbortController()

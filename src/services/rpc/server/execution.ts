@@ -10,7 +10,7 @@ import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../errors.
 import type { Observer } from '../../../observability/observer.ts'
 import { rpcAttributes } from '../../../observability/tracing/conventions.ts'
 import { childSpanOptions } from '../../../observability/tracing/propagation.ts'
-import { shownValue } from '../../../ports/arguments.ts'
+import { shownType } from '../../../ports/arguments.ts'
 import type { TimeSlice } from '../../../runtime/lifecycle/time-slice.ts'
 import type { Codec } from '../codec.ts'
 import { type Intercepted, intercept } from '../interceptors.ts'
@@ -91,7 +91,7 @@ function readInput(call: ServerCall, target: ServedProcedure, codec: Codec): unk
 function requireStream(value: unknown, { route }: ServedProcedure): AsyncIterable<unknown> {
   if (isAsyncIterable(value)) return value
   throw new OutcomeUnknownError(
-    `the handler of ${route} gave ${shownValue(value)}; expected an async iterable`,
+    `the handler of ${route} gave ${shownType(value)}; expected an async iterable`,
   )
 }
 

@@ -3,7 +3,7 @@
  */
 import { throwIfRefusal } from '../../../errors/inner-outcome.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
-import { shownValue } from '../../../ports/arguments.ts'
+import { shownType } from '../../../ports/arguments.ts'
 import { parseWith } from '../../../ports/schema.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import { type CheckedInput, checkedOutput, checkInput } from '../../steps/checked-input.ts'
@@ -114,7 +114,7 @@ export function encodeDerived({ each, inputValues }: PlannedStep, value: unknown
   throwIfRefusal(value)
   if (each === undefined) return encode(value)
   if (Array.isArray(value)) return Array.from(value, encode)
-  throw new InvalidArgumentError(`items returned ${shownValue(value)}; expected an array`)
+  throw new InvalidArgumentError(`items returned ${shownType(value)}; expected an array`)
 }
 
 /** Adds a remote step's input to the write of its intent, if it is small and known at once. Otherwise it costs a write. */
