@@ -89,7 +89,7 @@ export class InvalidArgumentError extends HoldfastError {
   }
 }
 
-/** A payload does not match its schema; `details.issues` lists where. */
+/** A payload does not match its schema; `details.issues` lists where, and never quotes the value. */
 export class SchemaMismatchError extends HoldfastError {
   constructor(message: string, options?: ErrorOptions) {
     super('schema-mismatch', 'invalid', message, options)

@@ -18,6 +18,7 @@ const quotations: readonly (readonly [pattern: RegExp, replacement: string])[] =
   [/(value) ".{1,200}" is out of range/g, '$1 *** is out of range'],
   [/(Key \([^=]{1,200}\)=)\(.{0,1000}\)(?= (?:already|is not|is still|conflicts))/g, '$1(***)'],
   [/(Failing row contains) \(.*/gs, '$1 (***)'],
+  [/(at or near )"E?'.*/gs, '$1a string'],
   // MySQL and MariaDB
   [/(Duplicate entry) '.{0,400}' for key/gs, "$1 '***' for key"],
   [/([Ii]ncorrect \w{1,20} value:) '.{0,400}'(?= for |$)/gs, "$1 '***'"],
@@ -36,7 +37,7 @@ export function withoutQuotedValues(message: string): string {
   return quotations.reduce((text, [pattern, by]) => text.replace(pattern, by), message)
 }
 
-/** By one of these, an error is that of a client: mysql2, pg, postgres.js, an ORM, ioredis, an HTTP client, or `URL`. */
+/** By one of these, an error is that of a client: mysql2, pg, postgres.js, an ORM, ioredis, an HTTP client, `URL` or devalue. */
 const clientFields = [
   'sql',
   'sqlMessage',
@@ -46,6 +47,7 @@ const clientFields = [
   'config',
   'meta',
   'input',
+  'root',
 ]
 
 /** What the error of a client may print. */

@@ -129,6 +129,17 @@ export function requireNumber(subject: string, value: number, min: number, max: 
 }
 
 /**
+ * Like `requireNumber`, for a number in the application's data, which the error does not quote.
+ * @throws {InvalidArgumentError}
+ */
+export function requireDataNumber(subject: string, value: unknown, magnitudeMax: number): void {
+  if (typeof value === 'number' && Math.abs(value) <= magnitudeMax) return
+  throw new InvalidArgumentError(
+    `${subject} is ${shownType(value)}; expected a number from ${-magnitudeMax} to ${magnitudeMax}`,
+  )
+}
+
+/**
  * Checks for a bigint from `min` to 2^63 − 1.
  * @throws {InvalidArgumentError}
  */

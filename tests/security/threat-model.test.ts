@@ -86,11 +86,15 @@ const testsByAttack: Record<string, [file: string, title: string][]> = {
     ['tests/data/audit-log/audit-log.live.test.ts', 'a checkpoint shows'],
   ],
   'learn a secret': [['tests/node/encryption/encryption.test.ts', 'nor an error shows a secret']],
+  'read a payload, result or header': [
+    ['tests/contract/secrets.live.test.ts', 'is in no output of'],
+  ],
+  'read the files of a node': [['tests/security/private-files.live.test.ts', 'as private']],
 }
 
 it('SC-1: each row of the threat model names tests that exist', () => {
-  const rows =
-    readFileSync('docs/operations/threat-model.md', 'utf8').match(/^\|.*/gm)?.slice(2) ?? []
+  const [attacks] = readFileSync('docs/operations/threat-model.md', 'utf8').split('\n## ')
+  const rows = attacks.match(/^\|.*/gm)?.slice(2) ?? []
   expect(rows.length).toBeGreaterThan(20)
   expect(rows.map((row) => row.split('|')[2]?.trim())).toEqual(Object.keys(testsByAttack))
   const unproven = Object.entries(testsByAttack).filter(

@@ -5,8 +5,8 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import {
   requireBoolean,
+  requireDataNumber,
   requireList,
-  requireNumber,
   requireText,
   shownType,
 } from '../../ports/arguments.ts'
@@ -44,7 +44,7 @@ const magnitudeMax = 1e100
 const labelChecks = {
   number(value: unknown) {
     const label = toNumber('the label', value)
-    requireNumber('the label', label as number, -magnitudeMax, magnitudeMax)
+    requireDataNumber('the label', label, magnitudeMax)
     return label
   },
   boolean(value: unknown) {
@@ -83,7 +83,7 @@ export function validateFeatures(features: Vector, featuresMax: number): Vector 
   if (features.findIndex(isBad) < 0) return features
   return Array.from(features, (value, index) => {
     const number = toNumber(`features[${index}]`, value) as number
-    requireNumber(`features[${index}]`, number, -magnitudeMax, magnitudeMax)
+    requireDataNumber(`features[${index}]`, number, magnitudeMax)
     return number
   })
 }

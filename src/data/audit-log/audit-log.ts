@@ -14,10 +14,10 @@ import {
   requireInteger,
   requireLength,
   requireNode,
-  requireObject,
   requireOptions,
   requirePage,
   requireText,
+  shownType,
   shownValue,
 } from '../../ports/arguments.ts'
 import type { DatabaseStore } from '../../ports/database-store.ts'
@@ -224,7 +224,8 @@ function parseCheckpoint(checkpoint: string): number {
 }
 
 function encodeEntry(entry: Readonly<Record<string, string>>): string {
-  requireObject('entry', entry)
+  if (typeof entry !== 'object' || entry === null || Array.isArray(entry))
+    throw new InvalidArgumentError(`entry is ${shownType(entry)}; expected an object`)
   const fields = Object.entries(entry)
   requireInteger('number of fields of the entry', fields.length, 1, 100)
   for (const [field, value] of fields) {

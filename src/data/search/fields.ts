@@ -4,6 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import {
+  requireDataNumber,
   requireInteger,
   requireLength,
   requireList,
@@ -82,10 +83,8 @@ export function toNumber(subject: string, kind: FieldKind, value: unknown): numb
   const isDecimal = typeof value === 'string' && value.length <= 400 && decimal.test(value)
   if (kind === 'number') {
     const number = isDecimal || typeof value === 'bigint' ? Number(value) : (value as number)
-    if (typeof number === 'number' && Math.abs(number) <= numberMax) return number
-    throw new InvalidArgumentError(
-      `${subject} is ${shownType(value)}; expected a number from ${-numberMax} to ${numberMax}`,
-    )
+    requireDataNumber(subject, number, numberMax)
+    return number
   }
   const timeMs = toTimeMs(value)
   if (!Number.isNaN(timeMs)) return timeMs

@@ -165,7 +165,7 @@ it.each<[string, CsvOptions, string, CsvOptions, unknown]>([
   [
     'x;y\n1.500;a\n',
     { types: { x: 'number' } },
-    'a:2: the column "x" is "1.500"',
+    'a:2: the column "x" has the form "9.999"',
     { decimal: ',' },
     { x: 1_500, y: 'a' },
   ],
@@ -262,7 +262,7 @@ describe('typed columns', () => {
     ).toEqual([1.5, 1_234.5, 1_000, 1_000, 1_234_567, 12])
     for (const cell of ['12 kg', '#DIV/0!', '0x10', '1e999', '1,2,3', '9007199254740993'])
       await expect(cellsOf(column(cell), { types })).rejects.toThrow(
-        `a:2: the column "x" is "${cell}"`,
+        'a:2: the column "x" has the form',
       )
     await expect(cellsOf(column('1.5'), { types: { x: 'integer' } })).rejects.toThrow('an integer')
     expect(await cellsOf(column('9007199254740993'), { types: { x: 'bigint' } })).toEqual([

@@ -1,7 +1,7 @@
 /**
  * Typed columns: turns the text of a cell into a value of the declared type, `null`, or a `BadRecord` that names the column.
  */
-import { shownValue } from '../../../ports/arguments.ts'
+import { shownType, shownValue } from '../../../ports/arguments.ts'
 import { Ambiguity, BadRecord, type Batch, isRecord } from '../bad-record.ts'
 import { normalizeName } from '../column-names.ts'
 import type { ColumnType, InputOptions } from '../options.ts'
@@ -42,10 +42,13 @@ export function createCellParser(column: Column): CellParser {
       return null
     const value = parse(text, column)
     if (!(value instanceof BadRecord)) return value
-    const reason = `the column "${name}" is ${shownValue(text)}${value.reason}`
+    const reason = `the column "${name}" has the form ${shownValue(formOf(text))}${value.reason}`
     return value instanceof Ambiguity ? new Ambiguity(reason) : new BadRecord(reason)
   }
 }
+
+/** `1.500 kg` becomes `9.999 aa`, which shows what is wrong with a cell, and not its value. */
+const formOf = (text: string): string => text.replace(/\p{N}/gu, '9').replace(/\p{L}/gu, 'a')
 
 const expected = (what: string) => new BadRecord(`; expected ${what}`)
 
@@ -59,7 +62,9 @@ function numberText(text: string, { decimal }: Column): string | BadRecord {
     return plain ?? expected(`a number with a decimal ${mark}; the option decimal sets that`)
   }
   if (point === undefined || comma === undefined || point === comma) return `${point ?? comma}`
-  return new Ambiguity(`, which can mean ${point} or ${comma}; set decimal: '.' or ','`)
+  return new Ambiguity(
+    ", whose mark can be decimal or can separate thousands; set decimal: '.' or ','",
+  )
 }
 
 function parseNumber(text: string, column: Column): number | BadRecord {
@@ -139,7 +144,7 @@ export function createFieldConverter(
   }
   function convertRecord(record: unknown): unknown {
     if (typeof record !== 'object' || record === null || Array.isArray(record))
-      return new BadRecord(`the record is ${shownValue(record)}; expected an object, for types`)
+      return new BadRecord(`the record is ${shownType(record)}; expected an object, for types`)
     for (const { name, type, ofText, ofValue } of columns) {
       const field = Object.hasOwn(record, name) ? (record as Row)[name] : undefined
       if (typeof field === type && type !== 'string') continue
@@ -155,7 +160,7 @@ export function createFieldConverter(
       const text = field instanceof Date ? field.toJSON() : (field ?? '')
       if (typeof text === 'object')
         return new BadRecord(
-          `the column "${name}" is ${shownValue(field)}; expected the type ${type}`,
+          `the column "${name}" is ${shownType(field)}; expected the type ${type}`,
         )
       const value = (typeof field === 'string' ? ofText : ofValue)(`${text}`)
       if (value instanceof BadRecord) return value

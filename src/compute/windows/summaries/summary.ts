@@ -4,7 +4,7 @@
  */
 
 import { InvalidArgumentError } from '../../../errors.ts'
-import { requireLength, requireNumber, shownValue } from '../../../ports/arguments.ts'
+import { requireDataNumber, requireLength, shownValue } from '../../../ports/arguments.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 
 export interface Summary<Value, Result> {
@@ -90,7 +90,7 @@ export function getAccumulator(subject: string, summary: object): Accumulator {
 
 /** The bound keeps every sum finite: JSON has no infinity. */
 export function numberInput(value: unknown): number {
-  requireNumber('value', value as number, -1e290, 1e290)
+  requireDataNumber('value', value, 1e290)
   return value as number
 }
 
