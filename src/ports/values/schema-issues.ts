@@ -115,9 +115,13 @@ function zodExpectation(issue: IssueFields, origin: string): string | undefined 
   }
 }
 
-function zodFormat({ format, validation = format, pattern }: IssueFields): string {
+function zodFormat(issue: IssueFields): string {
+  const { format, validation = format, pattern, prefix, suffix, includes } = issue
   if (validation === 'regex' && pattern !== undefined) return `a match of ${pattern}`
-  return `the format ${typeof validation === 'string' ? validation : JSON.stringify(validation)}`
+  if (typeof validation !== 'string') return `the format ${JSON.stringify(validation)}`
+  const part = prefix ?? suffix ?? includes
+  if (part === undefined) return `the format ${validation}`
+  return `text that ${validation.replace('_', ' ')} ${literal(part)}`
 }
 
 const literal = (value: unknown): string => (typeof value === 'string' ? `"${value}"` : `${value}`)

@@ -61,7 +61,7 @@ test('checks the schema that this node has, and keeps the input out of the log',
   expect((await formsOf(node).form(begin)).hints.input).toMatch(/schema of export checks/)
   const fields = { id: 'a', version: 1, input: '"private"' }
   const { refusal } = await formsOf(node).submit({ ...begin, fields })
-  expect(refusal).toEqual({ field: 'input', message: expect.stringContaining('not private') })
+  expect(refusal).toEqual({ field: 'input', message: expect.stringContaining('is not valid') })
   expect(JSON.stringify(await logOf(node))).not.toContain('private')
 })
 

@@ -46,7 +46,7 @@ test('checks an edited input against the schema, and keeps it out of the log', a
   await exporting.run('ok', { id: 'a' })
   const again = (input) =>
     workOf(node).act({ kind: 'job', name: 'export', action: 'run-again', ids: ['a'], input })
-  expect((await again('private')).failure?.message).toContain('not private')
+  expect((await again('private')).failure?.message).toContain('expected text that starts with')
   expect(JSON.stringify(await logOf(node))).not.toContain('private')
   expect((await again('ok too')).applied).toBe(1)
 })

@@ -212,7 +212,7 @@ describe('streams', () => {
       await pass(node, 100)
       expect(end).toMatchObject({ code: 'cancelled' })
       await expect(caller.upload('a' as never)).rejects.toThrow(
-        'is "a"; expected an async iterable',
+        'is a string; expected an async iterable',
       )
     }),
   )
