@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+/** The `holdfast` executable dispatches to a command, and turns errors into one line and an exit code. */
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
 import { errorMessage } from '../errors/describe-error.ts'
@@ -7,7 +8,6 @@ import { InvalidArgumentError, isHoldfastError } from '../errors.ts'
 import { shownValue } from '../ports/arguments.ts'
 import { exitCodeOf } from './command-line/exit-code.ts'
 import { formatHelp, formatOverview } from './command-line/help.ts'
-/** The `holdfast` executable dispatches to a command, and turns errors into one line and an exit code. */
 import { printErrorLine } from './command-line/output.ts'
 import { commands, sections } from './commands.ts'
 

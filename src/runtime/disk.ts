@@ -9,6 +9,10 @@
  */
 import { ConfigurationError } from '../errors.ts'
 
+/** Every file and folder that Holdfast creates is private to its owner. */
+export const fileMode = 0o600
+export const folderMode = 0o700
+
 export interface Disk {
   /** Opens a file. */
   open(path: string, mode: OpenMode): Promise<DiskFile>

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { errorMessage } from '../../errors/describe-error.ts'
-import { fileMode } from '../../runtime/nodejs/private-files.ts'
+import { fileMode } from '../../runtime/disk.ts'
 import { refuseNetworkFileSystem } from '../../runtime/nodejs/sqlite/file-systems.ts'
 import { type Finding, formatSize } from './finding.ts'
 

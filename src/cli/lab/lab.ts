@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import { fileMode } from '../../runtime/nodejs/private-files.ts'
+import { fileMode } from '../../runtime/disk.ts'
 import { stopRequested } from '../stop-request.ts'
 
 const pageUrl = new URL('../../lab/index.html', import.meta.url)

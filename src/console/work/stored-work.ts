@@ -201,7 +201,7 @@ function toLogResult(
   if (failure === undefined)
     return { outcome: applied > 0 ? 'applied' : 'not-applied', applied, skipped }
   const outcome = applied > 0 ? 'partly-applied' : failure.outcome
-  // Viewers read the log, and the message of a schema can quote the input.
+  // Viewers read the log, and an error can name the members of the input.
   const mayQuote = input !== undefined && failure.outcome === 'invalid'
   return { outcome, applied, skipped, error: mayQuote ? 'it was refused' : failure.message }
 }

@@ -8,7 +8,7 @@ import { dirname, join, resolve } from 'node:path'
 import { ConfigurationError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { ObjectStorage, ObjectStore } from '../../ports/data/object-store.ts'
-import { fileMode, folderMode } from '../../runtime/nodejs/private-files.ts'
+import { fileMode, folderMode } from '../../runtime/disk.ts'
 import { codeOf, fileError, syncFolder } from '../shared/backup/file-system.ts'
 
 /**

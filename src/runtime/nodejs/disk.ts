@@ -21,7 +21,8 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../disk.ts'
-import { fileMode, folderMode, restrictDefaultFolder } from './private-files.ts'
+import { fileMode, folderMode } from '../disk.ts'
+import { restrictDefaultFolder } from './private-files.ts'
 
 const readLengthMax = 2 ** 30
 const linkHopsMax = 8

@@ -12,9 +12,9 @@ import { constants } from 'node:fs'
 import { type FileHandle, lstat, open, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { errorMessage } from '../../errors/describe-error.ts'
-import { type FolderLock, folderInUseError, lockFileNames } from '../disk.ts'
+import { type FolderLock, fileMode, folderInUseError, lockFileNames } from '../disk.ts'
 import { requireAtRunTime, searchPaths } from './package-files/location.ts'
-import { createPrivateFile, fileMode } from './private-files.ts'
+import { createPrivateFile } from './private-files.ts'
 
 type Attempt = FolderLock | 'in-use' | { readonly unsupported: string }
 

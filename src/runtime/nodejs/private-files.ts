@@ -2,9 +2,7 @@
  * Every file and folder that Holdfast creates is private to its owner, whatever the umask. One that exists keeps its mode.
  */
 import { appendFileSync, chmodSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
-
-export const fileMode = 0o600
-export const folderMode = 0o700
+import { fileMode, folderMode } from '../disk.ts'
 
 /** Also creates its parents. */
 export function makePrivateFolder(path: string): void {

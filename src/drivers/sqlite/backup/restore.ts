@@ -7,7 +7,7 @@ import { link, open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { CorruptDataError, InvalidArgumentError, UnavailableError } from '../../../errors.ts'
 import type { Recovery } from '../../../ports/data/backup-engine.ts'
-import { fileMode } from '../../../runtime/nodejs/private-files.ts'
+import { fileMode } from '../../../runtime/disk.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { decodeRecords } from './page-log.ts'
 

@@ -9,7 +9,7 @@ import { closeSync, openSync, unlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { LimitExceededError } from '../../../errors.ts'
 import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
-import { fileMode } from '../../../runtime/nodejs/private-files.ts'
+import { fileMode } from '../../../runtime/disk.ts'
 import { encodeRecord, type PageRecord } from './page-log.ts'
 import { readAt } from './wal-files.ts'
 

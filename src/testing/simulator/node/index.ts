@@ -4,7 +4,7 @@
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileMode } from '../../../runtime/nodejs/private-files.ts'
+import { fileMode } from '../../../runtime/disk.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { inVirtualTimeOn } from '../in-virtual-time.ts'
 import { type Scenario, simulateOn } from '../simulate.ts'
