@@ -25,6 +25,7 @@ export function createFormat1(speller: Speller): TextAnalysis {
     const isPlain = language !== 'turkish' && isAscii(text)
     return { first: isPlain ? second : tokenizeWith(text, firstOf), second }
   }
+  const spellWord = cached(spell)
   return {
     index: (texts) =>
       indexedWords(
@@ -41,8 +42,9 @@ export function createFormat1(speller: Speller): TextAnalysis {
     locate(text, isWanted) {
       const spans: Span[] = []
       function mark(written: string, start: number): void {
-        const { first, second } = spell(written)
-        if ([...first, ...second].some(isWanted)) spans.push([start, start + written.length])
+        const { first, second } = spellWord(written)
+        if (first.some(isWanted) || second.some(isWanted))
+          spans.push([start, start + written.length])
       }
       eachWord(text, mark, runs)
       return spans

@@ -13,7 +13,14 @@ import { parseQuery } from './format-2-query.ts'
 import { distinct, joinPassages, phrasesOf, type Spellings } from './passages.ts'
 import { cached, type Speller } from './speller.ts'
 import type { IndexedWords, Span, TextAnalysis, WeightedText } from './types.ts'
-import { charactersOf, eachUnit, joinAtoms, joinedForms, splitCompound } from './units.ts'
+import {
+  characterEnd,
+  charactersOf,
+  eachUnit,
+  joinAtoms,
+  joinedForms,
+  splitCompound,
+} from './units.ts'
 
 /** Ends an unstemmed word. Folding removes this letter, so no stem has it. */
 const unstemmedMark = '\u02bc'
@@ -110,26 +117,39 @@ export function createFormat2(speller: Speller): TextAnalysis {
       ...parseQuery(speller, text, options),
       ...phrasesOf(text, spell),
     }),
-    locate: (text, isWanted) => locate(speller, text, isWanted),
+    locate: (text, isWanted) => locate(speller, characterOf, text, isWanted),
   }
 }
 
-function locate(speller: Speller, text: string, isWanted: (word: string) => boolean): Span[] {
+function locate(
+  speller: Speller,
+  fold: (character: string) => string,
+  text: string,
+  isWanted: (word: string) => boolean,
+): Span[] {
   const spans: Span[] = []
-  eachUnit(text, (written, start, isCjk) => {
-    const split = isCjk ? [charactersOf(written, start)] : splitCompound(written, start)
-    const atoms = split.flat()
-    const joined = isCjk
-      ? atoms.slice(1).map((_, at) => atoms.slice(at, at + 2))
-      : joinedForms(written, split)
-    for (const form of [...atoms.map((atom) => [atom]), ...joined]) {
-      const words = isCjk
-        ? [form.map((piece) => speller.folded(piece.written)).join('')]
-        : storedWords(speller, joinAtoms(form))
+  function markCharacters(run: string, offset: number): void {
+    let previous: string | undefined
+    let previousStart = 0
+    for (let start = 0; start < run.length; ) {
+      const end = characterEnd(run, start)
+      const character = fold(run.slice(start, end))
+      if (isWanted(character)) spans.push([offset + start, offset + end])
+      if (previous !== undefined && isWanted(previous + character))
+        spans.push([offset + previousStart, offset + end])
+      previous = character
+      previousStart = start
+      start = end
+    }
+  }
+  function markCompound(compound: string, offset: number): void {
+    const split = splitCompound(compound, offset)
+    for (const form of [...split.flat().map((atom) => [atom]), ...joinedForms(compound, split)]) {
       const [head, last] = [form[0], form.at(-1)]
-      if (head && last && words.some(isWanted))
+      if (head && last && storedWords(speller, joinAtoms(form)).some(isWanted))
         spans.push([head.start, last.start + last.written.length])
     }
-  })
+  }
+  eachUnit(text, (written, start, isCjk) => (isCjk ? markCharacters : markCompound)(written, start))
   return spans.sort(([one], [other]) => one - other)
 }

@@ -74,7 +74,17 @@ export function eachUnit(
   }
 }
 
-export const charactersOf = (run: string, offset = 0): Piece[] => piecesOf(run, characters, offset)
+export const charactersOf = (run: string): Piece[] => piecesOf(run, characters, 0)
+
+/** Where the character at `start` of a run ends. Unlike `charactersOf`, it allocates nothing. */
+export function characterEnd(run: string, start: number): number {
+  characters.lastIndex = start
+  characters.test(run)
+  const end = characters.lastIndex
+  // `matchAll` starts at this index.
+  characters.lastIndex = 0
+  return end
+}
 
 /** Returns the atoms of each part. */
 export function splitCompound(compound: string, offset = 0): Piece[][] {
