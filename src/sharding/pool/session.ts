@@ -104,6 +104,8 @@ async function executeText(session: SessionState, request: SqlRequest): Promise<
   return second ? executeSeveral(session, statements, request) : executeOne(session, first, request)
 }
 
+const plannedStatementsMax = 100
+
 /** Postgres runs the statements of one text in one transaction, unless they control it themselves. */
 async function executeSeveral(
   session: SessionState,
@@ -123,7 +125,8 @@ async function executeSeveral(
       'syntax',
       'cannot insert multiple commands into a prepared statement',
     )
-  const values = [...request.values]
+  const isLong = statements.length > plannedStatementsMax
+  let usedValues = 0
   const results: SqlResult[] = []
   let isImplicit = false
   try {
@@ -134,13 +137,11 @@ async function executeSeveral(
         session.transaction = new PoolTransaction(session)
         isImplicit = true
       }
-      results.push(
-        await executeOne(session, statement, {
-          ...request,
-          text,
-          values: values.splice(0, parameters.length),
-        }),
-      )
+      const values = request.values.slice(usedValues, usedValues + parameters.length)
+      usedValues += parameters.length
+      // A plan lives as long as its statement object, and is far larger.
+      const planned = isLong ? { ...statement } : statement
+      results.push(await executeOne(session, planned, { ...request, text, values }))
     }
   } catch (error) {
     if (!isImplicit) throw error

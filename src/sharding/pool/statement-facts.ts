@@ -115,7 +115,7 @@ function findFacts({ tree, text, parameters }: ParsedStatement): StatementFacts 
   return { tables, isWrite, valueCount, effect, calls, isOnlyOutput }
 }
 
-const textAndComments = /'(?:[^'\\]|\\.)*'|\/\*.*?\*\/|--[^\n]*/gs
+const textAndComments = /'[^'\\]*(?:\\.[^'\\]*)*'|\/\*.*?\*\/|--[^\n]*/gs
 const ownObject =
   /\b(?:(?:from|into|update|call)\s+(?:"[^"]+"\.|\w+\.)?(holdfast_\w+)(?![\w.])|(holdfast_\w+)\()/i
 const tableOfKey = /^holdfast_(effects|inbox|answer)$/

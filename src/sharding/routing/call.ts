@@ -4,6 +4,7 @@
 import { textOf } from '../../primitives/join/runner.ts'
 import type { ShardView } from '../map/router.ts'
 import type { ReadScope, ShardAccess } from '../pool/types.ts'
+import { firstFrom } from '../sql/list.ts'
 import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { render } from '../sql/syntax/render.ts'
 import type { Edit, Span } from '../sql/syntax/tree.ts'
@@ -44,6 +45,22 @@ export function compose(
 
 export const separated = (lists: readonly Parts[], separator: string): Parts =>
   lists.flatMap((parts, at) => (at > 0 ? [separator, ...parts] : parts))
+
+/** The same SQL in as few parts as possible. Only a span with a parameter must stay one. */
+export function compacted({ statement: { text, parameters } }: Plan, parts: Parts): Parts {
+  const result: (Span | string)[] = []
+  let pieces: string[] = []
+  for (const part of parts) {
+    if (typeof part === 'string') pieces.push(part)
+    else if (firstFrom(parameters, part.start) === firstFrom(parameters, part.end))
+      pieces.push(text.slice(part.start, part.end))
+    else {
+      result.push(pieces.join(''), { start: part.start, end: part.end })
+      pieces = []
+    }
+  }
+  return [...result, pieces.join('')]
+}
 
 export const textRows = ({ client }: ShardAccess, result: SqlResult): TextRow[] =>
   client

@@ -12,7 +12,7 @@ function checkedCalls({ schema, targets }: Plan): SyntaxNode[] {
     if (write.kind !== 'insert' || write.source?.kind !== 'values') return []
     const keys = [...schema.shardKey(table), ...schema.tableKey(table)]
     const columns = insertedColumns(schema, write)
-    return write.source.rows.flatMap(({ cells }) =>
+    return write.source.samples.flatMap(({ cells }) =>
       cells.flatMap(({ expression }, at) => {
         if (keys.includes(columns[at] ?? '')) return descendants(expression)
         return schema.catalog.counters.has(`${table}.${columns[at]}`) ? [expression] : []

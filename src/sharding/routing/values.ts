@@ -11,6 +11,7 @@ import {
   typeOfKind,
 } from '../map/shard-key.ts'
 import { tableIndex } from '../map/table-shards.ts'
+import { lazyList } from '../sql/list.ts'
 import type { Expression } from '../sql/syntax/tree.ts'
 import type { Bound } from './analysis/model.ts'
 import type { TableUse } from './plan.ts'
@@ -83,9 +84,12 @@ export function partsOf(
     if (bound.kind === 'and') return known.sort((one, other) => one.length - other.length)[0]
     return known.length < each.length ? undefined : [...new Set(known.flat())]
   }
-  const constants = bound.values.map((node) => constantOf(node, values, kind))
+  const nodes = bound.values
+  const constants = lazyList(nodes.length, (at) =>
+    constantOf(nodes.at(at) as Expression, values, kind),
+  )
   const parts: KeyPart[] = []
-  for (const value of bound.kind === 'array' ? elementsOf(constants[0]) : constants) {
+  for (const value of bound.kind === 'array' ? elementsOf(constants.at(0)) : constants) {
     if (value === null || value === undefined) continue
     // MySQL compares a text with a number as numbers, so 7 equals '07' and '7a'.
     if (typeOfKind(kind) === 'text' && typeof value !== 'string' && !schema.isPostgres)

@@ -71,11 +71,44 @@ describe.each(['postgres', 'mysql'])('the parser for %s', (dialect) => {
     const values = Array.from({ length: 1_000 }, (_, at) => at + 1)
     const [statement] = parse(`insert into t values ${values.map((at) => `(${parameter(at)})`)}`)
     const { table, source } = statement.tree
-    const parts = [{ start: 0, end: source.rows[0].start }, source.rows.at(-1)]
+    const parts = [{ start: 0, end: source.rows.at(0).start }, source.rows.at(-1)]
     expect(render(statement, values, [{ ...table, text: 't_1' }], parts)).toEqual({
       text: `insert into t_1 values (${parameter(1)})`,
       values: [1_000],
     })
+  })
+
+  it('keeps few rows of a long INSERT in its tree, but each that has a new call or a subquery', () => {
+    const rows = Array.from({ length: 400_000 }, (_, at) => `(${at}, 'a')`)
+    rows[1_000] = '(1, nextval(2))'
+    rows.fill('(1, (select 1 from u))', 2_000, 2_002)
+    const [{ tree }] = parse(`insert into t values ${rows}`)
+    expect(tree.source.samples.length).toBeLessThan(10)
+    expect(tree.source.rows.at(399_998).cells.at(0).expression.value).toBe('399998')
+    const names = descendants(tree).flatMap(({ name }) => name?.name ?? name ?? [])
+    expect(names).toEqual(['t', 'nextval', 'u', 'u'])
+  })
+
+  it.each([
+    ['select 1', ' union all '],
+    ['select 1', ' union '],
+    ['select 1', ' intersect '],
+    ['a = 1', ' and '],
+    ['a = 1', ' or '],
+    ['a', ' + '],
+    ['a', ' || '],
+  ])('does not take a chain of %s with%sfor nesting', (part, separator) => {
+    const chain = Array(1_000).fill(part).join(separator)
+    expect(parse(part.startsWith('select') ? chain : `select ${chain}`)).toHaveLength(1)
+  })
+
+  it('finds the same tokens in a long text as in its statements', () => {
+    const one = `select 'a;,)', "b,;" /* ;,) */, (é) -- ;,)\n from t`
+    const statements = parse(Array(5_000).fill(one).join(';'))
+    expect(statements).toHaveLength(5_000)
+    expect(new Set(statements.map((statement) => JSON.stringify(statement)))).toEqual(
+      new Set([JSON.stringify(parse(one)[0])]),
+    )
   })
 
   it('caches trees, and takes empty text', () => {
@@ -91,7 +124,8 @@ describe.each(['postgres', 'mysql'])('the parser for %s', (dialect) => {
   })
 
   it('refuses what is too large, too deep or not understood', () => {
-    expect(() => parse(' '.repeat(2 ** 24 + 1))).toThrow(/limit is 16777216/)
+    expect(() => parse(' '.repeat(2 ** 26 + 1))).toThrow(/limit is 67108864/)
+    expect(() => parse(`select ${'1,'.repeat(500_000)}1`)).toThrow(/more than 1000000 words/)
     expect(() => parse(`select ${'('.repeat(500)}1${')'.repeat(500)}`)).toThrow(/400 levels/)
     expect(() => parse('select 1 from t where a in (table u)')).toThrow(/not understood at "table"/)
   })

@@ -131,6 +131,8 @@ function needsGuard(
   )
 }
 
+/** To parse and copy a longer text again would cost more than the round trips that it saves. */
+const embeddedLengthMax = 65_536
 const outOfRange = 1690
 /** SERVER_STATUS_IN_TRANS of the protocol. */
 const inTransaction = 1
@@ -146,12 +148,13 @@ function embedded(
   catalog: QueryCatalog,
 ): FencedWrite | undefined {
   const { text } = request
+  if (text.length > embeddedLengthMax) return undefined
   const [statement] = /^\s*insert\b/i.test(text) ? (parser.current?.(text) ?? []) : []
   if (statement?.tree.kind !== 'insert') return undefined
   const { conflict, source, columns, table } = statement.tree
   if (conflict || source?.kind !== 'values') return undefined
   const column = set.tables.get(table.name.name)?.[0]
-  const cell = source.rows[0]?.cells[columns.findIndex(({ name }) => name === column)]
+  const cell = source.samples[0]?.cells[columns.findIndex(({ name }) => name === column)]
   if (cell === undefined) return undefined
   const state =
     'SELECT state FROM holdfast_shard_bucket WHERE scope = ? AND bucket = ? LOCK IN SHARE MODE'

@@ -71,7 +71,7 @@ export interface Analysis extends Resolved {
 }
 
 /** Bounds the work, which could double with each common table expression. */
-const usesMax = 500
+const usesMax = 2_000
 
 export const isWrite = (tree: Query | Write): tree is Write => 'table' in tree
 
@@ -112,7 +112,7 @@ function visitStatement(
     result = { ...project(state, tree.returning, after, () => region), region }
   } else {
     if (tree.kind === 'values')
-      for (const { cells } of tree.rows) visitItems(state, cells, scope, region)
+      for (const { cells } of tree.samples) visitItems(state, cells, scope, region)
     else {
       const { columns, isOpen } = visitStatement(state, tree.left, scope, region)
       visitStatement(state, tree.right, scope, region)
@@ -190,7 +190,8 @@ function visitItems(state: Analysis, items: Items, scope: Scope, region: Region)
 function visitFilter(state: Analysis, item: Item | undefined, scope: Scope, region: Region): void {
   if (item === undefined) return
   visitExpression(state, item.expression, scope, region)
-  region.conditions.push(...conditionsOf(state, item.expression, region))
+  for (const condition of conditionsOf(state, item.expression, region))
+    region.conditions.push(condition)
 }
 
 function visitTail(state: Analysis, query: Query, scope: Scope, region: Region): void {

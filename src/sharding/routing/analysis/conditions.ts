@@ -1,7 +1,9 @@
 /**
  * Finds the conditions that hold wherever an expression of WHERE or ON is true.
  */
+import { lazyList } from '../../sql/list.ts'
 import type { Expression, Insert, Operation } from '../../sql/syntax/tree.ts'
+import { cellAt } from '../../sql/syntax/walk.ts'
 import type { Schema } from '../schema.ts'
 import {
   type Condition,
@@ -118,12 +120,16 @@ export function insertedKeys(
   { table, columns }: Source,
 ): Condition[] {
   if (insert.source?.kind !== 'values') return []
-  const { rows } = insert.source
+  const { rows, samples } = insert.source
   const names = insertedColumns(schema, insert)
   return [...schema.shardKey(table), ...schema.tableKey(table)].flatMap((key): Condition[] => {
     const term = columns.find(({ name }) => name === key)
-    const values = rows.flatMap(({ cells }) => cells[names.indexOf(key)]?.expression ?? [])
-    const isGiven = term && values.length === rows.length
+    const at = names.indexOf(key)
+    const isGiven = term && samples.every((row) => cellAt(row, at))
+    const values = lazyList(
+      rows.length,
+      (index) => cellAt(rows.at(index), at)?.expression as Expression,
+    )
     return isGiven ? [{ kind: 'bound', term, bound: { kind: 'list', values } }] : []
   })
 }

@@ -3,6 +3,7 @@
  * of its region can therefore be left out without changing the result, also below an outer join or NOT EXISTS.
  */
 import type { QueryColumn } from '../../query/logical-catalog.ts'
+import type { List } from '../../sql/list.ts'
 import type { Expression, Output, TableReference } from '../../sql/syntax/tree.ts'
 
 /** Part of a statement, such as a subquery or the nullable side of a join. Its rows matter only where its parent's do. */
@@ -35,7 +36,7 @@ export interface Term {
 
 /** The values that a column can have. An array is the operand of `= ANY`. */
 export type Bound =
-  | { readonly kind: 'list' | 'array'; readonly values: readonly Expression[] }
+  | { readonly kind: 'list' | 'array'; readonly values: List<Expression> }
   | { readonly kind: 'and' | 'or'; readonly bounds: readonly Bound[] }
 
 export type Condition =

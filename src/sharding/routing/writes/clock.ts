@@ -4,12 +4,14 @@
 
 import type { WriteTarget } from '../../pool/types.ts'
 import type { Send } from '../../sql/pool/types.ts'
-import type { Call, Edit, Write } from '../../sql/syntax/tree.ts'
-import { descendants } from '../../sql/syntax/walk.ts'
+import type { Call, Edit, Span, Write } from '../../sql/syntax/tree.ts'
+import { descendants, everyDescendant } from '../../sql/syntax/walk.ts'
 import { isClock } from '../../sql/volatile.ts'
 import { type RoutedCall, textRows } from '../call.ts'
 import { insertAt, replace } from '../physical.ts'
 import { isDefault } from './new-rows.ts'
+
+type Clock = Pick<Call, 'name' | 'start' | 'end'>
 
 /** The time also applies to defaults and triggers. Only MariaDB runs the comments with an M. */
 async function mysqlEdits(
@@ -35,10 +37,10 @@ async function mysqlEdits(
 async function postgresEdits(
   { access, plan }: RoutedCall,
   { returning }: Write,
-  calls: readonly Call[],
+  calls: readonly Clock[],
   send: Send,
 ): Promise<Edit[]> {
-  const written = ({ start, end }: Call) => plan.statement.text.slice(start, end)
+  const written = ({ start, end }: Span) => plan.statement.text.slice(start, end)
   const texts = [...new Set(calls.map(written))]
   // JSON has the ISO format under any DateStyle.
   const outputs = texts.map(
@@ -46,11 +48,23 @@ async function postgresEdits(
       `format('%L::%s', to_json(${text}) #>> '{}', pg_typeof(${text})) AS holdfast_${at}`,
   )
   const [literals = []] = textRows(access, await send({ text: `SELECT ${outputs}`, values: [] }))
+  const operands = literals.map((literal) => `(${literal})`)
   return calls.map((call) => {
-    const literal = literals[texts.indexOf(written(call))]
+    const at = texts.indexOf(written(call))
     const isOutput = returning.some(({ start }) => start <= call.start)
-    return replace(call, isOutput ? `(SELECT ${literal} AS "${call.name}")` : `(${literal})`)
+    return replace(
+      call,
+      isOutput ? `(SELECT ${literals[at]} AS "${call.name}")` : `${operands[at]}`,
+    )
   })
+}
+
+/** Each row of a long INSERT can have one. */
+function allClocks(write: Write): Clock[] {
+  const clocks: Clock[] = []
+  for (const node of everyDescendant(write))
+    if (isClock(node)) clocks.push({ name: node.name, start: node.start, end: node.end })
+  return clocks
 }
 
 export function clockEdits(
@@ -70,5 +84,7 @@ export function clockEdits(
   const usesDefaults =
     write.kind === 'insert' || write.assignments.some(({ value }) => isDefault(value))
   const isShared = !call.access.isAutocommit || (hasDefault && usesDefaults)
-  return calls[0] && targets[1] && !isShared ? postgresEdits(call, write, calls, send) : []
+  return calls[0] && targets[1] && !isShared
+    ? postgresEdits(call, write, allClocks(write), send)
+    : []
 }

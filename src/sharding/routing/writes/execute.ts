@@ -54,7 +54,7 @@ export async function completeRoute(call: RoutedCall, route: FencedRoute): Promi
 export function runCheck(call: RoutedCall, check: Check): Promise<void> {
   switch (check.kind) {
     case 'new rows':
-      return checkNewRows(call, check.insert, check.placed.rows)
+      return checkNewRows(call, check.insert, check.placed.places)
     case 'conflicts':
       return requireLocalConflicts(call, check.insert, check.placed.rows)
     case 'unique insert':

@@ -6,13 +6,15 @@
  *       → INSERT INTO orders VALUES (2, 8), in the database of 8
  */
 import { keyText } from '../../map/shard-key.ts'
+import { type List, pagesOf, some } from '../../sql/list.ts'
 import type { MysqlHeader, MysqlResult } from '../../sql/pool/clients.ts'
 import type { SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { render } from '../../sql/syntax/render.ts'
 import type { Edit, Insert, Span } from '../../sql/syntax/tree.ts'
+import { cellAt } from '../../sql/syntax/walk.ts'
 import { insertedColumns } from '../analysis/conditions.ts'
-import { type BoundStatement, type RoutedCall, separated } from '../call.ts'
+import type { BoundStatement, RoutedCall } from '../call.ts'
 import { namesOf, rewritten, tableEdits } from '../physical.ts'
 import { followsKey, type TableUse } from '../plan.ts'
 import { constantOf, distinctKeys, type Keys, shardKeysOf } from '../values.ts'
@@ -27,7 +29,8 @@ import { globalArbiters } from './unique/conflicts.ts'
 interface Batch<Target = unknown> {
   readonly target: Target
   readonly table: string
-  readonly rows: NewRow[]
+  /** The indexes of its rows. */
+  readonly rows: number[]
 }
 
 /** The first of these uses that may need rows of another key than the one that is written. */
@@ -48,8 +51,8 @@ export function findStray(
 export function checksOfInsert(bound: BoundStatement, insert: Insert, placed: NewRows): Check[] {
   const check = (kind: 'new rows' | 'conflicts' | 'unique insert') => ({ kind, insert, placed })
   if (!insert.conflict) return [check('new rows'), check('unique insert')]
-  const keys = placed.rows.map(({ key }) => key)
-  const tableKeys = placed.rows.map(({ tableKey }) => tableKey)
+  const keys = placed.places.map(({ key }) => key)
+  const tableKeys = placed.places.map(({ tableKey }) => tableKey)
   requireSameKeys(bound, insert, keys, tableKeys)
   return [check('new rows'), check('conflicts'), check('unique insert')]
 }
@@ -67,10 +70,10 @@ export function routePlacedRows(
   placed: NewRows,
 ): FencedRoute {
   const { plan } = bound
-  const { rows, edits } = placed
-  const first = rows[0] as NewRow
+  const { rows, places, edits } = placed
+  const first = rows.at(0) as NewRow
   const target = targetOf(plan, insert)
-  const keys = distinctKeys(rows.map(({ key }) => key))
+  const keys = distinctKeys(places.map(({ key }) => key))
   const isReplaced = ({ reference }: TableUse) =>
     edits.some(({ start, end }) => start <= reference.start && reference.end <= end)
   const readers = plan.sharded.filter((use) => use !== target && !isReplaced(use))
@@ -81,8 +84,8 @@ export function routePlacedRows(
   const checks = checksOfInsert(bound, insert, placed)
   const hasReaders = readers.length > 0
   const split: SplitInsertRoute = { kind: 'split insert', keys, checks, insert, placed, hasReaders }
-  if (keys.length === 1 && rows.every(({ table }) => table === first.table))
-    return { kind: 'write', keys, checks, request: batchSql(bound, split, first.table, rows) }
+  if (keys.length === 1 && places.every(({ table }) => table === first.table))
+    return { kind: 'write', keys, checks, request: batchSql(bound, split, first.table) }
   if (readers.some(({ table }) => table === target.table))
     throw unsupportedSql(
       `The INSERT reads ${target.table}, and its rows go to several shards of it`,
@@ -92,27 +95,35 @@ export function routePlacedRows(
   return split
 }
 
-/** The statement for some of the rows. */
+function* partsWithRows(
+  text: string,
+  rows: List<NewRow>,
+  own: readonly number[],
+): Generator<Span | string> {
+  yield { start: 0, end: rows.at(0)?.row?.start ?? 0 }
+  for (const index of own) {
+    if (index !== own[0]) yield ', '
+    yield rows.at(index)?.row as Span
+  }
+  yield { start: rows.at(-1)?.row?.end ?? 0, end: text.length }
+}
+
+/** The statement for one physical table. @param own the indexes of its rows, unless it gets all. */
 export function batchSql(
   { plan, request }: BoundStatement,
   { insert, placed: { rows, edits }, hasReaders }: SplitInsertRoute,
   table: string,
-  own: readonly NewRow[],
+  own?: readonly number[],
   clock: readonly Edit[] = [],
 ): SqlRequest {
   const { values } = request
   const names = hasReaders ? namesOf(plan, values) : new Map()
   const naming = { names: names.set(insert.table, [table]), values }
-  const isWhole = own.length === rows.length
+  const isWhole = own === undefined || own.length === rows.length
   if (isWhole && edits.length === 0) return rewritten(plan, request, naming, clock)
-  const tuples = own.map(({ row }) => [row as Span])
-  const parts = [
-    { start: 0, end: rows[0]?.row?.start ?? 0 },
-    ...separated(tuples, ', '),
-    { start: rows.at(-1)?.row?.end ?? 0, end: plan.statement.text.length },
-  ]
+  const parts = isWhole ? undefined : partsWithRows(plan.statement.text, rows, own)
   const all = [...tableEdits(plan, naming), ...edits, ...clock]
-  return { ...request, ...render(plan.statement, values, all, isWhole ? undefined : parts) }
+  return { ...request, ...render(plan.statement, values, all, parts) }
 }
 
 /** @param targets the databases, each with its keys. */
@@ -123,27 +134,41 @@ export function batchesOf<Target extends { readonly keys: Keys }>(
   // RETURNING does not say which rows an upsert skipped, so only neighbours can share a statement.
   const maySkip = conflict?.action === 'ignore' || (conflict?.conditions.length ?? 0) > 0
   const isInOrder = maySkip && returning.length > 0
-  const byKey = new Map(targets.flatMap((one) => one.keys.map((key) => [keyText(key), one])))
+  const byKey = new Map<string, Target>()
+  for (const target of targets) for (const key of target.keys) byKey.set(keyText(key), target)
   const batches: Batch<Target>[] = []
-  for (const row of placed.rows) {
-    const target = byKey.get(keyText(row.key)) as Target
+  for (let index = 0; index < placed.rows.length; index++) {
+    const { key, table } = placed.rows.at(index) as NewRow
+    const target = byKey.get(keyText(key)) as Target
     const open = isInOrder ? batches.slice(-1) : batches
-    const batch = open.find((one) => one.target === target && one.table === row.table)
-    if (batch) batch.rows.push(row)
-    else batches.push({ target, table: row.table, rows: [row] })
+    const batch = open.find((one) => one.target === target && one.table === table)
+    if (batch) batch.rows.push(index)
+    else batches.push({ target, table, rows: [index] })
   }
   return batches
 }
 
+/** There can be a batch for each row, and a result is much larger than its rows. */
+const resultsPerMerge = 100
+
 export function executeSplitInsert(call: RoutedCall, route: SplitInsertRoute): Promise<SqlResult> {
   const { insert, placed } = route
+  const { client } = call.access
   return call.access.write(route.keys, async (targets) => {
     const batches = batchesOf(route, targets)
     const clock = batches.length > 1 ? await clockEdits(call, insert, targets) : []
-    const results: SqlResult[] = []
-    for (const { target, table, rows } of batches)
-      results.push(await target.send(batchSql(call, route, table, rows, clock)))
-    return combineBatches(call, insert, placed.rows, batches, results)
+    const merged: SqlResult[] = []
+    let ofLastRow: SqlResult | undefined
+    for (const page of pagesOf(batches, resultsPerMerge)) {
+      const results: SqlResult[] = []
+      for (const { target, table, rows } of page) {
+        const result = await target.send(batchSql(call, route, table, rows, clock))
+        results.push(call.plan.schema.isPostgres ? result : withInfo(result))
+        if (rows.at(-1) === placed.rows.length - 1) ofLastRow = result
+      }
+      merged.push(client.combine(results))
+    }
+    return completeResult(call, route, batches, client.combine(merged), ofLastRow)
   })
 }
 
@@ -155,31 +180,27 @@ function withInfo(result: SqlResult): SqlResult {
   return [Object.assign(header, { info }), undefined]
 }
 
-function combineBatches(
+function completeResult(
   { access: { client }, plan: { schema }, request }: RoutedCall,
-  insert: Insert,
-  rows: readonly NewRow[],
+  { insert, placed: { rows } }: SplitInsertRoute,
   batches: readonly Batch[],
-  results: readonly SqlResult[],
+  combined: SqlResult,
+  ofLastRow: SqlResult | undefined,
 ): SqlResult {
-  const combined = client.combine(schema.isPostgres ? results : results.map(withInfo))
   const returned = client.rowsOf(combined)
   if (returned.length === rows.length) {
-    const byRow = new Map(
-      batches.flatMap((batch) => batch.rows).map((row, at) => [row, returned[at]]),
-    )
-    return client.withRows(
-      combined,
-      rows.map((row) => byRow.get(row)),
-    )
+    const inOrder = new Array<unknown>(rows.length)
+    let at = 0
+    for (const batch of batches) for (const index of batch.rows) inOrder[index] = returned[at++]
+    return client.withRows(combined, inOrder)
   }
   const headerOf = (result: SqlResult | undefined) => (result as MysqlResult)[0] as MysqlHeader
   if (schema.isPostgres || !headerOf(combined).insertId) return combined
   const table = insert.table.name.name
   const columns = insertedColumns(schema, insert)
   const isGenerated = (name: string) =>
-    rows.some(({ row }) => {
-      const cell = row?.cells[columns.indexOf(schema.fold(name))]
+    some(rows, ({ row }) => {
+      const cell = cellAt(row, columns.indexOf(schema.fold(name)))
       return !cell || isDefault(cell) || !constantOf(cell.expression, request.values, 'integer')
     })
   // ORMs count up from `insertId` to get the id of each row.
@@ -190,9 +211,7 @@ function combineBatches(
     )
   }
   // If no id is generated, MySQL reports that of the last row.
-  const { insertId } = headerOf(
-    results[batches.findIndex((batch) => batch.rows.at(-1) === rows.at(-1))],
-  )
+  const { insertId } = headerOf(ofLastRow)
   if (insertId) Object.assign(headerOf(combined), { insertId })
   return combined
 }

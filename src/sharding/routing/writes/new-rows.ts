@@ -8,11 +8,18 @@
  */
 import { InvalidArgumentError } from '../../../errors.ts'
 import { findCounterProblem } from '../../guard/counters.ts'
-import { type CanonicalKey, canonicalKey, type KeyKind, typeOfKind } from '../../map/shard-key.ts'
+import {
+  type CanonicalKey,
+  canonicalKey,
+  type KeyKind,
+  keyText,
+  typeOfKind,
+} from '../../map/shard-key.ts'
 import { tableIndex } from '../../map/table-shards.ts'
+import { type List, lazyList, pagesOf, some } from '../../sql/list.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
-import type { Edit, Insert, Item, Query, Span, Values } from '../../sql/syntax/tree.ts'
-import { descendants } from '../../sql/syntax/walk.ts'
+import type { Edit, Insert, Item, Query, Row, Span, Values } from '../../sql/syntax/tree.ts'
+import { cellAt, descendants } from '../../sql/syntax/walk.ts'
 import { equality, insertedColumns } from '../analysis/conditions.ts'
 import { prove } from '../analysis/proof.ts'
 import { ownCalls } from '../analysis/shape.ts'
@@ -31,18 +38,23 @@ import { constantOf, type KeyPart, partsOf, storedPart } from '../values.ts'
 import { requireRepeatable, targetOf } from './find-keys.ts'
 import { requireFit, requireNoAutoIncrement } from './stored-keys.ts'
 
-type Row = Values['rows'][number]
-
-export interface NewRow {
-  /** Absent for the rows of a SELECT, which all have these keys. */
-  readonly row?: Row | undefined
+/** Where a row is stored. */
+export interface Place {
   readonly key: CanonicalKey
   readonly tableKey: CanonicalKey
+  /** The physical table. */
   readonly table: string
 }
 
+export interface NewRow extends Place {
+  /** Absent for the rows of a SELECT, which all have these keys. */
+  readonly row?: Row | undefined
+}
+
 export interface NewRows {
-  readonly rows: readonly NewRow[]
+  readonly rows: List<NewRow>
+  /** Each once, in the order of their first rows. */
+  readonly places: readonly Place[]
   readonly edits: readonly Edit[]
 }
 
@@ -75,20 +87,20 @@ function keyColumns(schema: Schema, insert: Insert, { table }: TableUse): KeyCol
   }))
 }
 
-function newRow({ keyBounds, shards, table }: TableUse, parts: CanonicalKey, row?: Row): NewRow {
+function placeOf({ keyBounds, shards, table }: TableUse, parts: CanonicalKey): Place {
   const [key, tableKey] = [parts.slice(0, keyBounds.length), parts.slice(keyBounds.length)]
-  return { row, key, tableKey, table: shards?.names[tableIndex(shards, tableKey)] ?? table }
+  return { key, tableKey, table: shards?.names[tableIndex(shards, tableKey)] ?? table }
 }
 
-const partsAt = (rows: readonly NewRow[], at: number): KeyPart[] =>
-  rows.map(({ key, tableKey }) => (key[at] ?? tableKey[at - key.length]) as KeyPart)
+const partsAt = (places: readonly Place[], at: number): KeyPart[] =>
+  places.map(({ key, tableKey }) => (key[at] ?? tableKey[at - key.length]) as KeyPart)
 
 function fitting({ plan }: BoundStatement, insert: Insert, placed: NewRows): NewRows {
   const { schema } = plan
   if (schema.isPostgres) return placed
   const target = targetOf(plan, insert)
   for (const [at, { name }] of keyColumns(schema, insert, target).entries())
-    requireFit(schema, target, name, partsAt(placed.rows, at))
+    requireFit(schema, target, name, partsAt(placed.places, at))
   return placed
 }
 
@@ -96,14 +108,14 @@ function fitting({ plan }: BoundStatement, insert: Insert, placed: NewRows): New
 export async function checkNewRows(
   call: RoutedCall,
   insert: Insert,
-  rows: readonly NewRow[],
+  places: readonly Place[],
 ): Promise<void> {
   const { plan } = call
   if (plan.schema.catalog.counters.size > 0) await requireDistinctIds(call, insert)
   if (plan.schema.isPostgres) return
   const target = targetOf(plan, insert)
   for (const [at, { name }] of keyColumns(plan.schema, insert, target).entries())
-    if (partsAt(rows, at).includes(0n)) await requireNoAutoIncrement(call, target, name)
+    if (partsAt(places, at).includes(0n)) await requireNoAutoIncrement(call, target, name)
 }
 
 /** Whether a row leaves the column at this position to its counter. On MySQL, NULL and 0 do so too. */
@@ -111,10 +123,15 @@ function usesCounter(call: RoutedCall, source: Query | undefined, at: number): b
   if (!source || at < 0) return true
   if (source.kind === 'set operation')
     return [source.left, source.right].some((side) => usesCounter(call, side, at))
-  const rows = source.kind === 'values' ? source.rows : [{ cells: source.outputs }]
-  return rows.some(({ cells }) => {
-    if (cells.slice(0, at).some(({ expression }) => expression.kind === 'star')) return false
-    const cell = cells[at]
+  const samples = source.kind === 'values' ? source.samples : [{ cells: source.outputs }]
+  const hasStar = samples.some(({ cells }) =>
+    cells.slice(0, at).some(({ expression }) => expression.kind === 'star'),
+  )
+  if (hasStar) return false
+  // Only on MySQL does it depend on the values.
+  const needsAll = source.kind === 'values' && !call.plan.schema.isPostgres
+  return some<Pick<Row, 'cells'>>(needsAll ? source.rows : samples, ({ cells }) => {
+    const cell = cells.at(at)
     if (!cell || isDefault(cell)) return true
     const { expression } = cell
     if (call.plan.schema.isPostgres)
@@ -140,11 +157,11 @@ async function requireDistinctIds(call: RoutedCall, insert: Insert): Promise<voi
   }
 }
 
-/** The column's value in each row, where it is a plain one. */
-const givenParts = (rows: readonly Row[], { at, kind }: KeyColumn, values: readonly unknown[]) =>
-  rows.map(
-    ({ cells }) => cells[at] && storedPart(constantOf(cells[at].expression, values, kind), kind),
-  )
+/** The column's value in a row, if it is a plain one. */
+function givenPart(row: Row, { at, kind }: KeyColumn, values: readonly unknown[]) {
+  const cell = cellAt(row, at)
+  return cell && storedPart(constantOf(cell.expression, values, kind), kind)
+}
 
 /** @returns `selected` if the rows come from a query that does not fix their keys, and `computed` if `computeRows` must find them. */
 export function placeRows(
@@ -159,31 +176,58 @@ export function placeRows(
   if (source.kind !== 'values' || source.limit || source.offset) {
     const parts = columns.map((column) => selectedPart(bound, insert, column))
     if (!parts.every((part) => part !== undefined)) return 'selected'
-    return fitting(bound, insert, { rows: [newRow(target, parts)], edits: [] })
+    const places = [placeOf(target, parts)]
+    return fitting(bound, insert, { rows: places, places, edits: [] })
   }
-  const byColumn = columns.map((column) => givenParts(source.rows, column, request.values))
-  if (!byColumn.some((parts) => parts.includes(undefined)))
-    return fitting(bound, insert, { rows: newRows(target, source.rows, byColumn), edits: [] })
-  for (const [at, column] of columns.entries()) {
-    const open = source.rows.filter((_, index) => byColumn[at]?.[index] === undefined)
-    const cells = open.map(({ cells }) => cells[column.at])
-    if (cells.length > 0) requireComputable(plan, insert, column.name, cells)
+  const placed = placeEach(target, source.rows, (row) =>
+    columns.map((column) => givenPart(row, column, request.values)),
+  )
+  if (placed) return fitting(bound, insert, placed)
+  for (const column of columns) {
+    const open = openRows(source.rows, column, request.values)
+    if (open.length > 0)
+      requireComputable(plan, insert, column.name, cellsOf(source.rows, open, column))
   }
   return 'computed'
 }
 
-const newRows = (
+/** `undefined` if a part of a key is unknown. */
+function placeEach(
   target: TableUse,
-  rows: readonly Row[],
-  byColumn: readonly (readonly (KeyPart | undefined)[])[],
-): NewRow[] =>
-  rows.map((row, index) =>
-    newRow(
-      target,
-      byColumn.map((parts) => parts[index] as KeyPart),
-      row,
-    ),
-  )
+  rows: List<Row>,
+  partsOfRow: (row: Row, index: number) => readonly (KeyPart | undefined)[],
+): NewRows | undefined {
+  const byText = new Map<string, Place>()
+  const byRow = new Array<Place>(rows.length)
+  for (let index = 0; index < rows.length; index++) {
+    const parts = partsOfRow(rows.at(index) as Row, index)
+    if (!parts.every((part) => part !== undefined)) return undefined
+    const text = keyText(parts)
+    const place = byText.get(text) ?? placeOf(target, parts)
+    byText.set(text, place)
+    byRow[index] = place
+  }
+  return { rows: withPlaces(rows, byRow), places: [...byText.values()], edits: [] }
+}
+
+const withPlaces = (rows: List<Row>, places: readonly Place[]): List<NewRow> =>
+  lazyList(rows.length, (index) => {
+    const { key, tableKey, table } = places[index] as Place
+    return { row: rows.at(index), key, tableKey, table }
+  })
+
+/** The indexes of the rows that have no plain value in this column. */
+function openRows(rows: List<Row>, column: KeyColumn, values: readonly unknown[]): number[] {
+  const open: number[] = []
+  for (let index = 0; index < rows.length; index++)
+    if (givenPart(rows.at(index) as Row, column, values) === undefined) open.push(index)
+  return open
+}
+
+type Cells = List<Item | undefined>
+
+const cellsOf = (rows: List<Row>, indexes: readonly number[], { at }: KeyColumn): Cells =>
+  lazyList(indexes.length, (position) => cellAt(rows.at(indexes[position] as number), at))
 
 /** Lets a database compute the keys that are not plain values. The edits put the results in their place. */
 export async function computeRows(call: RoutedCall, insert: Insert): Promise<NewRows> {
@@ -193,25 +237,30 @@ export async function computeRows(call: RoutedCall, insert: Insert): Promise<New
   const target = targetOf(plan, insert)
   const columns = keyColumns(schema, insert, target)
   const edits: Edit[] = []
-  const byName = new Map<string, (KeyPart | undefined)[]>()
+  const computed = new Map<string, KeyPart[]>()
   for (const column of columns) {
     const { name, at } = column
-    if (byName.has(name)) continue
-    const parts = givenParts(rows, column, request.values)
-    byName.set(name, parts)
-    const open = [...rows.entries()].filter(([index]) => parts[index] === undefined)
+    if (computed.has(name)) continue
+    const parts = new Array<KeyPart>(rows.length)
+    computed.set(name, parts)
+    const open = openRows(rows, column, request.values)
     if (open.length === 0) continue
-    const openCells = open.map(([, { cells }]) => cells[at])
-    const results = await evaluate(call, insert, column, openCells)
+    const results = await evaluate(call, insert, column, cellsOf(rows, open, column))
     if (at < 0) edits.push(insertAt(insert.columns.at(-1)?.end ?? 0, `, ${schema.quote(name)}`))
-    for (const [position, [index, { cells, end }]] of open.entries()) {
-      parts[index] = results[position]
-      const literal = literalSql(schema, results[position] as KeyPart)
-      edits.push(cells[at] ? replace(cells[at], literal) : insertAt(end - 1, `, ${literal}`))
+    for (const [position, index] of open.entries()) {
+      const row = rows.at(index) as Row
+      const cell = cellAt(row, at)
+      parts[index] = results[position] as KeyPart
+      const literal = literalSql(schema, parts[index])
+      edits.push(cell ? replace(cell, literal) : insertAt(row.end - 1, `, ${literal}`))
     }
   }
-  const byColumn = columns.map(({ name }) => byName.get(name) ?? [])
-  return fitting(call, insert, { rows: newRows(target, rows, byColumn), edits })
+  const placed = placeEach(target, rows, (row, index) =>
+    columns.map(
+      (column) => computed.get(column.name)?.[index] ?? givenPart(row, column, request.values),
+    ),
+  )
+  return fitting(call, insert, { ...(placed as NewRows), edits })
 }
 
 function selectedPart(
@@ -251,58 +300,51 @@ async function readDefault(
   return text
 }
 
-function requireComputable(
-  plan: Plan,
-  insert: Insert,
-  name: string,
-  cells: readonly (Item | undefined)[],
-): void {
+function requireComputable(plan: Plan, insert: Insert, name: string, cells: Cells): void {
   const { schema, targets, statement } = plan
   const table = insert.table.name.name
   // Evaluating it would run the writes of WITH.
   if (targets.size > 1 || statement.tree !== insert) throw missingKeyRefusal(table, name)
   // In an INSERT of MySQL, a subquery locks the newest rows, and a column means a value of the new row.
-  const nodes = schema.isPostgres
-    ? []
-    : cells.flatMap((cell) => (cell ? descendants(cell.expression) : []))
-  if (nodes.some((node) => node.kind === 'table' || node.kind === 'column'))
+  const readsRows = (cell: Item | undefined) =>
+    !!cell && descendants(cell.expression).some(({ kind }) => kind === 'table' || kind === 'column')
+  if (!schema.isPostgres && some(cells, readsRows))
     throw unsupportedSql(
       `The INSERT takes the key ${table}.${name} from another column`,
       'Select it first, and pass it as a value',
     )
-  const calls = cells.flatMap((cell) => (cell ? ownCalls(cell.expression) : []))
-  if (calls.some((one) => schema.catalog.setReturning.has(one.name)))
+  const returnsSet = (cell: Item | undefined) =>
+    !!cell && ownCalls(cell.expression).some((call) => schema.catalog.setReturning.has(call.name))
+  if (some(cells, returnsSet))
     throw unsupportedSql(
       `The INSERT takes the key ${table}.${name} from a function that returns a set`,
       'Write SELECT in place of VALUES',
     )
   requireRepeatable(plan, insert)
   const canReadDefault = schema.isPostgres && insert.columns.length > 0
-  if (cells.some(isDefault) && !canReadDefault) throw missingKeyRefusal(table, name)
+  if (some(cells, isDefault) && !canReadDefault) throw missingKeyRefusal(table, name)
 }
 
 async function evaluate(
   call: RoutedCall,
   insert: Insert,
   { name, kind }: KeyColumn,
-  cells: readonly (Item | undefined)[],
+  cells: Cells,
 ): Promise<KeyPart[]> {
   const { schema } = call.plan
   const table = insert.table.name.name
-  const fallback = cells.some(isDefault) ? await readDefault(call, insert, name) : ''
+  const fallback = some(cells, isDefault) ? await readDefault(call, insert, name) : ''
   const declared = schema.catalog.tables.get(table)?.find((column) => column.name === name)?.type
   // Unlike an assignment, a cast cuts a long text, and on MySQL turns any text into a number.
   const text = schema.isPostgres ? 'text' : 'CHAR'
   const type = kind === 'date' ? kind : (schema.isPostgres && kind !== 'text' && declared) || text
   const parts: KeyPart[] = []
-  for (let from = 0; from < cells.length; from += cellsPerQuery) {
-    const outputs = cells
-      .slice(from, from + cellsPerQuery)
-      .map((cell, at) => [
-        'CAST(CAST(',
-        isDefault(cell) ? fallback : (cell as Span),
-        ` AS ${type}) AS ${text}) AS holdfast_${at}`,
-      ])
+  for (const page of pagesOf(cells, cellsPerQuery)) {
+    const outputs = page.map((cell, at) => [
+      'CAST(CAST(',
+      isDefault(cell) ? fallback : (cell as Span),
+      ` AS ${type}) AS ${text}) AS holdfast_${at}`,
+    ])
     const result = await call.run(compose(call, ['SELECT ', ...separated(outputs, ', ')]))
     for (const value of textRows(call.access, result).flat()) {
       if (value === null) throw missingKeyRefusal(table, name)

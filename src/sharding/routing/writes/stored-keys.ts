@@ -11,7 +11,7 @@ import type { KeyPart } from '../values.ts'
 
 const integerBits: Record<string, number> = { tin: 8, sma: 16, med: 24, int: 32, big: 64 }
 
-function fits(part: KeyPart, type: string): boolean {
+export function fits(part: KeyPart, type: string): boolean {
   if (typeof part === 'bigint') {
     const wrap = type.endsWith('unsigned') ? BigInt.asUintN : BigInt.asIntN
     return wrap(integerBits[type.slice(0, 3)] ?? 64, part) === part

@@ -1,5 +1,6 @@
 /** The lexical rules of MySQL and MariaDB, without the SQL modes ANSI_QUOTES and NO_BACKSLASH_ESCAPES. */
 import { unsupportedSql } from '../refusal.ts'
+import { TextBuilder } from '../text-builder.ts'
 import {
   keywords,
   type Lexer,
@@ -50,14 +51,15 @@ function matchAt(pattern: RegExp, text: string, start: number): string | undefin
 function quotedToken(text: string, start: number): Token {
   const quote = text[start]
   const type = quote === '`' ? 'quoted' : 'string'
-  let [value, from] = ['', start + 1]
+  const value = new TextBuilder()
+  let from = start + 1
   for (let index = from; index < text.length; index++) {
     if (text[index] !== quote && (text[index] !== '\\' || type === 'quoted')) continue
-    value += text.slice(from, index)
+    value.add(text.slice(from, index))
     const next = text.charAt(index + 1)
     if (text[index] === quote && next !== quote)
-      return { type, value, key: '', start, end: index + 1 }
-    value += escapes[next] ?? next
+      return { type, value: value.toString(), key: '', start, end: index + 1 }
+    value.add(escapes[next] ?? next)
     from = ++index + 1
   }
   throw notUnderstood(text, start)
@@ -127,4 +129,8 @@ const tokenize: Tokenize = (text) => {
   })
 }
 
-export const mysqlLexer: Lexer = { tokenize, scan }
+export const mysqlLexer: Lexer = {
+  tokenize,
+  scan,
+  tokenOf: (text, { start }, previous) => tokenAt(text, start, previous),
+}

@@ -1,6 +1,8 @@
 /** Postgres's own grammar and scanner check a text, and divide it into statements and tokens. */
+import { LRUCache } from 'lru-cache'
 import { ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
 import { unsupportedSql } from '../refusal.ts'
+import { TextBuilder } from '../text-builder.ts'
 import { type Lexer, notUnderstood, splitStatements, type Token, type Tokenize } from './tokens.ts'
 
 type Library = typeof import('libpg-query')
@@ -48,14 +50,16 @@ function decodeString(source: string): string | undefined {
     return source.slice(tagLength, -tagLength)
   }
   if (!/^e?'/i.test(source)) return undefined
-  let isDecoded = true
-  const value = source
-    .slice(source.indexOf("'") + 1, -1)
-    .replace(source[0] === "'" ? /''?/g : /''?|\\./gs, (match) => {
-      if (/^'$|[0-7xuUv]/.test(match)) isDecoded = false
-      return escapes[match.slice(1)] ?? match.slice(1)
-    })
-  return isDecoded ? value : undefined
+  const body = source.slice(source.indexOf("'") + 1, -1)
+  const value = new TextBuilder()
+  let from = 0
+  for (const { 0: match, index } of body.matchAll(source[0] === "'" ? /''?/g : /''?|\\./gs)) {
+    if (/^'$|[0-7xuUv]/.test(match)) return undefined
+    value.add(body.slice(from, index))
+    value.add(escapes[match.slice(1)] ?? match.slice(1))
+    from = index + match.length
+  }
+  return value.toString() + body.slice(from)
 }
 
 function toToken(text: string, start: number, end: number, keywordName: string): Token {
@@ -94,6 +98,9 @@ function parseError(library: Library, error: unknown): Error {
   })
 }
 
+/** The scanner's result takes 200 bytes for each token, so it gets a long text in parts. */
+const charactersPerScan = 65_536
+
 export async function loadPostgresLexer(): Promise<Lexer> {
   const library = await loadLibrary()
   const checked = <Result>(call: () => Result) => {
@@ -103,13 +110,50 @@ export async function loadPostgresLexer(): Promise<Lexer> {
       throw parseError(library, error)
     }
   }
-  const scan = (text: string) => {
-    const offsetOf = stringOffsets(text)
-    return checked(() => library.scanSync(text))
-      .tokens.filter(({ tokenName }) => !tokenName.endsWith('_COMMENT'))
+  /** `undefined` if the part is not the last, and its final separator turns out to be in a string or comment. */
+  function scanPart(text: string, from: number, to: number): Token[] | undefined {
+    const part = text.slice(from, to)
+    const isLast = to === text.length
+    let scanned: ReturnType<Library['scanSync']>
+    try {
+      scanned = library.scanSync(part)
+    } catch (error) {
+      if (isLast) throw parseError(library, error)
+      return undefined
+    }
+    const offsetOf = stringOffsets(part)
+    const tokens = scanned.tokens
+      .filter(({ tokenName }) => !tokenName.endsWith('_COMMENT'))
       .map(({ start, end, keywordName }) =>
-        toToken(text, offsetOf(start), offsetOf(end), keywordName),
+        toToken(text, from + offsetOf(start), from + offsetOf(end), keywordName),
       )
+    return isLast || tokens.at(-1)?.end === to ? tokens : undefined
+  }
+  function scan(text: string): Token[] {
+    const tokens: Token[] = []
+    const separator = /[,;)]/g
+    let length = charactersPerScan
+    for (let from = 0; from < text.length; ) {
+      separator.lastIndex = from + length
+      const to = separator.test(text) ? separator.lastIndex : text.length
+      const part = scanPart(text, from, to)
+      // It grows slowly, because most separators are outside of strings.
+      length = part ? charactersPerScan : Math.ceil(1.1 * (to - from))
+      if (part === undefined) continue
+      for (const token of part) tokens.push(token)
+      from = to
+    }
+    return tokens
+  }
+  const keywordNames = new LRUCache<string, string>({
+    max: 1_000,
+    memoMethod: (word) => checked(() => library.scanSync(word)).tokens[0]?.keywordName ?? '',
+  })
+  const tokenOf: Lexer['tokenOf'] = (text, { start, end }) => {
+    const isWord = /[a-z_]/i.test(text.charAt(start)) && text[end - 1] !== "'"
+    // A slice would keep the whole text in the cache.
+    const word = isWord && [...text.slice(start, end)].join('')
+    return toToken(text, start, end, word ? keywordNames.memo(word) : '')
   }
   const tokenize: Tokenize = (text) => {
     if (text === '') return []
@@ -127,5 +171,5 @@ export async function loadPostgresLexer(): Promise<Lexer> {
       return key === ';' && start < (spans[index]?.start ?? Infinity)
     })
   }
-  return { tokenize, scan }
+  return { tokenize, scan, tokenOf }
 }

@@ -1,8 +1,9 @@
 /** SELECT, VALUES and set operations. */
+import { concatenated, type List } from '../list.ts'
 import { readWindow } from './calls.ts'
 import { readAlias, readFrom } from './from.ts'
 import { operation, type Reader, readClause, readItem, readOrder, readQuery } from './reader.ts'
-import type { Item, Output, Query, Select, Span, Values } from './tree.ts'
+import type { Item, Output, Query, Row, Select, SetOperation, Span, Values } from './tree.ts'
 
 type Extras = Query['extras'][number][]
 
@@ -92,12 +93,18 @@ function readSelect(sql: Reader): Select {
 
 function readValues(sql: Reader): Values {
   const { start } = sql.next()
-  const rows = sql.list(() => {
+  const lists: List<Row>[] = []
+  const samples = sql.list(() => {
     const { start } = sql
     sql.take('row')
-    return { start, cells: sql.group(() => readItem(sql)), end: sql.end }
+    const row = { start, cells: sql.group(() => readItem(sql)), end: sql.end }
+    const omitted = sql.omittedRows()
+    lists.push([row])
+    if (omitted) lists.push(omitted)
+    return row
   })
-  return { kind: 'values', start, end: sql.end, rows, order: [], extras: [] }
+  const rows = lists.length > samples.length ? concatenated(lists) : samples
+  return { kind: 'values', start, end: sql.end, rows, samples, order: [], extras: [] }
 }
 
 function readTerm(sql: Reader): Query {
@@ -105,29 +112,65 @@ function readTerm(sql: Reader): Query {
   return sql.atAny('values', 'value') ? readValues(sql) : readSelect(sql)
 }
 
-function readSetOperations(
-  sql: Reader,
-  operators: ('union' | 'intersect' | 'except')[],
-  read: () => Query,
-): Query {
-  const { start } = sql
-  let left = read()
-  for (let depth = 1; ; depth++) {
-    const operator = sql.takeAny(...operators)
-    if (!operator) return left
-    sql.checkDepth(depth)
-    const isAll = sql.takeAny('all', 'distinct') === 'all'
-    left = {
+/** The span includes any parentheses. */
+interface Branch extends Span {
+  readonly query: Query
+}
+
+/** A longer run is halved, so that the depth of its tree grows with the logarithm of its length. */
+const branchesInLineMax = 64
+
+function combine(
+  branches: readonly Branch[],
+  operator: SetOperation['operator'],
+  isAll: boolean,
+): Branch {
+  const half = branches.length >>> 1
+  const parts =
+    branches.length > branchesInLineMax
+      ? [branches.slice(0, half), branches.slice(half)].map((run) => combine(run, operator, isAll))
+      : branches
+  return parts.reduce(({ start, query: left }, { end, query: right }) => ({
+    start,
+    end,
+    query: {
       kind: 'set operation',
       operator,
       isAll,
       left,
-      right: read(),
+      right,
       start,
-      end: sql.end,
+      end,
       order: [],
       extras: [],
+    },
+  }))
+}
+
+function takeQuantifier(sql: Reader): boolean {
+  return sql.takeAny('all', 'distinct') === 'all'
+}
+
+function readSetOperations(
+  sql: Reader,
+  operators: SetOperation['operator'][],
+  read: () => Query,
+): Query {
+  const readBranch = (): Branch => ({ start: sql.start, query: read(), end: sql.end })
+  let left = readBranch()
+  for (let depth = 1; ; depth++) {
+    const operator = sql.takeAny(...operators)
+    if (!operator) return left.query
+    sql.checkDepth(depth)
+    const isAll = takeQuantifier(sql)
+    const run = [left, readBranch()]
+    // EXCEPT is not associative.
+    while (operator !== 'except' && sql.at(operator) && (sql.peek(1).key === 'all') === isAll) {
+      sql.next()
+      takeQuantifier(sql)
+      run.push(readBranch())
     }
+    left = combine(run, operator, isAll)
   }
 }
 

@@ -1,4 +1,5 @@
 /** What the rules of the grammar share. */
+import type { List } from '../list.ts'
 import type { TokenCursor } from './tokens.ts'
 import type {
   Expression,
@@ -7,6 +8,7 @@ import type {
   OrderItem,
   Parameter,
   Query,
+  Row,
   Subquery,
   Write,
 } from './tree.ts'
@@ -17,6 +19,8 @@ export interface Reader extends TokenCursor {
   /** Stops at an operator that does not bind more tightly than `above`. */
   expression(above?: number): Expression
   queryOrWrite(): Query | Write
+  /** The rows after the previous token that have no tokens. */
+  omittedRows(): List<Row> | undefined
 }
 
 /** Arithmetic has one level, because the tree does not tell its operators apart. */

@@ -27,6 +27,8 @@ export interface Token extends Span {
 export interface TokenizedStatement {
   readonly text: string
   readonly tokens: readonly Token[]
+  /** Where it starts in a text with several. */
+  readonly offset?: number
 }
 
 export type Tokenize = (text: string) => TokenizedStatement[]
@@ -35,6 +37,8 @@ export interface Lexer {
   readonly tokenize: Tokenize
   /** Does not check the grammar. */
   scan(text: string): Token[]
+  /** For a span that is known to be one token. */
+  tokenOf(text: string, span: Span, previous: Token | undefined): Token
 }
 
 export const keywords = (list: string): ReadonlySet<string> => new Set(list.split(/\s+/))
@@ -50,6 +54,14 @@ export function notUnderstood(text: string, offset: number): Error {
   )
 }
 
+export const movedToken = ({ type, value, key, start, end }: Token, distance: number): Token => ({
+  type,
+  value,
+  key,
+  start: start + distance,
+  end: end + distance,
+})
+
 /** Splits after each token that ends a statement. */
 export function splitStatements(
   text: string,
@@ -61,17 +73,15 @@ export function splitStatements(
   let offset = 0
   const finish = () => {
     const last = current.at(-1)
-    if (last) statements.push({ text: text.slice(offset, offset + last.end), tokens: current })
+    if (last)
+      statements.push({ text: text.slice(offset, offset + last.end), tokens: current, offset })
     current = []
   }
   tokens.forEach((token, index) => {
     if (isSeparator(token, index)) {
       finish()
       offset = token.end
-    } else
-      current.push(
-        offset === 0 ? token : { ...token, start: token.start - offset, end: token.end - offset },
-      )
+    } else current.push(offset === 0 ? token : movedToken(token, -offset))
   })
   finish()
   return statements

@@ -1,7 +1,10 @@
 /**
  * The syntax tree of a statement, in one form for Postgres and MySQL. It is never printed: SQL is rewritten by editing spans of
  * its text. Every table, column, parameter, call and subquery of the text is in the tree, or the parser refuses the statement.
+ * The one exception is in `Values`.
  */
+
+import type { List } from '../list.ts'
 
 /** Offsets for `String.slice`. */
 export interface Span {
@@ -216,10 +219,20 @@ export interface SetOperation extends QueryClauses {
   readonly right: Query
 }
 
+/** The span includes the parentheses. */
+export interface Row extends Span {
+  readonly cells: List<Item>
+}
+
 export interface Values extends QueryClauses {
   readonly kind: 'values'
-  /** Each span includes the parentheses. */
-  readonly rows: readonly (Span & { readonly cells: readonly Item[] })[]
+  /** In a long INSERT, most are parsed each time that they are read, so their nodes have no identity. */
+  readonly rows: List<Row>
+  /**
+   * The rows that traversals visit. Each cell of any other row has no subquery, and differs only in literals and parameters from
+   * the same cell of one of these.
+   */
+  readonly samples: readonly (Row & { readonly cells: readonly Item[] })[]
 }
 
 export type Query = Select | SetOperation | Values

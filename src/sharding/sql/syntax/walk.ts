@@ -1,5 +1,14 @@
 /** Traversal of syntax trees. */
-import type { Assignment, Expression, FromItem, Item, Query, SqlStatement, Write } from './tree.ts'
+import type {
+  Assignment,
+  Expression,
+  FromItem,
+  Item,
+  Query,
+  Row,
+  SqlStatement,
+  Write,
+} from './tree.ts'
 
 export type SyntaxNode = SqlStatement | Expression | FromItem
 
@@ -11,7 +20,7 @@ const commonTables = (node: Query | Write) => node.with?.tables.map(({ body }) =
 
 function queryBody(node: Query): readonly SyntaxNode[] {
   if (node.kind === 'set operation') return [node.left, node.right]
-  if (node.kind === 'values') return node.rows.flatMap(({ cells }) => expressions(cells))
+  if (node.kind === 'values') return node.samples.flatMap(({ cells }) => expressions(cells))
   return [
     ...expressions(typeof node.distinct === 'boolean' ? [] : node.distinct),
     ...expressions(node.outputs),
@@ -19,6 +28,10 @@ function queryBody(node: Query): readonly SyntaxNode[] {
     ...expressions([node.where, ...node.groups, node.having]),
   ]
 }
+
+/** `undefined` also for -1, the position of a column that an INSERT does not name. */
+export const cellAt = (row: Row | undefined, position: number): Item | undefined =>
+  position < 0 ? undefined : row?.cells.at(position)
 
 /** The tables of a join, without those of its subqueries. */
 export function joinedItems(item: FromItem): Exclude<FromItem, { kind: 'join' }>[] {
@@ -72,6 +85,19 @@ export function childrenOf(node: SyntaxNode): readonly SyntaxNode[] {
       ]
     default:
       return []
+  }
+}
+
+/** Unlike `descendants`, this also parses the rows that are not samples. They follow their `Values`. */
+export function* everyDescendant(root: SyntaxNode): Generator<SyntaxNode> {
+  for (const node of descendants(root)) {
+    yield node
+    if (node.kind !== 'values' || node.rows.length === node.samples.length) continue
+    const samples = new Set<Row>(node.samples)
+    for (const row of node.rows) {
+      if (samples.has(row)) continue
+      for (const { expression } of row.cells) yield* descendants(expression)
+    }
   }
 }
 

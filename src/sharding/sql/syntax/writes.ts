@@ -92,7 +92,7 @@ function readRows(sql: Reader): Pick<Insert, 'columns' | 'source'> {
     const rows = [{ start, end: sql.end, cells: assignments.map(({ value }) => value) }]
     return {
       columns: assignments.flatMap(({ columns }) => columns.map(lastName)),
-      source: { kind: 'values', start, end: sql.end, rows, order: [], extras: [] },
+      source: { kind: 'values', start, end: sql.end, rows, samples: rows, order: [], extras: [] },
     }
   }
   const columns = sql.at('(') && !atSubquery(sql) ? sql.group(() => lastName(readTarget(sql))) : []

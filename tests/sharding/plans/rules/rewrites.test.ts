@@ -144,8 +144,8 @@ planTable('names that the database chooses', keysOf, [
     ),
   ),
   [
-    `SELECT 1 FROM orders WHERE user_id = 7 AND 1 IN (${Array(500).fill('(SELECT 1 FROM products)')})`,
-    { mysql: /more than 500 times/ },
+    `SELECT 1 FROM orders WHERE user_id = 7 AND 1 IN (${Array(2_000).fill('(SELECT 1 FROM products)')})`,
+    { mysql: /more than 2000 times/ },
   ],
 ])
 

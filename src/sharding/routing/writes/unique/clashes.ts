@@ -2,14 +2,15 @@
  * Asks the shards whether new index entries conflict with each other, or with a stored row of another place. It takes no lock.
  */
 import type { ShardView } from '../../../map/router.ts'
-import { keyText } from '../../../map/shard-key.ts'
+import { type CanonicalKey, keyText } from '../../../map/shard-key.ts'
 import type { UniqueIndex } from '../../../query/unique-indexes.ts'
-import { type Parts, type RoutedCall, separated } from '../../call.ts'
+import { compacted, type Parts, type RoutedCall, separated, type TextRow } from '../../call.ts'
 import { heldSql } from '../../physical.ts'
 import type { Plan, TableUse } from '../../plan.ts'
 import { amongSql, literalSql, type Schema } from '../../schema.ts'
 import { distinctKeys } from '../../values.ts'
-import { batchesOf, type Entry, type Place, queryNewest, rowsPerQuery, rowsSql } from './entries.ts'
+import type { Place } from '../new-rows.ts'
+import { batchesOf, type Entry, queryNewest, rowsPerQuery, rowsSql } from './entries.ts'
 import { covers } from './indexes.ts'
 import { storedSql } from './values.ts'
 
@@ -30,7 +31,7 @@ interface Search {
 /** On MySQL each physical table repeats the parameters of an entry. */
 const comparisonsPerQuery = 4_000
 
-const placeText = ({ key, tableKey }: Place): string => keyText([...key, ...tableKey])
+export const placeText = ({ key, tableKey }: Place): string => keyText([...key, ...tableKey])
 
 const keyColumns = (schema: Schema, table: string): string[] => [
   ...schema.shardKey(table),
@@ -112,6 +113,9 @@ function entriesSql(search: Search, entries: readonly Entry[]): Parts {
   return ['(', ...rowsSql(schema, entries[0]?.place.table ?? table, outputs, rows), ')']
 }
 
+export const compactEntriesSql = (search: Search, entries: readonly Entry[]): Parts =>
+  compacted(search.plan, entriesSql(search, entries))
+
 const keyNames = ({ plan, use }: Search, side: string): string[] =>
   keyColumns(plan.schema, use.table).map((_, at) => `${side}.holdfast_key_${at}`)
 
@@ -139,9 +143,8 @@ function joinSql(
 }
 
 /** Only the database knows which values are equal in a collation or after rounding. */
-function repeatedSql(search: Search, entries: readonly Entry[]): Parts {
+function repeatedSql(search: Search, rows: Parts): Parts {
   const { plan, index } = search
-  const rows = entriesSql(search, entries)
   if (index.isExclusion) return joinSql(search, 'repeated', rows, rows)
   const values = elementNames(index, 'proposed')
   const shown = shownSql(plan.schema, values)
@@ -205,13 +208,33 @@ export async function findClash(
       (batch.length > 0 ? batch : entries.slice(0, 1)).map(({ place }) => place.key),
     )
     const isLocal = batch.length === 0 || covers(schema, index, schema.shardKey(use.table))
-    const repeated = mayRepeat && at === 0 ? [repeatedSql(search, entries)] : []
+    const repeated = mayRepeat && at === 0 ? [repeatedSql(search, entriesSql(search, entries))] : []
     const [row] = await queryNewest(call, isLocal ? own : 'all', (view) => [
       ...separated([...repeated, ...storedSelects(search, batch, view)], ' UNION ALL '),
       ' LIMIT 1',
     ])
-    if (row)
-      return { isRepeated: row[0] === 'repeated', proposed: row[1] ?? '', other: row[2] ?? '' }
+    if (row) return toClash(row)
   }
   return undefined
+}
+
+const toClash = ([kind, proposed, other]: TextRow): Clash => ({
+  isRepeated: kind === 'repeated',
+  proposed: proposed ?? '',
+  other: other ?? '',
+})
+
+/** Compares the entries of these derived tables with each other, in the database of any key. */
+export async function findRepeated(
+  call: RoutedCall,
+  use: TableUse,
+  index: UniqueIndex,
+  tables: readonly Parts[],
+  key: CanonicalKey,
+): Promise<Clash | undefined> {
+  const selects = tables.map((table) => ['SELECT * FROM ', ...table, ' AS holdfast_page'])
+  const rows = ['(', ...separated(selects, ' UNION ALL '), ')']
+  const query = [...repeatedSql({ plan: call.plan, use, index }, rows), ' LIMIT 1']
+  const [row] = await queryNewest(call, [key], () => query)
+  return row && toClash(row)
 }

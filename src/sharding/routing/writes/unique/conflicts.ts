@@ -4,18 +4,18 @@
  */
 import { logicalName } from '../../../migrate/names.ts'
 import type { Formula, UniqueIndex } from '../../../query/unique-indexes.ts'
+import { type List, some } from '../../../sql/list.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
 import type { Expression, Insert } from '../../../sql/syntax/tree.ts'
 import { descendants } from '../../../sql/syntax/walk.ts'
 import type { RoutedCall } from '../../call.ts'
 import type { Plan } from '../../plan.ts'
 import type { Schema } from '../../schema.ts'
-import { targetOf } from '../find-keys.ts'
 import type { NewRow } from '../new-rows.ts'
-import { findClash } from './clashes.ts'
 import { labelOf } from './duplicates.ts'
-import { type Entry, entriesOf } from './entries.ts'
+import { entriesOf } from './entries.ts'
 import { covers, hasGeneratedId, keysOf } from './indexes.ts'
+import { findClashOfRows, type Proposal } from './pages.ts'
 import { cellOf, proposedValues } from './values.ts'
 
 export function conflictRefusal(
@@ -117,7 +117,7 @@ export async function proposedEntries(
   insert: Insert,
   rows: readonly NewRow[],
   whole: UniqueIndex,
-): Promise<{ readonly index: UniqueIndex; readonly entries: readonly (Entry | undefined)[] }> {
+): Promise<Proposal> {
   const proposed = rows.map((place) => ({
     place,
     values: proposedValues(call, insert, place, whole.inputs, () => true),
@@ -147,7 +147,7 @@ export async function proposedEntries(
 export async function requireLocalConflicts(
   call: RoutedCall,
   insert: Insert,
-  rows: readonly NewRow[],
+  rows: List<NewRow>,
 ): Promise<void> {
   const { plan } = call
   const refusal = (reason: string) => conflictRefusal(plan, insert, reason)
@@ -155,17 +155,16 @@ export async function requireLocalConflicts(
     const label = labelOf(arbiter)
     if (!arbiter.isComputable)
       throw refusal('can conflict on an expression, which other shards cannot be asked for')
-    if (rows.some(({ row }) => !row))
+    if (some(rows, ({ row }) => !row))
       throw refusal(`selects its rows, which can conflict on ${label} in other shards`)
-    const nodes = rows
-      .flatMap((row) =>
-        arbiter.inputs.flatMap(({ name }) => cellOf(plan.schema, insert, row, name) ?? []),
-      )
-      .flatMap(({ expression }) => descendants(expression))
-    if (nodes.some(({ kind }) => kind === 'table')) throw refusal(`takes ${label} from a subquery`)
-    const { index, entries } = await proposedEntries(call, insert, rows, arbiter)
-    const known = entries.filter((entry) => entry !== undefined)
-    const clash = await findClash(call, targetOf(plan, insert), index, known)
+    const readsTable = (row: NewRow) =>
+      arbiter.inputs
+        .flatMap(({ name }) => cellOf(plan.schema, insert, row, name) ?? [])
+        .some(({ expression }) => descendants(expression).some(({ kind }) => kind === 'table'))
+    if (some(rows, readsTable)) throw refusal(`takes ${label} from a subquery`)
+    const clash = await findClashOfRows(call, insert, rows, (page) =>
+      proposedEntries(call, insert, page, arbiter),
+    )
     if (clash?.isRepeated) throw refusal(`has rows with the same ${label} and different keys`)
     if (clash)
       throw refusal(`conflicts on ${label} with a row that has another shard key or table key`)

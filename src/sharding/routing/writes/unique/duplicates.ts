@@ -77,14 +77,23 @@ async function wasDropped(
   return !catalog.uniqueIndexes.get(table)?.some((one) => indexId(one) === indexId(index))
 }
 
-export async function findDuplicate(
+export const findDuplicate = (
   call: RoutedCall,
   write: Write,
   index: UniqueIndex,
   changes: readonly Change[],
+): Promise<Clash | undefined> =>
+  unlessDropped(call, write, index, findChangeClash(call, write, index, changes))
+
+/** The result of a search, if its index still exists. */
+export async function unlessDropped(
+  call: RoutedCall,
+  write: Write,
+  index: UniqueIndex,
+  search: Promise<Clash | undefined>,
 ): Promise<Clash | undefined> {
   const { table } = targetOf(call.plan, write)
-  const clash = await findChangeClash(call, write, index, changes).catch(async (error: unknown) => {
+  const clash = await search.catch(async (error: unknown) => {
     const isRejected = outcomeOf(shardError('', error)) === 'invalid'
     // In a transaction that the error has aborted, the catalog cannot be read.
     if (isRejected && (await wasDropped(call, table, index).catch(() => false))) return undefined

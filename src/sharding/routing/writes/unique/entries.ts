@@ -3,7 +3,6 @@
  */
 
 import type { ShardView } from '../../../map/router.ts'
-import type { CanonicalKey } from '../../../map/shard-key.ts'
 import type { IndexInput, UniqueIndex } from '../../../query/unique-indexes.ts'
 import type { SqlRequest } from '../../../sql/pool/types.ts'
 import { unsupportedSql } from '../../../sql/refusal.ts'
@@ -18,16 +17,9 @@ import {
 } from '../../call.ts'
 import type { Schema } from '../../schema.ts'
 import type { Keys } from '../../values.ts'
+import type { Place } from '../new-rows.ts'
 import { isPlain } from './indexes.ts'
 import { type RowValues, storedSql, type Value } from './values.ts'
-
-/** Where a row is stored. The index itself decides about rows of one place. */
-export interface Place {
-  readonly key: CanonicalKey
-  readonly tableKey: CanonicalKey
-  /** The physical table. */
-  readonly table: string
-}
 
 export interface PlacedValues {
   readonly place: Place

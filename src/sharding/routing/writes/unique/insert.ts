@@ -3,6 +3,7 @@
  * and those of its SET for the others, so a query first finds the rows that it will meet.
  */
 import type { IndexInput, UniqueIndex } from '../../../query/unique-indexes.ts'
+import type { List } from '../../../sql/list.ts'
 import type { Expression, Insert, Item } from '../../../sql/syntax/tree.ts'
 import { childrenOf, type SyntaxNode } from '../../../sql/syntax/walk.ts'
 import { type Parts, type RoutedCall, separated } from '../../call.ts'
@@ -11,9 +12,10 @@ import { distinctKeys } from '../../values.ts'
 import type { NewRow } from '../new-rows.ts'
 import { matchSql, placeSql, visibleSql } from './clashes.ts'
 import { arbitersOf, conflictRefusal, proposedEntries } from './conflicts.ts'
-import { type Change, duplicateError, findDuplicate, labelOf } from './duplicates.ts'
-import { batchesOf, queryNewest } from './entries.ts'
+import { type Change, duplicateError, findDuplicate, labelOf, unlessDropped } from './duplicates.ts'
+import { batchesOf, entriesOf, queryNewest } from './entries.ts'
 import { indexesToCheck } from './indexes.ts'
+import { findClashOfRows } from './pages.ts'
 import { insertedValues } from './queried-values.ts'
 import { type Assigned, assignmentsTo, changeOutputs, toChange } from './update.ts'
 import { assignedItems, isPredictable, proposedValues, readsAssigned } from './values.ts'
@@ -21,7 +23,7 @@ import { assignedItems, isPredictable, proposedValues, readsAssigned } from './v
 interface Upsert {
   readonly call: RoutedCall
   readonly insert: Insert
-  readonly rows: readonly NewRow[]
+  readonly rows: List<NewRow>
   readonly assigned: ReadonlyMap<string, Item | undefined>
 }
 
@@ -103,7 +105,10 @@ function actionOn(
 }
 
 /** For each row, a condition on the stored rows for each index on which it can conflict. */
-async function conflictTests({ call, insert, rows }: Upsert): Promise<Parts[][]> {
+async function conflictTests(
+  { call, insert }: Upsert,
+  rows: readonly NewRow[],
+): Promise<Parts[][]> {
   const tests = rows.map((): Parts[] => [])
   for (const arbiter of arbitersOf(call.plan, insert)) {
     const { index, entries } = await proposedEntries(call, insert, rows, arbiter)
@@ -122,11 +127,12 @@ interface Prediction {
 }
 
 async function predictUpsert(upsert: Upsert, index: UniqueIndex): Promise<Prediction> {
-  const { call, insert, rows } = upsert
+  const { call, insert } = upsert
+  const rows = [...upsert.rows]
   const { plan } = call
   const { schema } = plan
   const table = insert.table.name.name
-  const tests = await conflictTests(upsert)
+  const tests = await conflictTests(upsert, rows)
   const probes = rows.flatMap((row, at) =>
     tests[at]?.length ? { row, tests: tests[at], action: actionOn(upsert, row, index) } : [],
   )
@@ -183,7 +189,7 @@ function setsOwnValues({ call, insert, assigned }: Upsert, { inputs }: UniqueInd
 export async function requireUniqueInsert(
   call: RoutedCall,
   insert: Insert,
-  rows: readonly NewRow[],
+  rows: List<NewRow>,
 ): Promise<void> {
   const { plan } = call
   const indexes = indexesToCheck(call, insert.table.name.name)
@@ -194,7 +200,11 @@ export async function requireUniqueInsert(
   for (const index of indexes) {
     const changesOf = async (own: readonly NewRow[]): Promise<Change[]> =>
       arbiters.includes(index) ? [] : insertedValues(call, insert, own, index.inputs)
-    let clash = await findDuplicate(call, insert, index, await changesOf(rows))
+    const search = findClashOfRows(call, insert, rows, async (page) => ({
+      index,
+      entries: await entriesOf(call, index, await changesOf(page)),
+    }))
+    let clash = await unlessDropped(call, insert, index, search)
     if (insert.conflict && (clash || setsOwnValues(upsert, index))) {
       const { inserted, updated, isComplete } = await predictUpsert(upsert, index)
       if (clash && !isComplete)

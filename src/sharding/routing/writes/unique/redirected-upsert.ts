@@ -6,6 +6,7 @@ import { UnavailableError } from '../../../../errors.ts'
 import { canonicalKey } from '../../../map/shard-key.ts'
 import type { WriteTarget } from '../../../pool/types.ts'
 import type { UniqueIndex } from '../../../query/unique-indexes.ts'
+import type { List } from '../../../sql/list.ts'
 import type { SqlResult } from '../../../sql/pool/types.ts'
 import { render } from '../../../sql/syntax/render.ts'
 import type { Insert } from '../../../sql/syntax/tree.ts'
@@ -41,12 +42,12 @@ const isConstant = ({ kind }: SyntaxNode): boolean => /^(parameter|literal|cast)
 export async function redirectUpsert(
   call: RoutedCall,
   insert: Insert,
-  rows: readonly NewRow[],
+  rows: List<NewRow>,
 ): Promise<SqlResult | undefined> {
   const { plan } = call
   const { schema } = plan
   const { table, shards } = targetOf(plan, insert)
-  const [row] = rows
+  const row = rows.at(0)
   if (!schema.isPostgres || !row?.row || rows.length > 1 || shards || plan.sharded.length > 1)
     return undefined
   const key = schema.shardKey(table)

@@ -5,7 +5,7 @@ import type { QueryColumn } from '../../../query/logical-catalog.ts'
 import type { IndexInput } from '../../../query/unique-indexes.ts'
 import { loadParser } from '../../../sql/syntax/parser.ts'
 import type { Assignment, Insert, Item, Select } from '../../../sql/syntax/tree.ts'
-import { descendants, type SyntaxNode } from '../../../sql/syntax/walk.ts'
+import { cellAt, descendants, type SyntaxNode } from '../../../sql/syntax/walk.ts'
 import { isVolatile } from '../../../sql/volatile.ts'
 import { fieldsOf, insertedColumns } from '../../analysis/conditions.ts'
 import type { Parts, RoutedCall } from '../../call.ts'
@@ -79,7 +79,7 @@ export const cellOf = (
   insert: Insert,
   { row }: NewRow,
   column: string,
-): Item | undefined => row?.cells[insertedColumns(schema, insert).indexOf(schema.fold(column))]
+): Item | undefined => cellAt(row, insertedColumns(schema, insert).indexOf(schema.fold(column)))
 
 /**
  * The values that an INSERT proposes for these columns.

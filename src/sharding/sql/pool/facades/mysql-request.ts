@@ -29,7 +29,7 @@ const statementOptions = [...rowOptions, 'timeout']
 
 /** Matches quoted text and comments too, in order to skip them. */
 const placeholders =
-  /'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*.*?\*\/|(?:#|--(?=\s))[^\n]*|(\?+)|:(\d+|[a-z]\w*)/gis
+  /'[^'\\]*(?:\\.[^'\\]*)*'|"[^"\\]*(?:\\.[^"\\]*)*"|`[^`]*`|\/\*.*?\*\/|(?:#|--(?=\s))[^\n]*|(\?+)|:(\d+|[a-z]\w*)/gis
 
 function toPositional(sql: string, byName: Options): [string, unknown[]] {
   const values: unknown[] = []
@@ -53,6 +53,37 @@ const isCompound = (value: unknown): value is object =>
     typeof value.toString !== 'function' ||
     value.toString === Object.prototype.toString)
 
+/** A statement with more values is hardly sent twice, so parameters would only cost memory. */
+const cachedValuesMax = 10_000
+
+const countValues = (value: unknown): number =>
+  Array.isArray(value) ? value.reduce((count: number, one) => count + countValues(one), 0) : 1
+
+/** Whether its literal is short, and the same in each SQL mode and time zone. */
+const isInlinable = (value: unknown): boolean =>
+  typeof value === 'string'
+    ? /^[^\p{Cc}'"\\?]{0,256}$/u.test(value)
+    : value === null || typeof value === 'boolean' || Number.isFinite(value)
+
+const isInlinableList = (value: unknown): boolean =>
+  Array.isArray(value) && value.every((one) => isInlinable(one) || isInlinableList(one))
+
+/** Smaller than a closure. */
+class Marker {
+  readonly #value: unknown
+  readonly #written: unknown[]
+
+  constructor(value: unknown, written: unknown[]) {
+    this.#value = value
+    this.#written = written
+  }
+
+  toSqlString(): string {
+    this.#written.push(this.#value)
+    return '?'
+  }
+}
+
 /** Lets mysql2 write names, lists and assignments, with a new `?` in the place of each scalar. */
 function expand(
   formatter: Formatter,
@@ -61,22 +92,18 @@ function expand(
   stringifyObjects: unknown,
 ): [string, unknown[]] {
   const values: unknown[] = []
+  const isBulk = countValues(given) > cachedValuesMax
   function mark(value: unknown): unknown {
-    if (!isCompound(value)) {
-      return {
-        toSqlString() {
-          values.push(value)
-          return '?'
-        },
-      }
-    }
+    if (isBulk && (isInlinable(value) || isInlinableList(value))) return value
+    if (!isCompound(value)) return new Marker(value, values)
     if (isRaw(value)) return value
     if (Array.isArray(value) || value instanceof Set) return [...value].map(mark)
     if (value instanceof Map) return new Map([...value].map(([key, one]) => [key, mark(one)]))
     const fields = Object.entries(value).filter(([, one]) => typeof one !== 'function')
     return { ...value, ...Object.fromEntries(fields.map(([key, one]) => [key, mark(one)])) }
   }
-  const kinds = [...sql.matchAll(placeholders)].flatMap(([, marks]) => marks ?? [])
+  const kinds: string[] = []
+  for (const [, marks] of sql.matchAll(placeholders)) if (marks) kinds.push(marks)
   const marked = given.map((value, at) => (kinds[at] === '??' ? value : mark(value)))
   return [formatter.format(sql, marked, stringifyObjects), values]
 }
