@@ -28,9 +28,9 @@ import { claimedUser } from '../../src/services/http/caller.ts'
 import { forwardedAddress } from '../../src/services/http/client-address.ts'
 import { cookieValue } from '../../src/services/http/cookies.ts'
 import { decodeError } from '../../src/services/rpc/error-codec.ts'
-import { damagedCopies } from './fuzzing.ts'
+import { damagedCopies, fuzzRuns } from './fuzzing.ts'
 
-const runs = { seed: 31, numRuns: 50 * Number(process.env.HOLDFAST_FUZZ ?? 1) }
+const runs = fuzzRuns(50)
 const bytesOf = (text: string) => Buffer.from(text, 'latin1')
 const textual = (good: string, parse: (text: string) => unknown) =>
   [bytesOf(good), (bytes: Uint8Array) => parse(Buffer.from(bytes).toString('latin1'))] as const

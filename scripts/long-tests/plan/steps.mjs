@@ -112,6 +112,7 @@ export const randomSteps = (project, seed) =>
       isInput: productInputs,
     })),
     propertyStep(project, seed),
+    fuzzingStep(project, seed),
     shopUnderKills(seed),
     fileStep(project, generatedSql, { HOLDFAST_FIRST_SEED: `${seed}` }),
     ...disturbances.map((path) => fileStep(project, path, { HOLDFAST_LONG_SEED: `${seed}` })),
@@ -127,6 +128,16 @@ function propertyStep({ graph, files }, seed) {
     name: 'property tests',
     command: vitest('unit', ...paths),
     environment: { HOLDFAST_PROPERTY_SEED: `${seed}` },
+    isInput: graph.inputsOf(paths),
+  }
+}
+
+function fuzzingStep({ graph, files }, seed) {
+  const paths = files.unit.filter((path) => graph.mentions([path], /\bfuzzRuns\b/))
+  return {
+    name: 'parser fuzzing',
+    command: vitest('unit', ...paths),
+    environment: { HOLDFAST_PROPERTY_SEED: `${seed}`, HOLDFAST_FUZZ: '30' },
     isInput: graph.inputsOf(paths),
   }
 }

@@ -76,7 +76,12 @@ export interface OperationAnswer {
 }
 
 const base64 = (text: string | Uint8Array): string => Buffer.from(text).toString('base64')
-const text = (encoded = ''): string => Buffer.from(encoded, 'base64').toString()
+
+function text(encoded: unknown = ''): string {
+  // For an object, `Buffer.from` would allocate whatever `length` it claims.
+  if (typeof encoded !== 'string') throw new TypeError('a key or value is not text')
+  return Buffer.from(encoded, 'base64').toString()
+}
 
 export const rangeJson = ({ key, end }: KeyRange): object => ({
   key: base64(key),
