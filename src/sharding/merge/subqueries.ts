@@ -13,7 +13,8 @@ import { lostInLiterals } from '../query/merging/mysql-merge.ts'
 import { select } from '../query/merging/select.ts'
 import { joinNodes } from '../query/physical.ts'
 import { identifier, type Node, raw, reference } from '../query/tree.ts'
-import { descendants } from '../sql/syntax/walk.ts'
+import type { Query } from '../sql/syntax/tree.ts'
+import { descendants, type SyntaxNode } from '../sql/syntax/walk.ts'
 import { type Clauses, resolveClauses } from './clauses.ts'
 import { testedBroadcast } from './locality.ts'
 import { refusal, type Step } from './plan.ts'
@@ -47,14 +48,27 @@ export async function stageRows(run: Run, step: Step): Promise<Node> {
   return raw`select ${joinNodes(columns, ', ')} from ${final.query} as merged`
 }
 
+const knownSides = new WeakMap<Draft['statement'], ReadonlySet<SyntaxNode>>()
+
+/** The operands of all set operations. They are kept, because each branch of a long union asks. */
+function sidesOf(statement: Draft['statement']): ReadonlySet<SyntaxNode> {
+  const sides =
+    knownSides.get(statement) ??
+    new Set(
+      descendants(statement.tree).flatMap((node) =>
+        node.kind === 'set operation' ? [node.left, node.right] : [],
+      ),
+    )
+  knownSides.set(statement, sides)
+  return sides
+}
+
 /** On Postgres, a null, string or parameter takes its type from the other side of a set operation, so it must stay as written. */
 function untypedOutputs(
   { statement, partitions: { scopes } }: Draft,
   { select }: Step,
 ): (Node | undefined)[] {
-  const isSide = descendants(statement.tree).some(
-    (node) => node.kind === 'set operation' && (node.left === select || node.right === select),
-  )
+  const isSide = sidesOf(statement).has(select)
   if (!scopes.isPostgres || !isSide || select.distinct) return []
   return (scopes.results.get(select) ?? []).map(({ item }) =>
     item && /^(literal|parameter)$/.test(item.expression.kind) ? spanNode(item) : undefined,
@@ -68,15 +82,13 @@ function requireExactColumns(
   { outputs, typeOf }: Clauses,
 ): void {
   // A union drops these types in one database too. Sequelize writes one for an include with a limit.
-  const united = descendants(statement.tree).flatMap((node) =>
-    node.kind === 'set operation' ? [node.left, node.right].filter(({ order }) => !order[0]) : [],
-  )
+  const sides = sidesOf(statement)
+  const isUnited = (query: Query) => sides.has(query) && query.order.length === 0
   const selected = [...scopes.results].flatMap(([query, results]) =>
     results
       .map(({ binding }) => binding)
       .filter(
-        (column) =>
-          !united.includes(query) || !/^(enum|set|tinyint\(1\)$)/.test(column?.type ?? ''),
+        (column) => !isUnited(query) || !/^(enum|set|tinyint\(1\)$)/.test(column?.type ?? ''),
       ),
   )
   const used = [...scopes.bindings.values(), ...selected].filter(

@@ -1,6 +1,7 @@
+/** Joins many short strings. With `+=` or one array, each would take 40 bytes or more until the end. */
+
 const piecesMax = 2_048
 
-/** Joins many short strings. With `+=` or one array, each would take 40 bytes or more until the end. */
 export class TextBuilder {
   #text = ''
   #pieces: string[] = []

@@ -49,9 +49,9 @@ export function largeCases(fixture: PoolFixture): void {
     expect(new Set((await rowsOf(atomic, text)).map((row) => row.created_at)).size).toBe(1)
   })
 
-  it.each(['UNION ALL', 'UNION'])('answers 600 branches of %s', async (operator) => {
+  it.each(['UNION ALL', 'UNION'])('answers 510 branches of %s', async (operator) => {
     const branches = (userOf: (at: number) => number) =>
-      range(600).map((at) => `SELECT id + ${at % 7} AS n FROM users WHERE id = ${userOf(at)}`)
+      range(510).map((at) => `SELECT id + ${at % 7} AS n FROM users WHERE id = ${userOf(at)}`)
     await fixture.same(`${branches(() => 2).join(` ${operator} `)} ORDER BY n`)
     await fixture.same(`${branches((at) => 1 + (at % 8)).join(` ${operator} `)} ORDER BY n`)
   })

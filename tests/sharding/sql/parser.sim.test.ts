@@ -126,6 +126,7 @@ describe.each(['postgres', 'mysql'])('the parser for %s', (dialect) => {
   it('refuses what is too large, too deep or not understood', () => {
     expect(() => parse(' '.repeat(2 ** 26 + 1))).toThrow(/limit is 67108864/)
     expect(() => parse(`select ${'1,'.repeat(500_000)}1`)).toThrow(/more than 1000000 words/)
+    expect(() => parse('end;'.repeat(100_001))).toThrow(/more than 100000 statements/)
     expect(() => parse(`select ${'('.repeat(500)}1${')'.repeat(500)}`)).toThrow(/400 levels/)
     expect(() => parse('select 1 from t where a in (table u)')).toThrow(/not understood at "table"/)
   })

@@ -20,6 +20,7 @@ export interface Outline {
   readonly gaps: readonly Gap[]
   /** About how many tokens are outside of the gaps. */
   readonly tokenCount: number
+  readonly semicolonCount: number
 }
 
 /** Takes a quarter of the memory that a growing array does. */
@@ -65,6 +66,7 @@ export function cellsStart(text: string, start: number, isPostgres: boolean): nu
 class Outliner implements Outline {
   readonly gaps: Gap[] = []
   tokenCount = 0
+  semicolonCount = 0
   readonly #text: string
   readonly #isPostgres: boolean
   readonly #bounds = new Offsets()
@@ -87,6 +89,7 @@ class Outliner implements Outline {
       let end = roughTokenEnd(text, at, this.#isPostgres)
       this.tokenCount++
       const word = end - at < 8 ? text.slice(at, end).toLowerCase() : ''
+      if (word === ';') this.semicolonCount++
       if (word === 'insert' || word === 'replace') isInsert = true
       if (word === ';' || word === 'select') isInsert = false
       if (isInsert && previous !== '(' && matchEnd(valuesKeyword, text, at) === end) {

@@ -29,6 +29,7 @@ import { readQueryOrWrite } from './writes.ts'
 const textLengthMax = 64 * 2 ** 20
 /** The tokens and trees of so many fit into a heap of 256 MB. The rows in gaps do not count. */
 const tokensMax = 1_000_000
+const statementsMax = 100_000
 /** A shorter text is parsed whole, since its tree is small and may be used again. */
 const condensedLengthMin = 65_536
 const cacheBytesMax = 32 * 2 ** 20
@@ -176,8 +177,13 @@ function parseText(text: string, dialect: SqlDialect, lexer: Lexer): Parsed {
       'Pass large values as parameters, or send fewer rows at a time',
     )
   const isPostgres = dialect === 'postgres'
-  const { gaps, tokenCount } = outlineOf(text, isPostgres, tokensMax)
+  const { gaps, tokenCount, semicolonCount } = outlineOf(text, isPostgres, tokensMax)
   requireFewTokens(tokenCount)
+  if (semicolonCount > statementsMax)
+    throw unsupportedSql(
+      `The SQL has more than ${statementsMax} statements`,
+      'Split it into several calls',
+    )
   if (gaps.length === 0) return parseWhole(text, dialect, lexer)
   // Postgres's lexer refuses a NUL, also in a string.
   const canCondense = !isPostgres || !text.includes('\0')
