@@ -2,6 +2,7 @@
  * The settings of a target: which of its options can be overridden, under which names, and with which values. Values pass the
  * very functions that check them in code.
  */
+
 import { closestWord } from '../errors/suggestion.ts'
 import { InvalidArgumentError } from '../errors.ts'
 import { requireOneOf, shownValue } from '../ports/arguments.ts'
@@ -19,6 +20,7 @@ import type {
 } from '../resilience/overrides/targets.ts'
 import { retry } from '../resilience/retry.ts'
 import { timeout } from '../resilience/timeout.ts'
+import { isAmbiguousNumber, unambiguousForms } from '../runtime/text/ambiguous-number.ts'
 import { requireWeight } from '../services/discovery/service-entry.ts'
 import { requireBalancing } from '../services/service/client-endpoints.ts'
 import type { RuleValues } from './types.ts'
@@ -157,7 +159,7 @@ export function toOverrides(definition: TargetDefinition, values: RuleValues): O
       forced = value as ForcedCircuit
     } else if (typeof value === 'number')
       Object.assign(options[component] ?? {}, { [option]: value })
-    else throw new InvalidArgumentError(`${name} is ${shownValue(value)}; expected a number`)
+    else throw notNumberError(name, value)
   }
   for (const [index, { type, options: code }] of definition.components.entries()) {
     const merged = { ...code, ...options[index] }
@@ -191,4 +193,12 @@ export function acceptValues(
     } else refused.set(name, error)
   }
   return { accepted, refused }
+}
+
+function notNumberError(name: string, value: unknown): InvalidArgumentError {
+  const problem =
+    typeof value === 'string' && isAmbiguousNumber(value)
+      ? `, which is ambiguous; expected ${unambiguousForms(value)}`
+      : '; expected a number'
+  return new InvalidArgumentError(`${name} is ${shownValue(value)}${problem}`)
 }

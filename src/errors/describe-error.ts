@@ -9,6 +9,7 @@
 import { isHoldfastError, type Outcome } from '../errors.ts'
 import { withoutQuotedValues } from './foreign-values.ts'
 import { isSecretName, redact } from './redact.ts'
+import { shorten } from './shorten.ts'
 
 /** A thrown value as JSON. */
 export interface ErrorDescription {
@@ -146,7 +147,7 @@ export function formatErrorText(description: ErrorDescription): string {
       text += `; caused by: ${formatHeading(error)}${members}`
     }
   }
-  return truncate(text, textLengthMax)
+  return shorten(text, textLengthMax)
 }
 
 /** Drops stack frames before it shortens any message, so that a long stack cannot hide the root cause. */
@@ -163,7 +164,7 @@ export function formatErrorReport(description: ErrorDescription): string {
     if (report.length <= reportLengthMax) return report
     if (frames === 0) {
       const share = Math.floor(reportLengthMax / parts.length) - 1
-      return parts.map(({ head }) => truncate(head, share)).join('\n')
+      return parts.map(({ head }) => shorten(head, share)).join('\n')
     }
   }
 }
@@ -211,11 +212,7 @@ function tryGet<Value>(get: () => Value): Value | undefined {
 /** Redacts before it cuts: half a URL would no longer be recognised. */
 function sanitize(text: string, lengthMax: number): string {
   const shown = redact(withoutQuotedValues(text.slice(0, lengthMax + 4_000)))
-  return truncate(shown.replaceAll('\0', ''), lengthMax)
-}
-
-function truncate(text: string, lengthMax: number): string {
-  return (text.length > lengthMax ? `${text.slice(0, lengthMax - 1)}…` : text).toWellFormed()
+  return shorten(shown, lengthMax)
 }
 
 /** The thrown value if it is an error, and otherwise an error that has it as its cause. Never throws. */

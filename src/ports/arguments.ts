@@ -2,6 +2,7 @@
  * Argument validation. Every check throws an `InvalidArgumentError` that names the option, its value and what was expected,
  * also for values that the types forbid.
  */
+import { shorten } from '../errors/shorten.ts'
 import { InvalidArgumentError } from '../errors.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { HoldfastNode, Page, StopOptions } from './node.ts'
@@ -169,6 +170,16 @@ export function requireText(subject: string, value: string, lengthMax: number): 
     throw invalidArgument(subject, value, expected, { lengthMax })
   }
   requireWellFormed(subject, value)
+}
+
+/**
+ * Checks for a non-blank string, and shortens it for storage. A long reason must not prevent the action that it explains.
+ * @throws {InvalidArgumentError}
+ */
+export function toStoredReason(reason: string, lengthMax: number = 500): string {
+  const stored = typeof reason === 'string' ? shorten(reason, lengthMax) : reason
+  requireText('reason', stored, lengthMax)
+  return stored
 }
 
 /**

@@ -6,6 +6,7 @@
 import { errorMessage } from '../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../errors.ts'
 import { shownValue } from './arguments.ts'
+import { isStackOverflow, isTooDeep, nestingError } from './values/nesting.ts'
 import { describeIssues, type SchemaIssue, withoutValue } from './values/schema-issues.ts'
 
 export interface Schema<Output> {
@@ -156,6 +157,7 @@ export function parseMaybeAsync<Output>(
 
 function schemaFailure(subject: string, thrown: unknown, value: unknown): unknown {
   if (isHoldfastError(thrown)) return thrown
+  if (isStackOverflow(thrown) && isTooDeep(value)) return nestingError(subject)
   const cause = withoutValue(thrown, value)
   const message = `${subject} could not be validated, because its schema threw: ${errorMessage(cause)}`
   return new SchemaMismatchError(message, { cause })

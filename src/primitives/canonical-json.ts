@@ -1,20 +1,26 @@
 /**
  * Canonical JSON: members sorted by name, so that two texts are equal exactly when the values are.
  */
+
 import { InvalidArgumentError } from '../errors.ts'
 import { requireLength } from '../ports/arguments.ts'
+import { isStackOverflow, requireDepth, requireJsonDepth } from '../ports/values/nesting.ts'
 
-/** @throws {InvalidArgumentError} not JSON, or longer than `lengthMax` characters. */
+/** @throws {InvalidArgumentError} not JSON, nested too deeply, or longer than `lengthMax` characters. */
 export function canonicalJson(subject: string, value: unknown, lengthMax: number): string {
-  const text = stringify(subject, value)
+  const text = storedCanonicalJson(subject, value)
   requireLength(subject, text, lengthMax)
+  requireJsonDepth(subject, value, text)
   return text
 }
 
-function stringify(subject: string, value: unknown): string {
+/** For a value that was accepted before, perhaps by a release with other limits. @throws {InvalidArgumentError} not JSON. */
+export function storedCanonicalJson(subject: string, value: unknown): string {
   try {
     return JSON.stringify(value ?? null, sortKeys) ?? 'null'
   } catch (cause) {
+    // A cycle overflows too, because `sortKeys` copies each object.
+    if (isStackOverflow(cause)) requireDepth(subject, value)
     throw new InvalidArgumentError(`${subject} is not JSON`, { cause })
   }
 }

@@ -56,6 +56,21 @@ it.each(Object.entries(frameworks))('%s blames the caller only for its input', a
   expect((await responseOf(({ body }) => quote(body)))[0]).toBeGreaterThanOrEqual(500)
   expect(await responseOf(() => parseWith(schema, {}, 'query'))).toEqual([400, true])
   expect(await responseOf(() => Promise.reject(gone()))).toEqual([410, false])
+
+  handler = ({ body }) => queue(node, 'anything').send(body)
+  for (const route of ['plain', 'once']) {
+    for (const [depth, expected] of [
+      [1_000, 201],
+      [1_001, 400],
+      [10_000, 400],
+    ] as const) {
+      const headers = { 'content-type': 'application/json', 'idempotency-key': `key-${depth}` }
+      const deep = '['.repeat(depth) + ']'.repeat(depth)
+      const { status, body } = await sendRequest(url.replace('plain', route), deep, { headers })
+      expect([route, depth, status]).toEqual([route, depth, expected])
+      if (expected === 400) expect(body).toContain('1000 levels deep')
+    }
+  }
 })
 
 it("in NestJS, the application's own filter gets an error with a status first", async () => {

@@ -33,6 +33,8 @@ export const any = (good: unknown): Place => ({ good, legal: [], either: everyth
 export const only = (good: unknown): Place => ({ good, legal: [] })
 /** Keys and ids: any text within a length. */
 export const text = (good = 'a'): Place => ({ good, legal: ['"__proto__"'] })
+/** It is shortened and repaired, so the call goes on to its store. */
+export const reason: Place = { ...text('why'), either: ['10 MB of text', 'a lone surrogate'] }
 export const optional = (place: Place): Place => ({
   ...place,
   legal: [...place.legal, 'undefined'],

@@ -13,7 +13,7 @@ import {
   twoPhaseCommit,
 } from '../../src/transactions/index.ts'
 import { BankModel } from '../scenarios/commit/bank-model.sim.ts'
-import { any, notYet, only, optional, options, text } from './places.ts'
+import { any, notYet, only, optional, options, reason, text } from './places.ts'
 import { type Call, type Made, name, named, row } from './public-api.ts'
 
 export function ofCommits(node: HoldfastNode, db: object): Pick<Made, 'calls' | 'objects'> {
@@ -89,10 +89,10 @@ export function ofCommits(node: HoldfastNode, db: object): Pick<Made, 'calls' | 
       begin: row(made.begin, () => [any(1), options({ id: optional(text()) })]),
       wait: row(made.wait, () => [notYet(text()), notYet(options({ signal }))]),
       find: row(made.find, () => [text()]),
-      cancel: row(made.cancel, () => [text(), text('why')]),
+      cancel: row(made.cancel, () => [text(), reason]),
       retry: row(made.retry, () => [text()]),
       skip: row(made.skip, () => [text(), optional(text('pay'))]),
-      force: row(made.force, () => [text(), text('why')]),
+      force: row(made.force, () => [text(), reason]),
     }
     calls[protocol.name] = row(
       (...values: never[]) => define(...values).step('pay', step.good as never),

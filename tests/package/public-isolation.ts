@@ -6,7 +6,7 @@ import { topic } from '../../src/messaging/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import * as transactions from '../../src/transactions/index.ts'
-import { any, notYet, only, optional, options, signal, text, waiting } from './places.ts'
+import { any, notYet, only, optional, options, reason, signal, text, waiting } from './places.ts'
 import { type Made, name, named, row, work } from './public-api.ts'
 import type { Connection } from './public-joined.ts'
 
@@ -91,7 +91,7 @@ function ofProtocols(node: HoldfastNode): Rows {
       notYet(options({ signal: notYet(signal) })),
     ]),
     'choreography().find': row(watcher.find, () => [text()]),
-    'choreography().force': row(watcher.force, () => [text(), text('why')]),
+    'choreography().force': row(watcher.force, () => [text(), reason]),
     byValue: row(transactions.byValue, () => [
       options({ isRisky: only(none), risky: only(definition), otherwise: only(definition) }),
     ]),

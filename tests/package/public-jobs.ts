@@ -15,7 +15,7 @@ import {
   training,
 } from '../../src/compute/index.ts'
 import type { HoldfastNode } from '../../src/ports/node.ts'
-import { notYet, only, optional, options, type Place, signal, text } from './places.ts'
+import { notYet, only, optional, options, type Place, reason, signal, text } from './places.ts'
 import { atOnce, type Made, name, row } from './public-api.ts'
 
 export function ofJobs(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
@@ -124,6 +124,6 @@ function verbsOf(
     [`${feature}.begin`]: row(jobs.begin, () => [input, notYet(options({ id }))]),
     [`${feature}.wait`]: row(jobs.wait, () => [notYet(text()), notYet(options(waiting))]),
     [`${feature}.find`]: row(jobs.find, () => [text()]),
-    [`${feature}.cancel`]: row(jobs.cancel, () => [text(), text('why')]),
+    [`${feature}.cancel`]: row(jobs.cancel, () => [text(), reason]),
   }
 }

@@ -12,6 +12,7 @@ import {
   optional,
   options,
   type Place,
+  reason,
   signal,
   text,
   waiting,
@@ -157,7 +158,7 @@ export function ofServices(node: HoldfastNode): {
       notYet(options({ signal: notYet(signal) })),
     ]),
     'rollout().find': row(canary.find, () => [text()]),
-    'rollout().cancel': row(canary.cancel, () => [text(), text('why')]),
+    'rollout().cancel': row(canary.cancel, () => [text(), reason]),
     dns: row(services.dns, () => [text('stock.internal')]),
     dnsServer: row(
       (...values: Parameters<typeof services.dnsServer>) => services.dnsServer(...values).stop(),

@@ -7,7 +7,7 @@ import type { HoldfastNode } from '../../src/ports/node.ts'
 import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
 import { loadBuilder } from '../../src/sharding/query/builder.ts'
 import { userDatabase } from '../scenarios/user-database.sim.ts'
-import { notYet, only, optional, options, signal, text, waiting } from './places.ts'
+import { notYet, only, optional, options, reason, signal, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 
 // Virtual time does not wait for an import.
@@ -84,7 +84,7 @@ export function ofShards(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     'resharding.run': row(resharding.run, () => [input, options({ id, signal })]),
     'resharding.wait': row(resharding.wait, () => [notYet(text()), waiting]),
     'resharding.find': row(resharding.find, () => [text()]),
-    'resharding.cancel': row(resharding.cancel, () => [text(), text()]),
+    'resharding.cancel': row(resharding.cancel, () => [text(), reason]),
   }
   return { calls, objects: { 'shards()': orders, resharding } }
 }

@@ -23,7 +23,7 @@ export interface Exchange<Request = unknown> {
   /** The connection, and the user that the application's authentication has left on the request. */
   sender(): { readonly peer: Peer; readonly user: unknown }
   /** Returns bytes that are equal for equal bodies. The handler can still read the body. */
-  body(): Promise<Uint8Array | 'too-large' | 'not-parsed'>
+  body(): Promise<Uint8Array | 'too-large' | 'too-deep' | 'not-parsed'>
   /** Sets a header on the response, even if that is an error response. */
   setHeader(name: string, value: string): void
   /** Adds a `Set-Cookie` line in place of an earlier one of its name, and forbids caching. No handler can undo either. */

@@ -14,6 +14,7 @@ import {
 } from '../../ports/arguments.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
 import type { Codec } from '../../ports/values/codec.ts'
+import { depthMax } from '../../ports/values/nesting.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
 import { problem } from '../../services/http/problem.ts'
 import {
@@ -108,6 +109,13 @@ export function idempotentStep<Request>(
         413,
         'invalid-argument',
         `Expected a body of at most ${bodyBytesMax} bytes.`,
+      )
+    }
+    if (body === 'too-deep') {
+      return invalidReply(
+        400,
+        'invalid-argument',
+        `Expected a body that is nested at most ${depthMax} levels deep. Nothing was done.`,
       )
     }
     if (body === 'not-parsed') {

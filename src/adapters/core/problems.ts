@@ -2,10 +2,12 @@
  * Problem documents for what handlers throw. The outcome of an error is that of one call, and the handler may have written
  * something before it: only a refusal, or an error of our own middleware before the handler, says that nothing happened.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { isApplicationError } from '../../errors/application-errors.ts'
 import { isHoldfastError, isRefusal } from '../../errors.ts'
 import { mismatchOf } from '../../ports/schema.ts'
+import { isNestingError, isTooDeep } from '../../ports/values/nesting.ts'
 import { type Problem, problem, problemOf } from '../../services/http/problem.ts'
 import { type ExchangeState, jsonReply, type Reply, safeMethods } from './exchange.ts'
 
@@ -34,6 +36,7 @@ function callProblem(error: unknown, { middlewareError }: ExchangeState, body: u
   if (!isHoldfastError(error)) return problemOf(error)
   const { code, outcome, message } = error
   if (code.startsWith('session-')) return problem(401, code, outcome, message)
+  if (isNestingError(error) && isTooDeep(body)) return problemOf(error)
   // The handler chose the arguments of its own calls. Only an error that it constructs is a verdict on the request.
   const isBug =
     code === 'invalid-argument' && error !== middlewareError && !isApplicationError(error)
@@ -45,7 +48,8 @@ function callProblem(error: unknown, { middlewareError }: ExchangeState, body: u
 function isAboutRequest(error: object, body: unknown): boolean {
   const mismatch = mismatchOf(error)
   if (mismatch === undefined) return isApplicationError(error)
-  return mismatch.isRequested || (body !== undefined && isDeepStrictEqual(mismatch.value, body))
+  if (mismatch.isRequested || isTooDeep(body)) return true
+  return body !== undefined && isDeepStrictEqual(mismatch.value, body)
 }
 
 /** The message is shown only with `expose`, which `http-errors` sets for client errors. */

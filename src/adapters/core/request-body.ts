@@ -1,8 +1,10 @@
 /**
  * The body of a request over `node:http`, read so that the handler or a later parser can still read it.
  */
+
 import { IncomingMessage } from 'node:http'
 import { CancelledError } from '../../errors.ts'
+import { isTooDeep } from '../../ports/values/nesting.ts'
 import { bodyBytesMax, type Exchange } from './exchange.ts'
 
 interface BodyRequest extends Pick<IncomingMessage, 'headers'> {
@@ -16,6 +18,7 @@ export async function readRequestBody(request: BodyRequest): ReturnType<Exchange
   if (body instanceof Uint8Array) return body
   const length = Number(headers['content-length'])
   const hasBody = 'transfer-encoding' in headers || length > 0
+  if (isTooDeep(body)) return 'too-deep'
   // The framework's parser has read it, within its own limit.
   const parsed = body === undefined ? undefined : JSON.stringify(body)
   // The parsers of Express 4 leave `{}` for a body that they skip.

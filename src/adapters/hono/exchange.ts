@@ -5,6 +5,8 @@
 import type { Context, MiddlewareHandler, Next } from 'hono'
 import { isHoldfastError } from '../../errors.ts'
 import type { ServedRequest } from '../../observability/tracing/conventions.ts'
+import { isNestingError } from '../../ports/values/nesting.ts'
+import { readBody, requestChunks } from '../../runtime/http/bounded-body.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import type { Peer } from '../core/client-address.ts'
 import {
@@ -43,7 +45,8 @@ export async function replaceError(context: Context): Promise<void> {
 
 /** Reads the body only if the error may be about it and the handler has already read it. */
 async function readParsedBody({ req, error }: Context): Promise<unknown> {
-  if (!isHoldfastError(error) || error.code !== 'schema-mismatch' || !req.raw.bodyUsed) return
+  if (!isHoldfastError(error) || !req.raw.bodyUsed) return
+  if (error.code !== 'schema-mismatch' && !isNestingError(error)) return
   // A body that is not JSON cannot be the value, and the handler's error is answered in any case.
   return req.json().catch(() => undefined)
 }
@@ -143,16 +146,8 @@ function replaceResponse(context: Context, { status, headers, body }: Reply): vo
 async function readBytes(
   stream: ReadableStream<Uint8Array> | null,
 ): Promise<Uint8Array | 'too-large'> {
-  if (stream === null) return new Uint8Array()
-  const reader = stream.getReader()
-  const chunks: Uint8Array[] = []
-  for (let sizeBytes = 0; sizeBytes <= bodyBytesMax; ) {
-    const { done, value } = await reader.read()
-    if (done) return Buffer.concat(chunks)
-    chunks.push(value)
-    sizeBytes += value.length
-  }
+  const bytes = await readBody(requestChunks(stream), bodyBytesMax)
   // Not awaited: the copy of a body is cancelled only when the original is.
-  reader.cancel().catch(() => {})
-  return 'too-large'
+  if (bytes === 'too-large') stream?.cancel().catch(() => {})
+  return bytes
 }

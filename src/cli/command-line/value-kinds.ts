@@ -1,6 +1,7 @@
 /**
  * Parsers for option values. They are strict, so that a typo causes an error and not a different value.
  */
+import { isAmbiguousNumber } from '../../runtime/text/ambiguous-number.ts'
 import type { ValueKind } from './option.ts'
 
 const textLengthMax = 4_096
@@ -29,8 +30,9 @@ export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER):
 
 export const positiveNumber: ValueKind<number> = {
   placeholder: 'N',
-  expected: 'a number above 0',
+  expected: 'a number above 0, such as 1.5 or 1500, and not the ambiguous 1.500',
   parse(input) {
+    if (isAmbiguousNumber(input)) return undefined
     const value = /^\d{1,12}(\.\d{1,12})?$/.test(input) ? Number(input) : 0
     return value > 0 ? value : undefined
   },

@@ -4,6 +4,7 @@
 
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownType, shownValue } from '../../ports/arguments.ts'
+import { depthMax, nestingError } from '../../ports/values/nesting.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
 import { reasonOf } from '../input/bad-record.ts'
 
@@ -20,12 +21,13 @@ export interface UserFunctions {
  * Estimates the memory that a value takes.
  * @throws {InvalidArgumentError} if it is not JSON.
  */
-export function sizeOf(value: unknown): number {
+export function sizeOf(value: unknown, depth: number = 0): number {
   if (Number.isFinite(value) || typeof value === 'boolean' || value === null) return 8
   if (typeof value === 'string') return 24 + value.length
+  if (depth === depthMax && typeof value === 'object') throw nestingError('a value')
   let sizeBytes = 32
   if (Array.isArray(value)) {
-    for (const element of value) sizeBytes += sizeOf(element)
+    for (const element of value) sizeBytes += sizeOf(element, depth + 1)
     return sizeBytes
   }
   if (typeof value === 'bigint') return sizeBytes
@@ -35,7 +37,7 @@ export function sizeOf(value: unknown): number {
     throw notJson(`a ${prototype.constructor?.name}`)
   for (const name in value) {
     const field = value[name as keyof object]
-    if (field !== undefined) sizeBytes += name.length + sizeOf(field)
+    if (field !== undefined) sizeBytes += name.length + sizeOf(field, depth + 1)
   }
   return sizeBytes
 }

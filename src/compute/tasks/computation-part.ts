@@ -5,7 +5,12 @@
 
 import { errorFields } from '../../errors/describe-error.ts'
 import { CancelledError, KeyReusedError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
+import {
+  requireFunction,
+  requireOptions,
+  requireText,
+  toStoredReason,
+} from '../../ports/arguments.ts'
 import type { BeginOptions } from '../../ports/durable.ts'
 import type { Part } from '../../ports/node.ts'
 import { reportDeferredOptions } from '../../ports/options/deferred-warnings.ts'
@@ -170,9 +175,9 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
       const steps = [toStep(state?.progress, outcome)]
       return { name, id, status: outcome ? 'ended' : 'running', steps, ...end }
     },
-    async cancel(id, reason) {
+    async cancel(id, givenReason) {
       const key = keyOf(id)
-      requireText('reason', reason, 1_000)
+      const reason = toStoredReason(givenReason, 1_000)
       const result: Completion<Stored> = toFailure(
         new CancelledError(`the job was cancelled: ${reason}`),
       )

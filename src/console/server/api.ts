@@ -1,7 +1,10 @@
 /**
  * The HTTP API behind the page, for requests that were admitted: the stream of views, histories, the session, commands and stored work.
  */
+
 import { commandLimits } from '../../observability/publications.ts'
+import { isTooDeep } from '../../ports/values/nesting.ts'
+import { readBody, requestChunks } from '../../runtime/http/bounded-body.ts'
 import type { StoredWork } from '../work/stored-work.ts'
 import { securityHeaders } from './assets.ts'
 import { handleCommand, type SendCommand, withActionLog } from './commands.ts'
@@ -65,19 +68,16 @@ export function jsonResponse(body: unknown, status = 200): Response {
   return new Response(JSON.stringify(body), { status, headers: headersOf('application/json') })
 }
 
-/** Returns `undefined` if the body is too large or not JSON. A cross-site form cannot send this content type. */
+/** Returns `undefined` if the body is too large, too deep or not JSON. A cross-site form cannot send this content type. */
 async function readJsonBody({ headers, body }: Request): Promise<unknown> {
   if (!headers.get('content-type')?.startsWith('application/json')) return undefined
-  let remainingBytes: number = commandLimits.inputBytesMax
-  const bounded = new TransformStream<Uint8Array, Uint8Array>({
-    transform(chunk, controller) {
-      remainingBytes -= chunk.length
-      if (remainingBytes < 0) controller.error()
-      else controller.enqueue(chunk)
-    },
-  })
-  // Cancelling the body would close the connection before the response is sent.
-  return new Response(body?.pipeThrough(bounded, { preventCancel: true }))
-    .json()
-    .catch(() => undefined)
+  try {
+    const length = headers.get('content-length')
+    const bytes = await readBody(requestChunks(body), commandLimits.inputBytesMax, length)
+    if (bytes === 'too-large') return undefined
+    const value: unknown = JSON.parse(new TextDecoder().decode(bytes))
+    return isTooDeep(value) ? undefined : value
+  } catch {
+    return undefined
+  }
 }

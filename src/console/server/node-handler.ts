@@ -1,10 +1,12 @@
 /**
  * Converts between `node:http` and the Fetch API, also under Express, Fastify and NestJS.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { ReadableStream } from 'node:stream/web'
+import { isTooDeep } from '../../ports/values/nesting.ts'
 
 /** A request of `node:http` or Express, or Fastify's wrapper of one. */
 export type NodeRequest = (IncomingMessage | { readonly raw: IncomingMessage }) & {
@@ -30,7 +32,9 @@ export function toFetchRequest(request: NodeRequest): Request {
 function toBody(raw: IncomingMessage, parsed: unknown): unknown {
   if (!raw.readableDidRead && !raw.readableEnded) return Readable.toWeb(raw)
   const isText = typeof parsed === 'string' || parsed instanceof Uint8Array
-  return isText ? parsed : (JSON.stringify(parsed) ?? null)
+  if (isText) return parsed
+  // The API rejects an empty body as it would reject this one.
+  return isTooDeep(parsed) ? null : (JSON.stringify(parsed) ?? null)
 }
 
 /** Never rejects. */

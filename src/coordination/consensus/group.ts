@@ -7,6 +7,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { ClosedError, KeyReusedError, OutcomeUnknownError, refuse } from '../../errors.ts'
 import { drainMsOf, requireInteger } from '../../ports/arguments.ts'
 import type { HoldfastNode, Part, Running, StopOptions } from '../../ports/node.ts'
+import { requireDepth } from '../../ports/values/nesting.ts'
 import { lazyModule } from '../../runtime/lazy-module.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
 import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
@@ -81,6 +82,7 @@ export function createGroup(node: HoldfastNode, definition: Definition): GroupCa
   })
   return {
     async submit(command, { id, signal, isRepeatable }) {
+      requireDepth(`a command of ${subject}`, command)
       const json = exactJson(`a command of ${subject}`, command)
       const item = id === undefined ? `[${json}]` : `[${json},${JSON.stringify(id)}]`
       const sizeBytes = encoder.encode(item).length + 1

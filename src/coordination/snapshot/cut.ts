@@ -6,6 +6,7 @@ import { InvalidArgumentError } from '../../errors.ts'
 import { requireOneOf, shownType, shownValue } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
 import { findJsonLoss } from '../../ports/values/json-loss.ts'
+import { isNestingError, stringifyJson } from '../../ports/values/nesting.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
 import type { GlobalSnapshot } from '../../protocols/chandy-lamport/messages.ts'
 import { localCharactersMax } from '../../protocols/chandy-lamport/snapshot-machine.ts'
@@ -42,8 +43,9 @@ function toJson(
   try {
     // These would silently become `{}`.
     const isOpaque = value instanceof Promise || value instanceof Map || value instanceof Set
-    text = isOpaque ? undefined : JSON.stringify(value)
-  } catch {
+    text = isOpaque ? undefined : stringifyJson(subject, value)
+  } catch (error) {
+    if (isNestingError(error)) throw error
     // A cycle or a bigint: refused below.
   }
   if (text !== undefined && text.length <= charactersMax) {

@@ -3,9 +3,7 @@
  * input, and build the job that the store adds.
  */
 
-import { errorMessage } from '../../errors/describe-error.ts'
 import { withUnknownOutcome } from '../../errors/inner-outcome.ts'
-import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import { creationContext } from '../../observability/tracing/propagation.ts'
 import { requireList, requireObject, requireOptions } from '../../ports/arguments.ts'
 import type { NewJob } from '../../ports/jobs/job-store.ts'
@@ -19,6 +17,7 @@ import { parseMaybeAsync, type Schema } from '../../ports/schema.ts'
 import type { Joined, Transaction } from '../../ports/transaction.ts'
 import { limitRead } from '../../primitives/calls/limited-reads.ts'
 import { catchRejection } from '../../runtime/lifecycle/guarded-call.ts'
+import { addAll, toPages } from './begin-all.ts'
 import { type BegunInTransaction, createTransactionalProducer, isSynchronous } from './begin-in.ts'
 import type { BeginExtras, JobClient, Target } from './internal-types.ts'
 import {
@@ -89,15 +88,19 @@ export function createProducer(
   const runNames = withNames({ signal: true })
   const beginAllNames = withNames({ input: true }, { data: 'input', payload: 'input' })
 
+  const isValidated = schema !== undefined
+
   /** The schema validates a decoded copy, so it sees what a worker will see and cannot change the caller's value. */
+  const validate = (job: NewJob): unknown =>
+    parseMaybeAsync(schema, values.decodeInput(job), `input of ${subject}`)
+
   function prepareAndValidate(
     input: unknown,
     options: BeginOptions,
     extras = {},
   ): readonly [NewJob, unknown] {
-    const isValidated = schema !== undefined
     const job = prepareJob(client, input, options, { version, timeoutMs, isValidated, ...extras })
-    return [job, schema && parseMaybeAsync(schema, values.decodeInput(job), `input of ${subject}`)]
+    return [job, schema && validate(job)]
   }
   const prepare: Target['prepare'] = (input, options, extras) => {
     const [job, validation] = prepareAndValidate(input, options, extras)
@@ -119,7 +122,7 @@ export function createProducer(
       if (options !== undefined) checkNames(beginSubject, options, beginNames)
       const job = prepare(input, options ?? {})
       const key = options && orderKey(options)
-      if (key !== undefined || job instanceof Promise)
+      if (key !== undefined || job instanceof Promise || writes.hasMany())
         return writes.run(key, 'add', job, client.add)
       const end = writes.calls.begin()
       try {
@@ -131,16 +134,16 @@ export function createProducer(
     async beginAll(jobs) {
       if (Array.isArray(jobs) && jobs.length === 0) return []
       requireList(`jobs of ${allSubject}`, jobs, 1_000_000)
-      const prepared = jobs.map((item) => {
+      const keys: string[] = []
+      const pages = toPages(jobs, (item) => {
         requireObject(`a job of ${allSubject}`, item)
         checkNames(allSubject, item, beginAllNames)
-        const job = prepare(item.input, item)
-        catchRejection(job, () => {}) // not left unhandled if a later item throws
+        const job = prepareJob(client, item.input, item, { version, timeoutMs, isValidated })
+        const key = orderKey(item)
+        if (key !== undefined) keys.push(key)
         return job
       })
-      const isReady = prepared.every((job) => !(job instanceof Promise))
-      const validated = isReady ? (prepared as NewJob[]) : Promise.all(prepared)
-      return addAll(client, validated, jobs.map(orderKey))
+      return addAll(client, { pages, keys, validate: schema && validate })
     },
     beginIn(tx, input, options = {}) {
       const write = (): Joined<typeof tx, BegunInTransaction> => {
@@ -177,43 +180,6 @@ export function createProducer(
 
 /** No other call can know a generated id before the job is stored. */
 const orderKey = ({ id, debounce }: BeginOptions): string | undefined => id ?? debounce?.key
-
-async function addAll(
-  client: JobClient,
-  validated: readonly NewJob[] | Promise<readonly NewJob[]>,
-  keys: readonly (string | undefined)[],
-): Promise<readonly Begun[]> {
-  const isLate = catchRejection(validated, () => {}) // it is thrown below
-  const writes = [...new Set(keys)].map((key) =>
-    client.writes.begin(key, isLate ? undefined : 'add'),
-  )
-  try {
-    for (const { ready } of writes) if (ready !== undefined) await ready
-    return await storeAll(client, validated instanceof Promise ? await validated : validated)
-  } finally {
-    for (const { end } of writes) end()
-  }
-}
-
-async function storeAll(client: JobClient, jobs: readonly NewJob[]): Promise<readonly Begun[]> {
-  const results = await Promise.allSettled(jobs.map(client.add))
-  const failed = results.flatMap((result, index) =>
-    result.status === 'rejected' ? [{ index, error: result.reason }] : [],
-  )
-  const [first] = failed
-  if (first === undefined)
-    return results.map((result) => (result as PromiseFulfilledResult<Begun>).value)
-  if (failed.length === jobs.length && failed.every(({ error }) => outcomeOf(error) !== 'unknown'))
-    throw first.error
-  const details = {
-    indexes: failed.map(({ index }) => index),
-    ids: failed.map(({ index }) => jobs[index]?.id),
-  }
-  throw new OutcomeUnknownError(
-    `${failed.length} of ${jobs.length} of ${client.subject} may not be stored, and details.indexes lists them: ${errorMessage(first.error)}`,
-    { cause: first.error, details },
-  )
-}
 
 /**
  * Turns an input and the options of `begin` into the job that the store adds. The input is encoded synchronously.

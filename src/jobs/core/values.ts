@@ -2,6 +2,7 @@
  * The stored form of inputs, results, progress and journal entries: the lossless encoding as JSON text, encrypted if the node
  * has secrets. A ciphertext is bound to its job and field.
  */
+
 import { lossless } from '../../codecs/lossless.ts'
 import { boundedDetails } from '../../errors/bounded-details.ts'
 import { describeError, errorMessage } from '../../errors/describe-error.ts'
@@ -15,6 +16,14 @@ import {
 import type { TraceHeaders } from '../../observability/tracing/propagation.ts'
 import type { Encryption } from '../../ports/data/encryption.ts'
 import type { JournalEntry, StoredJob } from '../../ports/jobs/stored-job.ts'
+import {
+  depthMax,
+  isNestingError,
+  isStackOverflow,
+  nestingError,
+  requireDepth,
+  requireEncodedDepth,
+} from '../../ports/values/nesting.ts'
 import type { AttemptOptions, JobEnd, JobError } from './types.ts'
 
 /** The maximum encoded length of an input, result or journal entry, in characters. */
@@ -99,7 +108,10 @@ export interface JobValues {
   decodeEnd(job: Pick<StoredJob, 'id' | 'status' | 'result'>): JobEnd<unknown>
   encodeProgress(id: string, progress: unknown): string
   decodeProgress(id: string, stored: string): unknown
-  /** @param subject for errors: `result of step "charge"`. */
+  /**
+   * Entries are also copied, so it does not limit nesting: call `requireDepth` for a user's value that enters here.
+   * @param subject for errors: `result of step "charge"`.
+   */
   encodeEntry(id: string, subject: string, value: unknown, key?: string): JournalEntry
   decodeEntry(id: string, entry: JournalEntry): unknown
 }
@@ -150,15 +162,27 @@ export function createJobValues(
       encrypt(id, 'progress', encodeValue(`progress of ${owner}`, progress, progressLengthMax)),
     decodeProgress: (id, stored) => decode(id, 'progress', stored),
     encodeEntry: (id, subject, value, key) => ({
-      value: encrypt(id, 'entry', encodeValue(`${subject} of ${owner}`, value, entryLengthMax)),
+      value: encrypt(id, 'entry', encodeAccepted(`${subject} of ${owner}`, value, entryLengthMax)),
       key,
     }),
     decodeEntry: (id, { value }) => decode(id, 'entry', value),
   }
 }
 
-/** @throws {InvalidArgumentError} it holds a function, a promise or an instance of a class, or is too long. */
+/** @throws {InvalidArgumentError} it holds a function, a promise or an instance of a class, or is too long or too deep. */
 export function encodeValue(
+  subject: string,
+  value: unknown,
+  lengthMax: number = valueLengthMax,
+): string {
+  const text = encodeAccepted(subject, value, lengthMax)
+  // The codec leaves only shallow values as plain JSON.
+  if (text.startsWith('{"$devalue"')) requireEncodedDepth(subject, value, text)
+  return text
+}
+
+/** As `encodeValue` without the limit of nesting, for a value that is stored already or was checked when it entered. */
+export function encodeAccepted(
   subject: string,
   value: unknown,
   lengthMax: number = valueLengthMax,
@@ -167,6 +191,7 @@ export function encodeValue(
   try {
     text = JSON.stringify(lossless.encode(value))
   } catch (cause) {
+    if (isStackOverflow(cause)) throw nestingError(subject)
     const advice = value instanceof Promise ? 'await it' : 'pass plain data'
     const message = `${subject} cannot be stored: ${errorMessage(cause)}; ${advice}`
     throw new InvalidArgumentError(message, { cause })
@@ -181,11 +206,13 @@ export function encodeValue(
 export function encodeWithToJson(subject: string, value: unknown): string {
   try {
     return encodeValue(subject, value)
-  } catch {
+  } catch (error) {
+    if (isNestingError(error)) throw error
     let plain: unknown
     try {
       plain = applyToJson(value, 0)
     } catch (cause) {
+      requireDepth(subject, value)
       const message = `${subject} cannot be stored: ${errorMessage(cause)}; pass plain data`
       throw new InvalidArgumentError(message, { cause })
     }
@@ -193,13 +220,13 @@ export function encodeWithToJson(subject: string, value: unknown): string {
   }
 }
 
-const depthMax = 64
 /** Types that have `toJSON` but are encoded losslessly. They are matched by tag, because prototypes differ between realms. */
 const losslessTags = /^\[object (Date|URL|Uint8Array|Temporal\.\w+)\]$/
 
 function applyToJson(value: unknown, depth: number): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (depth > depthMax) throw new TypeError(`it is nested more than ${depthMax} levels deep`)
+  if (depth > depthMax)
+    throw new TypeError(`it is circular, or nested more than ${depthMax} levels deep`)
   const next = (member: unknown): unknown => applyToJson(member, depth + 1)
   if (Array.isArray(value)) return value.map(next)
   if (losslessTags.test(Object.prototype.toString.call(value))) return value

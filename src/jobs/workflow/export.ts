@@ -4,12 +4,12 @@
 import type { StoredStatus } from '../../ports/jobs/stored-job.ts'
 import type { JobClient } from '../core/internal-types.ts'
 import type { ListOptions } from '../core/types.ts'
-import { encodeValue, parseMeta } from '../core/values.ts'
+import { encodeAccepted, parseMeta } from '../core/values.ts'
 import { readVersion } from './continuation/run-version.ts'
 import type { ExportedRun } from './types.ts'
 
 const toPlainJson = (value: unknown): unknown =>
-  JSON.parse(encodeValue('a stored value', value, Infinity))
+  JSON.parse(encodeAccepted('a stored value', value, Infinity))
 
 export async function exportRuns(
   client: JobClient,

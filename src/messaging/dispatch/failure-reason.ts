@@ -1,7 +1,9 @@
 /**
  * The reason that is stored with a dead letter.
  */
+
 import { describeError, errorReport, errorText } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import { isRefusal } from '../../errors.ts'
 
 const reasonMax = 4_000
@@ -18,13 +20,14 @@ export function formatReason(error: unknown): string {
   const fieldLines = hasFields ? [`    ${describeError(fields).message}`] : []
   // The whole chain goes first, because encryption keeps only the start of a reason.
   const first = cause === undefined && errors === undefined ? head : errorText(error)
-  return toStorableText([first, ...fieldLines, ...rest].join('\n'))
+  return shorten([first, ...fieldLines, ...rest].join('\n'), reasonMax)
 }
 
 /** For an error about the message itself, such as a refusal, whose stack would not help. */
 export function formatReasonWithoutStack({ message, cause }: Error): string {
-  return toStorableText(
+  return shorten(
     cause === undefined ? message : `${message}\nCaused by: ${errorReport(cause)}`,
+    reasonMax,
   )
 }
 
@@ -42,9 +45,4 @@ function primitiveFields(error: object): Record<string, unknown> {
   } catch {
     return {} // a proxy that throws; the rest of the reason says what is known
   }
-}
-
-/** Stores accept neither NUL nor an unpaired surrogate. */
-function toStorableText(text: string): string {
-  return text.slice(0, reasonMax).replaceAll('\0', '').toWellFormed()
 }

@@ -5,7 +5,7 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, OutcomeUnknownError, refuse } from '../../errors.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
-import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { storedCanonicalJson } from '../../primitives/canonical-json.ts'
 import { busyMsOf } from '../../primitives/remote-branch/failures.ts'
 import { deriveGid, toBranchId } from '../../primitives/remote-branch/ids.ts'
 import type { RemoteBranch } from '../../primitives/remote-branch/types.ts'
@@ -36,7 +36,7 @@ export function remoteDestination(
   async function request(input: unknown, id: string) {
     // A barrier outlives any deduplication window, so an id that is reused for another payload must not look like a repeat.
     // But a `checkBack` confirms every attempt with the id, also those whose work failed, so there they are all one message.
-    const payload = kind === 'checked-message' ? '' : canonicalJson('payload', input, Infinity)
+    const payload = kind === 'checked-message' ? '' : storedCanonicalJson('payload', input)
     const gid = deriveGid(node.namespace, kind, name, id, payload)
     const controller = new AbortController()
     inFlight.add(controller)

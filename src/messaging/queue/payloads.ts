@@ -3,6 +3,7 @@
  * consumer returns what it cannot read to the queue. So old and new processes run side by side during a rolling deploy.
  */
 
+import { createPaging } from '../dispatch/body-pages.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { isBinary } from '../../ports/data/byte-text.ts'
@@ -279,9 +280,10 @@ export function encodeAll(
   messages: readonly { readonly payload: unknown }[],
 ): readonly Body[] | Promise<readonly Body[]> {
   let hasAsync = false
+  const keep = createPaging()
   const bodies = messages.map(({ payload }) => {
     const body = payloads.encode(payload)
-    if (!(body instanceof Promise)) return body
+    if (!(body instanceof Promise)) return keep(body)
     hasAsync = true
     body.catch(() => {}) // the caller gets the first failure, also if a later payload throws at once
     return body

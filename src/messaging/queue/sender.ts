@@ -3,6 +3,7 @@
  * messages of one tick.
  */
 
+import { createPageTurns, isPaged, type PageTurns } from '../dispatch/body-pages.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
@@ -102,23 +103,29 @@ export function createSender<Payload>(
     toSend: MaybePromise<QueueMessage>,
     ownId: string | undefined,
     options: RoomOptions,
+    turns?: PageTurns,
   ): Promise<unknown> {
-    return options.waitMs || options.signal
-      ? storeWithin(toSend, ownId, options)
-      : tryStore(toSend, ownId, false)
+    if (options.waitMs || options.signal) return storeWithin(toSend, ownId, options, turns)
+    const attempt = tryStore(toSend, ownId, false)
+    turns?.tried(attempt)
+    return attempt
   }
 
   async function storeWithin(
     toSend: MaybePromise<QueueMessage>,
     ownId: string | undefined,
     { waitMs = 0, signal }: RoomOptions,
+    turns: PageTurns | undefined,
   ): Promise<void> {
     const endMs = runtime.clock.monotonicMs() + waitMs
     for (let tries = 1; ; tries++) {
       const leftMs = Math.max(0, Math.round(endMs - runtime.clock.monotonicMs()))
       const timeoutMs = waitMs === 0 ? undefined : leftMs + lastTryMs
       const limit = { subject: sendSubject, signal, timeoutMs, outcome: 'unknown' } as const
-      if ((await limitCall(runtime, limit, () => tryStore(toSend, ownId, true))) !== 'full') return
+      const attempt = limitCall(runtime, limit, () => tryStore(toSend, ownId, true))
+      // Not the later tries, which queue up behind the next page.
+      if (tries === 1) turns?.tried(attempt)
+      if ((await attempt) !== 'full') return
       const remainingMs = endMs - runtime.clock.monotonicMs()
       if (remainingMs <= 0) throw queueFullError(queue)
       const pauseMs = Math.min(
@@ -184,17 +191,17 @@ export function createSender<Payload>(
       }
       const ids = list.map(({ id }) => id ?? messageId(runtime))
       const checked = encodeAll(payloads, list)
-      const listed = checked instanceof Promise ? list.map(copyOptions) : list
+      const listed = checked instanceof Promise || isPaged(checked) ? list.map(copyOptions) : list
       const attributes = messageAttributes('send', name, list.length)
       await observer.span(spanName, { kind: 'producer', attributes }, async (span) => {
+        const turns = createPageTurns()
         const stored = listed.map((item, index) => {
-          const build = (bodies: readonly Body[]): QueueMessage =>
-            buildMessage(ids[index] ?? '', bodies[index] as Body, item, span)
-          return store(
-            checked instanceof Promise ? checked.then(build) : build(checked),
-            item.id,
-            options,
-          )
+          const build = (body: Body): QueueMessage => buildMessage(ids[index] ?? '', body, item, span)
+          const body =
+            checked instanceof Promise
+              ? checked.then((bodies) => bodies[index] as Body)
+              : turns.next(checked[index] as Body)
+          return store(body instanceof Promise ? body.then(build) : build(body), item.id, options, turns)
         })
         const results = await Promise.allSettled(stored)
         const failed = results.flatMap((result, index) =>

@@ -2,6 +2,7 @@
  * The sending side of a topic. It preserves call order, and the store batches the messages of one tick.
  */
 
+import { createPageTurns } from '../dispatch/body-pages.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { type HoldfastError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
 import type { Span } from '../../observability/observer.ts'
@@ -152,16 +153,19 @@ export function createTopicSender<Payload>(
         }
         if (closeSignal.aborted) throw closeSignal.reason
         const bodies = encodeAll(payloads, messages)
+        const turns = createPageTurns()
         const bodyAt = (index: number): Body | Promise<Body> =>
           bodies instanceof Promise
             ? bodies.then((all) => all[index] as Body)
-            : (bodies[index] as Body)
+            : turns.next(bodies[index] as Body)
         const ids = messages.map(({ id }) => id ?? messageId(runtime))
         const attributes = messageAttributes('send', name, messages.length)
         await observer.span(`send ${name}`, { kind: 'producer', attributes }, async (span) => {
-          const stored = messages.map((message, index) =>
-            append(bodyAt(index), ids[index] ?? '', message, span),
-          )
+          const stored = messages.map((message, index) => {
+            const attempt = append(bodyAt(index), ids[index] ?? '', message, span)
+            turns.tried(attempt)
+            return attempt
+          })
           const failed = (await Promise.allSettled(stored)).flatMap((result, index) =>
             result.status === 'rejected' ? [{ index, error: result.reason as unknown }] : [],
           )

@@ -2,7 +2,9 @@
  * One delivery attempt of a webhook: resolves the host, checks the address, signs the request and sends it. The response body
  * is ignored.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { type CredentialSources, type Credentials, lookUpCredentials } from './credentials.ts'
@@ -68,4 +70,4 @@ export async function deliver(
   return { error: describe(failure) }
 }
 
-const describe = (error: unknown): string => errorMessage(error).slice(0, 500).toWellFormed()
+const describe = (error: unknown): string => shorten(errorMessage(error), 500)

@@ -7,6 +7,8 @@ import { Webhook as Signer } from 'standardwebhooks'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireList, requireObject } from '../../ports/arguments.ts'
+import { requireJsonDepth } from '../../ports/values/nesting.ts'
+import { readBody, requestChunks } from '../../runtime/http/bounded-body.ts'
 
 export interface ReceivedWebhook {
   /** The same in every attempt. Deduplicate by it, for example with an inbox. */
@@ -20,11 +22,16 @@ export interface ReceivedWebhook {
 /** A `Request`, or the part of it that is needed. */
 export interface WebhookRequest {
   readonly headers: Pick<Headers, 'get'>
+  /** If it is an unread stream, it is read in place of `text`, and only up to the limit. */
+  readonly body?: unknown
+  readonly bodyUsed?: boolean
   /** The raw body. A server that parses bodies must keep the original text. */
   text(): Promise<string>
 }
 
 const secretsMax = 10
+const bodyBytesMax = 16 * 1_048_576
+const headerNames = ['webhook-id', 'webhook-timestamp', 'webhook-signature']
 /** 24 to 64 bytes in base64. */
 const secretPattern = /^(whsec_)?[A-Za-z\d+/]{32,86}={0,2}$/
 
@@ -67,8 +74,8 @@ export function signedHeaders(
  * Verifies the Standard Webhooks signature and timestamp of a received request.
  *
  * Retries, and replays within five minutes, pass too, so deduplicate by `id`.
- * @throws {InvalidArgumentError} none of the secrets signed it, or its timestamp is off by more than five minutes. Answer
- * 400 or 401.
+ * @throws {InvalidArgumentError} none of the secrets signed it, its timestamp is off by more than five minutes, or its
+ * body is over 16 MiB or nested too deeply. Answer 400 or 401.
  *
  * @example
  * declare const request: Request
@@ -87,18 +94,47 @@ export async function verifyWebhook(
   const { secrets } = options
   requireSecrets('secrets', secrets)
   const headers = Object.fromEntries(
-    ['webhook-id', 'webhook-timestamp', 'webhook-signature'].map((name) => [
-      name,
-      request.headers.get(name) ?? '',
-    ]),
+    headerNames.map((name) => [name, request.headers.get(name) ?? '']),
   )
-  const text = await request.text()
+  const missing = headerNames.find((name) => headers[name] === '')
+  if (missing !== undefined)
+    throw new InvalidArgumentError(`the webhook failed verification: it has no header ${missing}`)
+  const text = await readText(request)
+  requireSignature(secrets, text, headers)
+  const sentAt = new Date(Number(headers['webhook-timestamp']) * 1_000)
+  return { id: headers['webhook-id'] ?? '', sentAt, body: parseBody(text) }
+}
+
+async function readText(request: WebhookRequest): Promise<string> {
+  const contentLength = request.headers.get('content-length')
+  if (Number(contentLength) > bodyBytesMax) throw tooLargeError()
+  if (request.bodyUsed || !isUnreadStream(request.body)) {
+    // The server has read it, within its own limit.
+    const text = await request.text()
+    if (text.length > bodyBytesMax) throw tooLargeError()
+    return text
+  }
+  const bytes = await readBody(requestChunks(request.body), bodyBytesMax)
+  if (bytes === 'too-large') throw tooLargeError()
+  return new TextDecoder().decode(bytes)
+}
+
+const isUnreadStream = (body: unknown): body is ReadableStream<Uint8Array> =>
+  typeof Object(body).getReader === 'function' && !Object(body).locked
+
+const tooLargeError = (): InvalidArgumentError =>
+  new InvalidArgumentError(`the webhook was not verified: its body is over ${bodyBytesMax} bytes`)
+
+function requireSignature(
+  secrets: readonly string[],
+  text: string,
+  headers: Record<string, string>,
+): void {
   let failure: unknown
   for (const secret of secrets) {
     try {
       new Signer(secret).verify(text, headers, { jsonParse: false })
-      const sentAt = new Date(Number(headers['webhook-timestamp']) * 1_000)
-      return { id: headers['webhook-id'] ?? '', sentAt, body: parseBody(text) }
+      return
     } catch (error) {
       failure = error
     }
@@ -110,9 +146,13 @@ export async function verifyWebhook(
 
 function parseBody(text: string): unknown {
   if (text === '') return undefined
+  let body: unknown
   try {
-    return JSON.parse(text)
+    body = JSON.parse(text)
   } catch {
     return text // the signature covers any body, such as a form
   }
+  // The payload is one level down, in `data`.
+  requireJsonDepth('the body of the webhook', body, text, 1)
+  return body
 }

@@ -21,7 +21,7 @@ import { checkOptionNames, optionNames } from '../../ports/options/option-names.
 import { parseMaybeAsync, type SchemaOption } from '../../ports/schema.ts'
 import { checkedEncoder, type EncodedValue } from '../../ports/values/checked-encoder.ts'
 import { requireVersioned } from '../../ports/versioned.ts'
-import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { storedCanonicalJson } from '../../primitives/canonical-json.ts'
 import { decisions, requireRetention } from '../../primitives/decision/decision.ts'
 import { type DecisionRunner, requireDueTimes } from '../../primitives/decision/decision-runner.ts'
 import { createRunnerDrain, decisionRunnerOf } from '../../primitives/decision/node-runner.ts'
@@ -320,7 +320,7 @@ function requireSame(
   sent: { to: string; data: string; id: string },
 ): void {
   const before: { readonly data?: unknown } = state === null ? {} : JSON.parse(state.body)
-  const canonical = (data: unknown) => canonicalJson('payload', data, Number.POSITIVE_INFINITY)
+  const canonical = (data: unknown) => storedCanonicalJson('payload', data)
   if (state?.to === sent.to && canonical(before.data) === canonical(JSON.parse(sent.data))) return
   throw new KeyReusedError(`webhook "${sent.id}" was sent before with another payload or receiver`)
 }

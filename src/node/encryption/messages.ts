@@ -5,7 +5,9 @@
  * one gets a body that no codec reads, so it becomes a dead letter without reaching a handler. Queues and logs that other
  * programs own are left alone, because those programs have no secret.
  */
+
 import { errorFields } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import { outcomeOf } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import {
@@ -125,7 +127,7 @@ export function encryptedQueues(
           const isPlain = !encryption.isOn || inner.isExisting?.(home)
           if (settlement.outcome !== 'dead' || isPlain)
             return messageSource.settle(receipt, settlement)
-          const reason = encryption.encrypt(settlement.reason.slice(0, reasonLengthMax), [
+          const reason = encryption.encrypt(shorten(settlement.reason, reasonLengthMax), [
             'reason',
             home,
           ])

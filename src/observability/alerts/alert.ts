@@ -7,6 +7,7 @@
  */
 
 import { errorText } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import {
   drainMsOf,
   requireBoolean,
@@ -262,7 +263,7 @@ function createReader(timers: Timers, when: AlertOptions['when']): () => Promise
       const value = await when()
       return Number.isFinite(value) ? { value } : { error: `the value is ${shownValue(value)}` }
     } catch (error) {
-      return { error: errorText(error).slice(0, 300), thrown: error }
+      return { error: shorten(errorText(error), 300), thrown: error }
     } finally {
       pendingReads -= 1
     }

@@ -2,11 +2,13 @@
  * Encodes a value for writing. If encoding changes it, both the original and the decoded value are validated, so that a writer
  * cannot store what every reader would reject, such as a `Date` that JSON turns into a string.
  */
+
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../../errors.ts'
 import { shownType } from '../arguments.ts'
 import type { MisuseContext } from '../options/misuse.ts'
 import { parseMaybeAsync, type Schema } from '../schema.ts'
 import type { Codec } from './codec.ts'
+import { isNestingError } from './nesting.ts'
 import { createSerializer } from './serializer.ts'
 
 export interface EncodedValue {
@@ -79,6 +81,7 @@ export function checkedEncoder(
     try {
       encoded = encode(value)
     } catch (error) {
+      if (isNestingError(error)) throw error
       // A schema error names the faulty field, so it takes precedence.
       return andThen(parseMaybeAsync(schema, value, subject), () => {
         throw error

@@ -1,17 +1,19 @@
 /**
  * Converts a user's value to stored JSON text and back. The text is immutable, and each `parse` returns a new copy.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../../errors.ts'
 import { type MisuseContext, reportMisuse } from '../options/misuse.ts'
 import type { Codec } from './codec.ts'
 import { findJsonLoss } from './json-loss.ts'
+import { isStackOverflow, nestingError, requireEncodedDepth, requireJsonDepth } from './nesting.ts'
 
 export interface Serializer {
   /**
    * Warns once if JSON would lose a part of the value.
    * @returns `undefined` where `JSON.stringify` does: for `undefined`, a function or a symbol.
-   * @throws {InvalidArgumentError} the value cannot be encoded, or a part would be lost and the node is strict.
+   * @throws {InvalidArgumentError} the value cannot be encoded or is nested too deeply, or a part would be lost and the node is strict.
    */
   stringify(value: unknown): string | undefined
   /** @throws {SchemaMismatchError} the text is not JSON, or the codec cannot decode it. */
@@ -40,10 +42,15 @@ export function createSerializer(
       json = codec === undefined ? value : codec.encode(value)
       text = JSON.stringify(json)
     } catch (cause) {
+      if (isStackOverflow(cause)) throw nestingError(subject)
       const form = codec === undefined ? 'is not JSON' : 'cannot be encoded'
       throw new InvalidArgumentError(`${subject} ${form}: ${errorMessage(cause)}`, { cause })
     }
-    if (text !== undefined) checkJson(context, subject, json, text)
+    if (text === undefined) return undefined
+    // A codec may flatten the value.
+    if (json !== value) requireEncodedDepth(subject, value, text)
+    requireJsonDepth(subject, json, text)
+    checkJson(context, subject, json, text)
     return text
   }
 

@@ -24,6 +24,13 @@ export interface PendingWrites {
    * @throws {ClosedError} the node takes no new calls.
    */
   begin(id: string | undefined, kind?: string): PendingWrite
+  /**
+   * As `begin`, for one write of very many ids that is sent in pages. It keeps no state for each id. Every later write of its
+   * kind waits for it, which would otherwise overtake the later pages.
+   */
+  beginMany(ids: readonly string[], kind: string): PendingWrite
+  /** Whether a write of `beginMany` is pending. */
+  hasMany(): boolean
   /** Runs `write` in its turn. It may call `end` early, before an open-ended wait. */
   run<Value, Result>(
     id: string | undefined,
@@ -45,9 +52,38 @@ interface Group {
   startNext: (() => void) | undefined
 }
 
+interface PagedWrite {
+  has(id: string): boolean
+  readonly kind: string
+  readonly ended: Promise<void>
+}
+
+/** A binary search, because a `Set` takes five times the memory. Most lists are never searched, so it sorts on demand. */
+function createLookup(ids: readonly string[]): (id: string) => boolean {
+  let sorted: readonly string[] | undefined
+  return (id) => {
+    sorted ??= ids.toSorted()
+    let [low, high] = [0, sorted.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((sorted[middle] as string) < id) low = middle + 1
+      else high = middle
+    }
+    return sorted[low] === id
+  }
+}
+
+/** The write, which also waits for `earlier`. */
+function after(write: PendingWrite, earlier: readonly PagedWrite[]): PendingWrite {
+  if (earlier.length === 0) return write
+  const ready = Promise.all([write.ready, ...earlier.map(({ ended }) => ended)]).then(() => {})
+  return { ready, end: write.end }
+}
+
 export function trackWrites(node: HoldfastNode, subject: string): PendingWrites {
   const calls = trackCalls(node, subject)
   const lastGroups = new Map<string, Group>()
+  const paged = new Set<PagedWrite>()
 
   function groupFor(id: string, kind: string | undefined): Group {
     const last = lastGroups.get(id)
@@ -62,7 +98,7 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
     return group
   }
 
-  const begin: PendingWrites['begin'] = (id, kind) => {
+  const joinGroup: PendingWrites['begin'] = (id, kind) => {
     const endCall = calls.begin()
     if (id === undefined) return { ready: undefined, end: endCall }
     const group = groupFor(id, kind)
@@ -81,6 +117,33 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
     }
   }
 
+  const pagedBefore = (id: string | undefined, kind?: string): PagedWrite[] =>
+    [...paged].filter((write) => write.kind === kind || (id !== undefined && write.has(id)))
+
+  const begin: PendingWrites['begin'] = (id, kind) =>
+    paged.size === 0 ? joinGroup(id, kind) : after(joinGroup(id, kind), pagedBefore(id, kind))
+
+  const beginMany: PendingWrites['beginMany'] = (ids, kind) => {
+    const has = createLookup(ids)
+    const busyIds = [...lastGroups.keys()].filter(has)
+    const writes = [undefined, ...busyIds].map((id) => joinGroup(id))
+    const waits = [...writes.map(({ ready }) => ready), ...[...paged].map(({ ended }) => ended)]
+    let notify = (): void => {}
+    const ended = new Promise<void>((resolve) => {
+      notify = resolve
+    })
+    const write = { has, kind, ended }
+    paged.add(write)
+    return {
+      ready: Promise.all(waits).then(() => {}),
+      end() {
+        paged.delete(write)
+        notify()
+        for (const { end } of writes) end()
+      },
+    }
+  }
+
   const run: PendingWrites['run'] = async (id, kind, value, write) => {
     // An asynchronous schema takes any time, so a later write could overtake this one. Its failure is thrown below.
     const isLate = value instanceof Promise && catchRejection(value, () => {})
@@ -95,8 +158,10 @@ export function trackWrites(node: HoldfastNode, subject: string): PendingWrites 
 
   return {
     calls,
-    has: (id) => lastGroups.has(id),
+    has: (id) => lastGroups.has(id) || pagedBefore(id).length > 0,
     begin,
+    beginMany,
+    hasMany: () => paged.size > 0,
     run,
     ordered:
       (method) =>

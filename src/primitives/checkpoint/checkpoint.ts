@@ -17,7 +17,7 @@ import {
   outcomeOf,
   UnavailableError,
 } from '../../errors.ts'
-import { requireBigint, requireText } from '../../ports/arguments.ts'
+import { requireBigint, requireText, toStoredReason } from '../../ports/arguments.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
 
 export interface CheckpointOptions {
@@ -54,7 +54,7 @@ export interface Checkpoint {
   advance(to: bigint): Promise<boolean>
   /**
    * Sets the checkpoint to any position and starts a new generation, which this object owns.
-   * @param reason stored with the checkpoint for operators, 1 to 500 characters.
+   * @param reason stored with the checkpoint for operators, shortened to 500 characters.
    * @returns `false` if a newer generation owns it. Nothing was changed.
    * @throws {OutcomeUnknownError} it may have been rewound. Open it again to check.
    */
@@ -157,9 +157,9 @@ export function checkpoints(records: RecordStore, options: CheckpointOptions = {
         requireBigint('to', to, 0n)
         return advance(to)
       },
-      async rewind(to, reason) {
+      async rewind(to, givenReason) {
         requireBigint('to', to, 0n)
-        requireText('reason', reason, 500)
+        const reason = toStoredReason(givenReason)
         return rewind(to, reason)
       },
     }

@@ -3,8 +3,10 @@
  *
  * It uses `fetch` and real time, not `Runtime`: a verifier is made without a node, and does not run in the simulator.
  */
+
 import { ConfigurationError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
 import { requireText, shownValue } from '../../ports/arguments.ts'
+import { readBody } from '../../runtime/http/bounded-body.ts'
 
 const bodyBytesMax = 1_048_576
 
@@ -60,13 +62,7 @@ async function getJson(url: string, signal: AbortSignal): Promise<unknown> {
 }
 
 async function boundedText({ body }: Response): Promise<string> {
-  const decoder = new TextDecoder()
-  let text = ''
-  let bytes = 0
-  for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {
-    bytes += part.length
-    if (bytes > bodyBytesMax) throw new Error(`the body has more than ${bodyBytesMax} bytes`)
-    text += decoder.decode(part, { stream: true })
-  }
-  return text + decoder.decode()
+  const bytes = await readBody(body ?? [], bodyBytesMax)
+  if (bytes === 'too-large') throw new Error(`the body has more than ${bodyBytesMax} bytes`)
+  return new TextDecoder().decode(bytes)
 }

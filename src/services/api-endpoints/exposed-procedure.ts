@@ -11,6 +11,7 @@ import {
 } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
+import { isTooDeep, nestingError } from '../../ports/values/nesting.ts'
 import type { HttpExchange } from '../../runtime/http/exchange.ts'
 import { notifier } from '../../runtime/notifier.ts'
 import { sha256Hex } from '../../runtime/sha256.ts'
@@ -202,6 +203,7 @@ export function exposedProcedure(
     const key = exchange.header('idempotency-key')
     if (key !== undefined) requireText('Idempotency-Key', key, 200)
     const sent = await read()
+    if (isTooDeep(sent)) throw new Rejected(problemOf(nestingError(`input of ${name}`)))
     const value = await parseJsonInput(input, sent, `input of ${name}`).catch((error: unknown) => {
       throw new Rejected(problemOf(error))
     })

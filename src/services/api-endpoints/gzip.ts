@@ -1,7 +1,9 @@
 /**
  * Compressed requests. The limit of an input applies to its expanded size, and decompression stops there.
  */
+
 import type { Disk } from '../../runtime/disk.ts'
+import { readBody } from '../../runtime/http/bounded-body.ts'
 import { problem } from '../http/problem.ts'
 import { Rejected } from './exposed-procedure.ts'
 
@@ -16,22 +18,11 @@ const notGzip = problem(400, 'invalid-argument', 'invalid', 'The body cannot be 
 export async function readBytes(
   source: AsyncIterable<Uint8Array>,
   bytesMax: number,
+  contentLength?: string,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const chunks: Uint8Array[] = []
-  let sizeBytes = 0
-  for await (const chunk of source) {
-    chunks.push(chunk)
-    sizeBytes += chunk.length
-    if (sizeBytes <= bytesMax) continue
-    throw new Rejected(problem(413, 'too-large', 'invalid', `The body is over ${bytesMax} bytes.`))
-  }
-  const bytes = new Uint8Array(sizeBytes)
-  let at = 0
-  for (const chunk of chunks) {
-    bytes.set(chunk, at)
-    at += chunk.length
-  }
-  return bytes
+  const bytes = await readBody(source, bytesMax, contentLength)
+  if (bytes !== 'too-large') return bytes
+  throw new Rejected(problem(413, 'too-large', 'invalid', `The body is over ${bytesMax} bytes.`))
 }
 
 /** @throws {Rejected} */

@@ -41,7 +41,11 @@ async function readJson(exchange: HttpExchange, limits: InputLimits): Promise<un
   const type = exchange.header('content-type') ?? ''
   if (!/^application\/json\s*(;|$)/i.test(type)) throw new Rejected(wrongType)
   try {
-    const sent = await readBytes(exchange.body(), limits.bytesMax)
+    const sent = await readBytes(
+      exchange.body(),
+      limits.bytesMax,
+      exchange.header('content-length'),
+    )
     const isGzip = exchange.header('content-encoding')?.toLowerCase() === 'gzip'
     const bytes = isGzip ? await gunzip(sent, limits) : sent
     if (bytes.length === 0) return undefined

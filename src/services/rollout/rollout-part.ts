@@ -3,7 +3,12 @@
  */
 
 import { KeyReusedError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
+import {
+  requireObject,
+  requireOptions,
+  requireText,
+  toStoredReason,
+} from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { optionNames } from '../../ports/options/option-names.ts'
@@ -130,9 +135,9 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
     return calls.run(() => limitCall(runtime, limit, work))
   }
 
-  async function cancel(id: string, reason: string): Promise<boolean> {
+  async function cancel(id: string, givenReason: string): Promise<boolean> {
     const key = keyOf(id)
-    requireText('reason', reason, 1_000)
+    const reason = toStoredReason(givenReason, 1_000)
     const { stored } = await openStores()
     await stored.decide(key, { status: 'rolled-back', reason }, { followUp: true })
     const end = await readEnd(key).catch((cause: unknown) => {

@@ -1,7 +1,9 @@
 /**
  * The state machine of a rollout: what its decision stores, and how measurements and operators move it. Pure.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import type { DurableView, End } from '../../ports/durable.ts'
 import type { Sample, Samples } from './call-samples.ts'
 import {
@@ -88,7 +90,7 @@ export function nextTransition(
     verdict = hasBaseline ? 'passed' : analyse(rules, { next, present }, elapsedMs)
   } catch (error) {
     // Without a working rule, a broken canary would keep its users.
-    return { state, end: { status: 'rolled-back', reason: errorMessage(error).slice(0, 1_000) } }
+    return { state, end: { status: 'rolled-back', reason: shorten(errorMessage(error), 1_000) } }
   }
   if (verdict === 'failed') {
     const reason = `at ${percents[step]} % of the users ${before.release} had ${formatHealth(measured.next)}; the present release had ${formatHealth(measured.present)}`

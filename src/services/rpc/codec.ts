@@ -2,10 +2,12 @@
  * A codec turns values into bytes and back. The hello names the one that both sides have; a request may ask
  * for the one of its service instead.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { type MisuseContext, reportMisuse } from '../../ports/options/misuse.ts'
 import { findJsonLoss, type JsonLoss } from '../../ports/values/json-loss.ts'
+import { isStackOverflow, nestingError, requireJsonDepth } from '../../ports/values/nesting.ts'
 import { encodeWithPrefix, takeBytes } from './framing/buffer-pool.ts'
 
 export interface Codec {
@@ -74,11 +76,13 @@ export const jsonCodec: Codec = {
     try {
       text = JSON.stringify(value)
     } catch (cause) {
+      if (isStackOverflow(cause)) throw nestingError('the value')
       // A bigint is rare, so the replacer that costs every call is tried second.
       mode = withBigints
       text = stringifyWithBigints(value, cause)
     }
     if (text === undefined) throw new InvalidArgumentError(`a ${typeof value} is not JSON`)
+    requireJsonDepth('the value', value, text)
     const loss = damaged && findJsonLoss(value, text)
     if (loss !== undefined) damaged?.(loss)
     return encodeWithPrefix(mode, text)
@@ -87,9 +91,12 @@ export const jsonCodec: Codec = {
     const mode = bytes[0]
     if (mode === absent && bytes.length === 1) return undefined
     const text = decoder.decode(bytes.subarray(1))
-    if (mode === plain) return JSON.parse(text)
-    if (mode === withBigints) return JSON.parse(text, reviveBigint)
-    throw new InvalidArgumentError('the payload is not of the JSON codec')
+    if (mode !== plain && mode !== withBigints)
+      throw new InvalidArgumentError('the payload is not of the JSON codec')
+    // Without a reviver, parsing does not recurse.
+    const value: unknown = JSON.parse(text)
+    requireJsonDepth('the value', value, text)
+    return mode === plain ? value : JSON.parse(text, reviveBigint)
   },
 }
 
@@ -100,7 +107,8 @@ function stringifyWithBigints(value: unknown, cause: unknown): string | undefine
     return JSON.stringify(value, (_, part: unknown) =>
       typeof part === 'bigint' ? { $bigint: String(part) } : part,
     )
-  } catch {
+  } catch (error) {
+    if (isStackOverflow(error)) throw nestingError('the value')
     throw new InvalidArgumentError(`the value is not JSON: ${errorMessage(cause)}`, { cause })
   }
 }

@@ -4,8 +4,10 @@
  * failed. So `not-applied` is sent as `outcome-unknown`, and `invalid` keeps its code with the outcome `unknown`. Only
  * `refuse()` says that nothing happened.
  */
+
 import { boundedDetails } from '../../errors/bounded-details.ts'
 import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
+import { shorten } from '../../errors/shorten.ts'
 import { type HoldfastError, isHoldfastError, type Outcome, Refusal } from '../../errors.ts'
 import { rebuildError } from './rpc-error.ts'
 
@@ -26,7 +28,7 @@ function describe(error: unknown, isOutcomeTrusted: boolean): Record<string, unk
     return { code: 'outcome-unknown', outcome: 'unknown', message: 'the procedure failed' }
   }
   const content = {
-    message: error.message.slice(0, messageLengthMax),
+    message: shorten(error.message, messageLengthMax),
     ...boundedDetails(error, detailsLengthMax),
   }
   if (error.code === 'refused' && error.outcome === 'unknown') {

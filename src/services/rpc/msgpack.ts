@@ -1,7 +1,14 @@
 /** The binary codec: MessagePack, by the user's msgpackr. It carries bytes and dates as they are. */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireFunction } from '../../ports/arguments.ts'
+import {
+  isStackOverflow,
+  nestingError,
+  requireDepth,
+  requireEncodedDepth,
+} from '../../ports/values/nesting.ts'
 import { type Codec, type Damage, payloadFormat, withFormat } from './codec.ts'
 
 /** The part of msgpackr that is used: the module, or a `Packr` without shared structures. */
@@ -27,9 +34,11 @@ export function msgpack(packer: Packer): Codec {
       try {
         bytes = withFormat(payloadFormat.msgpack, packer.pack(value))
       } catch (cause) {
+        requireDepth('the value', value)
         const message = `MessagePack cannot carry the value: ${errorMessage(cause)}`
         throw new InvalidArgumentError(message, { cause })
       }
+      requireEncodedDepth('the value', value, bytes)
       const damage = damaged && changed.length > 0 ? findDamage(value, changed, 0) : undefined
       if (damage !== undefined) damaged?.(damage)
       return bytes
@@ -38,7 +47,14 @@ export function msgpack(packer: Packer): Codec {
       if (bytes[0] !== payloadFormat.msgpack) {
         throw new InvalidArgumentError('the payload is not MessagePack')
       }
-      return packer.unpack(bytes.subarray(1))
+      let value: unknown
+      try {
+        value = packer.unpack(bytes.subarray(1))
+      } catch (error) {
+        throw isStackOverflow(error) ? nestingError('the value') : error
+      }
+      requireEncodedDepth('the value', value, bytes)
+      return value
     },
   }
 }

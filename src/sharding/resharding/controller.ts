@@ -4,6 +4,7 @@
  */
 
 import { errorMessage } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import { ConfigurationError, outcomeOf, StoreBusyError } from '../../errors.ts'
 import type { End } from '../../ports/durable.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
@@ -141,7 +142,7 @@ export async function controlResharding(
   }
 
   async function onFailure(cause: unknown): Promise<void> {
-    const error = errorMessage(cause).slice(0, 500)
+    const error = shorten(errorMessage(cause), 500)
     outage.failed(cause)
     progress.onFailed(error, cause instanceof PauseExceededError)
     if (cause instanceof PauseExceededError) overruns += 1

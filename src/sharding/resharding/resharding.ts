@@ -17,6 +17,7 @@ import {
   requireOneOf,
   requireOptions,
   requireText,
+  toStoredReason,
 } from '../../ports/arguments.ts'
 import type { BeginOptions, Durable, DurableView, End } from '../../ports/durable.ts'
 import type { Part, Waiting } from '../../ports/node.ts'
@@ -191,9 +192,9 @@ export function createReshardingPart(set: ShardSet): Part & { readonly verbs: Re
       if (status !== 'settled' || outcome === undefined) return { ...view, status: 'running' }
       return { ...view, status: 'ended', end: toEnd(outcome, state) }
     },
-    async cancel(id, reason) {
+    async cancel(id, givenReason) {
       const key = keyOf(id)
-      requireText('reason', reason, 1_000)
+      const reason = toStoredReason(givenReason, 1_000)
       const end: End = { status: 'rolled-back', reason }
       const all = await openDecisions()
       const decided =

@@ -6,7 +6,7 @@
  * the handler's JSON, and this follows it as whitespace. That needs no column and no statement.
  */
 import { parseWith, type Schema } from '../../ports/schema.ts'
-import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { storedCanonicalJson } from '../../primitives/canonical-json.ts'
 import { deriveGid } from '../../primitives/remote-branch/ids.ts'
 import { type CheckedInput, checkedOutput, checkInput } from '../steps/checked-input.ts'
 
@@ -27,7 +27,7 @@ const outputLengthMax = 16_384
 const blanks = ' \t\n\r'
 
 const digestOf = (sent: unknown): string =>
-  deriveGid(canonicalJson('the input', sent, Number.POSITIVE_INFINITY)).slice(0, 12)
+  deriveGid(storedCanonicalJson('the input', sent)).slice(0, 12)
 
 /** @param isStored whether a second phase can follow this request. */
 export async function readInput(

@@ -1,6 +1,7 @@
 /**
  * What the executors of a branch tell the caller about a marker.
  */
+import { refusalLengthMax, shorten } from '../../errors/shorten.ts'
 import { ConfigurationError, type Refusal } from '../../errors.ts'
 import type { BranchResponse } from '../../primitives/remote-branch/types.ts'
 import type { MarkerState } from '../participant/transitions.ts'
@@ -13,7 +14,7 @@ export function refusedResponse({ message, details }: Refusal, isFinal: boolean)
   const sent = toJsonDetails(details)
   return {
     status: 'refused',
-    reason: message,
+    reason: shorten(message, refusalLengthMax),
     ...(sent && { details: sent }),
     ...(isFinal && { isFinal }),
   }

@@ -17,6 +17,7 @@ import {
   requireOneOf,
   requireOptions,
   requireText,
+  toStoredReason,
 } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
@@ -236,10 +237,10 @@ export async function forceChoreography(
   node: HoldfastNode,
   name: string,
   id: string,
-  reason: string,
+  givenReason: string,
 ): Promise<boolean> {
   requireText('id', id, 200)
-  requireText('reason', reason, 500)
+  const reason = toStoredReason(givenReason)
   const forced = await (await openDecisions(node)).decide<ChoreographyState, End>(
     `${choreographyPrefix}${name}/${id}`,
     { status: 'mixed', reason },

@@ -4,7 +4,7 @@
  */
 
 import { LimitExceededError } from '../../errors.ts'
-import { requireText } from '../../ports/arguments.ts'
+import { requireText, toStoredReason } from '../../ports/arguments.ts'
 import type { Durable, End } from '../../ports/durable.ts'
 import type { HoldfastNode } from '../../ports/node.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
@@ -93,8 +93,8 @@ export function commitOperator(
       const decision = await read(id)
       return decision && toCommitView(decision, readerOf?.(decision.state))
     },
-    async cancel(id, reason) {
-      requireText('reason', reason, 500)
+    async cancel(id, givenReason) {
+      const reason = toStoredReason(givenReason)
       const decision = await read(id)
       if (decision !== undefined && !isUndecided(decision)) return false
       if (isBlocked(decision)) return false
@@ -125,8 +125,8 @@ export function commitOperator(
         return parked && parked.step === meant ? { kind: 'skip', step: meant } : undefined
       })
     },
-    async force(id, reason) {
-      requireText('reason', reason, 500)
+    async force(id, givenReason) {
+      const reason = toStoredReason(givenReason)
       return requestBetweenAttempts(id, (decision) =>
         isBlocked(decision) || decision.state?.parked || decision.state?.isDeferred
           ? { kind: 'force', reason }

@@ -2,6 +2,7 @@
  * The coordinator's log: what is stored of one TCC, two-phase or three-phase commit, and its views.
  */
 
+import { shorten } from '../../errors/shorten.ts'
 import type { BranchOutcome } from '../../ports/database-store.ts'
 import type { DecidedEnd, DurableView, End } from '../../ports/durable.ts'
 import type { Listable } from '../../primitives/decision/status-index/format.ts'
@@ -186,7 +187,7 @@ export const idOf = (key: string): string => key.slice(key.indexOf('/', commitPr
 
 export const rollbackDecision = (reason: string): CommitDecision => ({
   status: 'rolled-back',
-  reason: reason.slice(0, 700).toWellFormed(),
+  reason: shorten(reason, 700),
 })
 
 export const isBlocked = (stored: Pick<StoredCommit, 'state' | 'epoch'> | undefined): boolean =>

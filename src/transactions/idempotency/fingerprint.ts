@@ -6,8 +6,9 @@
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireLength } from '../../ports/arguments.ts'
 import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { isNestingError, requireDepth } from '../../ports/values/nesting.ts'
 import { checkJson } from '../../ports/values/serializer.ts'
-import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { canonicalJson, storedCanonicalJson } from '../../primitives/canonical-json.ts'
 import { sha256Hex } from '../../runtime/sha256.ts'
 
 export interface Fingerprint {
@@ -34,7 +35,7 @@ const lengthMax = 1_048_576
 
 /**
  * Reads the request before it returns or waits. Warns once of an object whose content it cannot see.
- * @throws {InvalidArgumentError} it is circular, too large or still unread, as a stream is.
+ * @throws {InvalidArgumentError} it is circular, too large, too deep or still unread, as a stream is.
  */
 export async function computeFingerprint(
   request: unknown,
@@ -44,9 +45,10 @@ export async function computeFingerprint(
   if (plain !== undefined) requireLength(subject, plain, lengthMax)
   const mayLose = plain === undefined || plain.includes('{}') || plain.includes('null')
   if (!mayLose && scope === undefined) return { request: sha256Hex(plain), exact: '' }
+  requireDepth(subject, request)
   const walk: Walk = { isLossy: scope !== undefined, blobs: [], ancestors: new Set() }
   const expanded = expand(request, walk)
-  const text = canonicalJson(subject, expanded, Number.MAX_SAFE_INTEGER)
+  const text = storedCanonicalJson(subject, expanded)
   checkJson(context, subject, expanded, text)
   const blobs = await Promise.all(walk.blobs)
   const exact = walk.isLossy ? sha256Hex(JSON.stringify([scope, text, blobs])) : ''
@@ -56,7 +58,8 @@ export async function computeFingerprint(
 function plainJson(subject: string, request: unknown): string | undefined {
   try {
     return canonicalJson(subject, request, Number.MAX_SAFE_INTEGER)
-  } catch {
+  } catch (error) {
+    if (isNestingError(error)) throw error
     return undefined // a bigint has a fingerprint all the same; any other cause is thrown by the second pass
   }
 }
@@ -84,11 +87,7 @@ function expandObject(value: object, walk: Walk): unknown {
     case 'Map':
     case 'Set': {
       const members = [...(value as Iterable<unknown>)].map(expandMember)
-      return tag(
-        walk,
-        kind,
-        members.map((member) => canonicalJson(kind, member, Number.MAX_SAFE_INTEGER)).sort(),
-      )
+      return tag(walk, kind, members.map((member) => storedCanonicalJson(kind, member)).sort())
     }
     case 'URLSearchParams':
     case 'FormData':

@@ -1,9 +1,11 @@
 /**
  * The stored form of an idempotency key: its owner, its progress, and finally its response.
  */
+
 import { boundedDetails } from '../../errors/bounded-details.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import { innerOutcomeOf, withUnknownOutcome } from '../../errors/inner-outcome.ts'
+import { shorten } from '../../errors/shorten.ts'
 import {
   CorruptDataError,
   FormatTooNewError,
@@ -125,7 +127,7 @@ function encodeValue(value: unknown, values: Serializer, lengthMax: number): unk
 
 export function encodeError(error: HoldfastError): StoredResponse {
   const { code } = error
-  const message = error.message.slice(0, errorLengthMax).toWellFormed()
+  const message = shorten(error.message, errorLengthMax)
   const doubt =
     isRefusal(error) && error.outcome === 'unknown' ? ({ isInDoubt: true } as const) : {}
   const details = isRefusal(error) ? boundedDetails(error, errorLengthMax) : {}

@@ -1,8 +1,10 @@
 /**
  * Follows the table of transitions in the user's transaction, which has locked the marker.
  */
+
 import { checkResponse } from '../../errors/http-response.ts'
 import { throwIfRefusal } from '../../errors/inner-outcome.ts'
+import { refusalLengthMax, shorten } from '../../errors/shorten.ts'
 import { isRefusal, type Refusal, refuse } from '../../errors.ts'
 import type { Marker } from './marker-table.ts'
 import type { Steps } from './savepoints.ts'
@@ -39,7 +41,7 @@ export function* runLockedTransition(
   const { to } = transition
   if (transition.action === 'work' && transition.ifRefused !== undefined) {
     const result = checkResponse(yield guarded(work))
-    const text = textOf(isRefusal(result) ? result.message : result)
+    const text = textOf(isRefusal(result) ? shorten(result.message, refusalLengthMax) : result)
     yield change({ state: isRefusal(result) ? transition.ifRefused : to, result: text })
     if (isRefusal(result)) refused(result)
     return isRefusal(result) || result === undefined ? result : JSON.parse(text)

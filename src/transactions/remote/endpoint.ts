@@ -1,6 +1,9 @@
 /**
  * Makes a function that takes a JSON POST mountable in any web framework.
  */
+import { errorMessage } from '../../errors/describe-error.ts'
+import { isNestingError, requireDepth, stringifyJson } from '../../ports/values/nesting.ts'
+import { type BodyChunks, readBody, requestChunks } from '../../runtime/http/bounded-body.ts'
 import { type Problem, problem, problemOf } from '../../services/http/problem.ts'
 import { bodyBytesMax, fromBody, idHeader, isOversized, outcomeHeader } from './wire.ts'
 
@@ -61,9 +64,10 @@ type ReadBody = string | { readonly parsed: unknown } | typeof tooLarge
 
 const tooLarge = Symbol('too large')
 const encoder = new TextEncoder()
+const decoder = new TextDecoder('utf-8', { fatal: true })
 
 /**
- * Responds with 405, 413 or 400 to what is not a JSON POST of at most 1 MiB.
+ * Responds with 405, 413 or 400 to what is not a JSON POST within the limits of size and nesting.
  * @param serve what it throws becomes a problem document. It must report its own failures.
  */
 export function httpEndpoint(
@@ -89,7 +93,9 @@ export function httpEndpoint(
         typeof received === 'string'
           ? fromBody(received, header(idHeader) !== undefined)
           : received.parsed
-    } catch {
+      requireDepth('the body', body)
+    } catch (error) {
+      if (isNestingError(error)) return rejection(400, errorMessage(error))
       return rejection(400, 'the body is not JSON in UTF-8, or middleware has consumed it')
     }
     const isPreparsed = typeof received !== 'string'
@@ -104,7 +110,7 @@ export function httpEndpoint(
       const read = () =>
         request.bodyUsed
           ? request.json().then((parsed: unknown) => ({ parsed }))
-          : readText((request.body ?? []) as AsyncIterable<Uint8Array>)
+          : readText(requestChunks(request.body))
       const { text, ...init } = serialize(await respond(request.method, request.url, header, read))
       return new Response(text, init)
     },
@@ -156,23 +162,13 @@ async function readNodeBody(request: NodeRequest): Promise<ReadBody> {
     if (encoder.encode(body).length === Number(headers['content-length'])) return readText([body])
   }
   if (body !== undefined && /json/i.test(String(headers['content-type']))) {
-    return isOversized(JSON.stringify(body)) ? tooLarge : { parsed: body }
+    return isOversized(stringifyJson('the body', body) ?? '') ? tooLarge : { parsed: body }
   }
   if (typeof body === 'string') return readText([body])
   throw new SyntaxError('not JSON')
 }
 
-async function readText(
-  chunks: AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string>,
-): Promise<ReadBody> {
-  const decoder = new TextDecoder('utf-8', { fatal: true })
-  let text = ''
-  let sizeBytes = 0
-  for await (const chunk of chunks) {
-    const bytes = typeof chunk === 'string' ? encoder.encode(chunk) : chunk
-    sizeBytes += bytes.length
-    if (sizeBytes > bodyBytesMax) return tooLarge
-    text += decoder.decode(bytes, { stream: true })
-  }
-  return text + decoder.decode()
+async function readText(chunks: BodyChunks): Promise<ReadBody> {
+  const bytes = await readBody(chunks, bodyBytesMax)
+  return bytes === 'too-large' ? tooLarge : decoder.decode(bytes)
 }

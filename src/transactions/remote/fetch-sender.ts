@@ -1,6 +1,7 @@
 /**
  * Sends the requests of a remote branch through a user's `fetch`, such as that of an upstream.
  */
+
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   InvalidArgumentError,
@@ -9,6 +10,7 @@ import {
   UnavailableError,
 } from '../../errors.ts'
 import type { Timers } from '../../runtime/clock.ts'
+import { readPrefix } from '../../runtime/http/bounded-body.ts'
 import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { untilAborted } from '../../runtime/lifecycle/until-aborted.ts'
 import type { HttpClientResponse, HttpRequest } from '../../runtime/network.ts'
@@ -59,18 +61,8 @@ export async function sendByFetch(
       signal: ended.signal,
     })
     hasResponse = true
-    const chunks: Uint8Array[] = []
-    let sizeBytes = 0
-    for await (const chunk of response.body ?? []) {
-      chunks.push(chunk)
-      sizeBytes += chunk.length
-      if (sizeBytes > answerBytesMax) break
-    }
-    const whole = new Uint8Array(sizeBytes)
-    for (const chunk of chunks.reverse()) {
-      sizeBytes -= chunk.length
-      whole.set(chunk, sizeBytes)
-    }
+    // One byte more tells the caller that the body is too large.
+    const whole = await readPrefix(response.body ?? [], answerBytesMax + 1)
     // `fetch` has decoded the body.
     const { 'content-encoding': _, ...received } = Object.fromEntries(response.headers)
     return { status: response.status, headers: received, body: whole }

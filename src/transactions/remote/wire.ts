@@ -3,6 +3,7 @@
  */
 
 import { InvalidArgumentError } from '../../errors.ts'
+import { isStackOverflow, nestingError } from '../../ports/values/nesting.ts'
 import type { BranchRequest } from '../../primitives/remote-branch/types.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { parseExactJson } from '../../runtime/text/exact-json.ts'
@@ -48,6 +49,7 @@ export function toBody(input: unknown): string {
   try {
     text = input instanceof JsonText ? input.text : (JSON.stringify(input) ?? '')
   } catch (cause) {
+    if (isStackOverflow(cause)) throw nestingError('the input of a remote branch')
     throw new InvalidArgumentError('the input of a remote branch is not JSON', { cause })
   }
   if (!isOversized(text)) return text

@@ -5,7 +5,7 @@
 
 import { CorruptDataError, KeyReusedError } from '../../errors.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import { canonicalJson } from '../../primitives/canonical-json.ts'
+import { storedCanonicalJson } from '../../primitives/canonical-json.ts'
 import { withStoreRetries } from '../../primitives/decision/conditional-write.ts'
 import { centuryMs } from '../../primitives/decision/decision.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -74,7 +74,7 @@ export function createInputStore(
 
 /** Compares two inputs, ignoring the order of properties. */
 export function isSameInput(a: unknown, b: unknown): boolean {
-  const text = (input: unknown): string => canonicalJson('input', input, inputLengthMax)
+  const text = (input: unknown): string => storedCanonicalJson('input', input)
   return text(a) === text(b)
 }
 

@@ -3,7 +3,7 @@
  * it, so the state keeps a single writer.
  */
 
-import { requireText } from '../../ports/arguments.ts'
+import { toStoredReason } from '../../ports/arguments.ts'
 import type { Decisions } from '../../primitives/decision/types.ts'
 import { betweenAttempts, retryAllParked } from '../steps/parking.ts'
 import { reportEnded } from './executor.ts'
@@ -72,8 +72,8 @@ export function createOperatorActions(
   }
 
   return {
-    async cancel(name, id, reason, applies = () => true) {
-      requireText('reason', reason, 500)
+    async cancel(name, id, givenReason, applies = () => true) {
+      const reason = toStoredReason(givenReason)
       const key = keyOf(name, id)
       const outcome = { status: 'cancelled', reason } as const
       const when = ({ status, state }: StoredSaga) =>
@@ -99,12 +99,12 @@ export function createOperatorActions(
       const step = named ?? (await read(key))?.state?.parked?.step ?? ''
       return resolveStep(key, { kind: 'skip', step }, ({ parked }) => parked?.step === step)
     },
-    rollBack(name, id, reason) {
-      requireText('reason', reason, 500)
+    rollBack(name, id, givenReason) {
+      const reason = toStoredReason(givenReason)
       return resolveStep(keyOf(name, id), { kind: 'roll-back', reason }, isParkedAtPivot)
     },
-    force(name, id, reason) {
-      requireText('reason', reason, 500)
+    force(name, id, givenReason) {
+      const reason = toStoredReason(givenReason)
       const key = keyOf(name, id)
       const outcome = { status: 'forced', reason } as const
       const force = async (found: StoredSaga | undefined): Promise<OperatorResult | undefined> => {

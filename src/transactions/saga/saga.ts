@@ -13,6 +13,7 @@ import {
   requireOptions,
   requireText,
   shownValue,
+  toStoredReason,
 } from '../../ports/arguments.ts'
 import type {
   BeginOptions,
@@ -356,9 +357,9 @@ function createMethods(
       )
       return decision && toDurableView(decision, readerOf(decision.state))
     },
-    async cancel(id, reason) {
+    async cancel(id, givenReason) {
       requireText('id', id, 200)
-      requireText('reason', reason, 500)
+      const reason = toStoredReason(givenReason)
       const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
         keyOf(name, id),
       )
@@ -377,14 +378,14 @@ function createMethods(
       if (step !== undefined) requireText('step', step, 105)
       return isAccepted(name, id, await (await sagas.engine()).skip(name, id, step))
     },
-    async rollBack(id, reason) {
+    async rollBack(id, givenReason) {
       requireText('id', id, 200)
-      requireText('reason', reason, 500)
+      const reason = toStoredReason(givenReason)
       return isAccepted(name, id, await (await sagas.engine()).rollBack(name, id, reason))
     },
-    async force(id, reason) {
+    async force(id, givenReason) {
       requireText('id', id, 200)
-      requireText('reason', reason, 500)
+      const reason = toStoredReason(givenReason)
       return isAccepted(name, id, await (await sagas.engine()).force(name, id, reason))
     },
   }

@@ -4,6 +4,7 @@
  */
 
 import { describeError, errorFields, errorMessage } from '../../errors/describe-error.ts'
+import { shorten } from '../../errors/shorten.ts'
 import type { Ownership } from '../../primitives/decision/types.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 
@@ -166,9 +167,9 @@ export function toStepError(error: unknown, outcome: StepError['outcome']): Step
   const message = errorMessage(error) + (causesAt === -1 ? '' : text.slice(causesAt))
   return {
     code: errorCode,
-    message: message.slice(0, messageMax).toWellFormed(),
+    message: shorten(message, messageMax),
     outcome,
-    ...(errorStack !== undefined && { stack: errorStack.slice(0, stackMax).toWellFormed() }),
+    ...(errorStack !== undefined && { stack: shorten(errorStack, stackMax) }),
   }
 }
 

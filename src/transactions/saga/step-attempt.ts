@@ -6,6 +6,7 @@
 import { errorMessage } from '../../errors/describe-error.ts'
 import { checkResponse } from '../../errors/http-response.ts'
 import { innerOutcomeOf } from '../../errors/inner-outcome.ts'
+import { refusalLengthMax, shorten } from '../../errors/shorten.ts'
 import {
   DeadlineExceededError,
   InvalidArgumentError,
@@ -71,7 +72,11 @@ export function discardResult(returned: unknown): Refusal | undefined {
 }
 
 function refusalResult({ message, outcome }: Refusal): StepResult {
-  return { kind: 'refused', reason: message, isInDoubt: outcome === 'unknown' }
+  return {
+    kind: 'refused',
+    reason: shorten(message, refusalLengthMax),
+    isInDoubt: outcome === 'unknown',
+  }
 }
 
 /** The deadline and abort signal of one attempt. It is a class because closures would cost more than an empty step. */

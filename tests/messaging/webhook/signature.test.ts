@@ -56,3 +56,32 @@ it('a signed body that is not JSON is genuine, whichever secret signed it', asyn
     expect(await verifyWebhook(signed, { secrets })).toMatchObject({ body: form })
   }
 })
+
+it('reads no body without the headers, and at most 16 MiB with them', async () => {
+  let pulled = 0
+  const endless = (headers: Readonly<Record<string, string>>) => {
+    const pull = (controller: ReadableStreamDefaultController) => {
+      pulled += 1
+      if (pulled > 40) controller.close()
+      else controller.enqueue(new Uint8Array(1_048_576))
+    }
+    const stream = new ReadableStream({ pull }, { highWaterMark: 0 })
+    const init = { method: 'POST', headers, body: stream, duplex: 'half' } as const
+    return verifyWebhook(new Request('https://shop.example/hooks', init), { secrets })
+  }
+  const signed = signedHeaders(secrets, 'a', nowMs, body)
+  await expect(endless({})).rejects.toThrow('no header webhook-id')
+  await expect(endless({ ...signed, 'content-length': '16777217' })).rejects.toThrow('is over')
+  expect(pulled).toBe(0)
+  await expect(endless(signed)).rejects.toThrow('its body is over 16777216 bytes')
+  expect(pulled).toBe(17)
+})
+
+it('accepts a payload of 1,000 levels, and no more', async () => {
+  const verify = (depth: number) => {
+    const text = `{"data":${'['.repeat(depth)}${']'.repeat(depth)}}`
+    return verifyWebhook(request(signedHeaders(secrets, 'a', nowMs, text), text), { secrets })
+  }
+  expect((await verify(1_000)).id).toBe('a')
+  await expect(verify(1_001)).rejects.toThrow('nested more than 1000 levels')
+})

@@ -4,7 +4,6 @@ import {
   CancelledError,
   DeadlineExceededError,
   InvalidArgumentError,
-  LimitExceededError,
   OutcomeUnknownError,
   refuse,
   SchemaMismatchError,
@@ -100,8 +99,7 @@ describe('a call', () => {
     withServer(
       async ({ client }) => {
         const sent = await failureOf(client.read('x'.repeat(200_000)))
-        expect(sent).toBeInstanceOf(LimitExceededError)
-        expect(sent.outcome).toBe('not-applied')
+        expect(sent).toBeInstanceOf(InvalidArgumentError)
         const response = await failureOf(client.read('long answer'))
         expect(response.outcome).toBe('unknown')
         expect(await client.work({ ms: 1 })).toBe('done')

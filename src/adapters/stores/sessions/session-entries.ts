@@ -4,6 +4,7 @@
  * An entry is the JSON `[expiry, id, session]` under a digest of the id, because keys are not encrypted and appear in errors.
  * It outlasts its expiry by a grace period, in which only a request that loaded the session in time can still save it.
  */
+
 import { createHash } from 'node:crypto'
 import { store } from '../../../data/store/store.ts'
 import { errorFields } from '../../../errors/describe-error.ts'
@@ -11,6 +12,7 @@ import { InvalidArgumentError } from '../../../errors.ts'
 import { requireInteger, requireObject } from '../../../ports/arguments.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import { isNestingError, stringifyJson } from '../../../ports/values/nesting.ts'
 import { roundTtl } from '../ttl.ts'
 
 export interface SessionStoreOptions {
@@ -70,8 +72,12 @@ export const cookieExpiryMs = ({ cookie }: CookieSession): number =>
 
 const graceMs = 600_000
 const prefix = 'session:'
-const keyOf = (id: string): string =>
-  prefix + createHash('sha256').update(String(id)).digest('base64url')
+const digestOf = (text: string): string => createHash('sha256').update(text).digest('base64url')
+const keyOf = (id: string): string => prefix + digestOf(String(id))
+/** UTF-8 turns each lone surrogate into U+FFFD, so ids with either can have the same digest. */
+const sharesDigest = (id: string): boolean => /[\p{Surrogate}\uFFFD]/u.test(id)
+/** JSON escapes lone surrogates. No digest begins with `=`. */
+const exactKeyOf = (id: string): string => `${prefix}=${digestOf(JSON.stringify(id))}`
 const encode = (id: string, untilMs: number, sessionText: string): string =>
   `[${untilMs},${JSON.stringify(id)},${sessionText}]`
 /** Ends an `update` without a write. */
@@ -101,8 +107,9 @@ export function sessionEntries<Session extends CookieSession>(
 
   function serialize(session: Session): string {
     try {
-      return JSON.stringify(session)
+      return stringifyJson(`a session of ${subject}`, session) as string
     } catch (cause) {
+      if (isNestingError(cause)) throw cause
       throw new InvalidArgumentError(`a session of ${subject} is not a JSON value`, { cause })
     }
   }
@@ -112,16 +119,32 @@ export function sessionEntries<Session extends CookieSession>(
     return Number.isNaN(expiryMs) ? nowMs() + idleMs : expiryMs
   }
 
-  function toWrite(id: string, session: Session) {
+  /** Calls `use` at once for an ordinary id, so that its writes keep the order of the calls. */
+  async function withKey<Result>(
+    id: string,
+    use: (key: string) => Promise<Result>,
+  ): Promise<Result> {
+    if (!sharesDigest(id)) return use(keyOf(id))
+    // Releases up to 0.6 stored it under the shared digest, where it stays until it ends.
+    const text = await entries.get(keyOf(id))
+    return use(text !== undefined && decode(text).id === id ? keyOf(id) : exactKeyOf(id))
+  }
+
+  async function write<Result>(
+    id: string,
+    session: Session,
+    put: (key: string, text: string, ttl: { ttlMs: number }) => Promise<Result>,
+  ): Promise<Result> {
     const untilMs = untilMsOf(session)
-    return [keyOf(id), encode(id, untilMs, serialize(session)), ttlOf(untilMs)] as const
+    const text = encode(id, untilMs, serialize(session))
+    return withKey(id, (key) => put(key, text, ttlOf(untilMs)))
   }
 
   return {
     serialize,
     untilMsOf,
     async read(id) {
-      const text = await entries.get(keyOf(id))
+      const text = await withKey(id, (key) => entries.get(key))
       const entry = text === undefined ? undefined : decode(text)
       return entry && entry.untilMs > nowMs() ? entry : undefined
     },
@@ -130,8 +153,8 @@ export function sessionEntries<Session extends CookieSession>(
       for await (const { value } of entries.list({ prefix })) all.push(decode(value))
       return all.filter(({ untilMs }) => untilMs > nowMs())
     },
-    create: async (id, session) => entries.set(...toWrite(id, session)),
-    replace: async (id, session) => entries.replace(...toWrite(id, session)),
+    create: (id, session) => write(id, session, entries.set),
+    replace: (id, session) => write(id, session, entries.replace),
     async update(id, untilMs, change) {
       function apply(text: string | undefined): string {
         if (text === undefined) throw unchanged
@@ -141,14 +164,15 @@ export function sessionEntries<Session extends CookieSession>(
         return encode(id, untilMs ?? stored.untilMs, next)
       }
       try {
-        await entries.update(keyOf(id), apply, untilMs === undefined ? {} : ttlOf(untilMs))
+        const ttl = untilMs === undefined ? {} : ttlOf(untilMs)
+        await withKey(id, (key) => entries.update(key, apply, ttl))
         return true
       } catch (error) {
         if (error === unchanged) return false
         throw error
       }
     },
-    delete: async (id) => void (await entries.delete(keyOf(id))),
+    delete: async (id) => void (await withKey(id, (key) => entries.delete(key))),
     clear: () => entries.clear({ prefix }),
     reply(callback, call) {
       call.then(

@@ -1,10 +1,13 @@
 /**
  * Socket.IO's messages as JSON, with binary values in base64. A marker tells these from strings.
  */
+import { requireDepth } from '../../../ports/values/nesting.ts'
+
 const marker = '\u0001'
 const markerInJson = '\\u0001'
 
 export function encodeMessage(message: object): string {
+  requireDepth('a message of Socket.IO', message)
   const copies = new Map<object, object>()
   return JSON.stringify(message, (_, value: unknown) => {
     if (typeof value === 'string') return value.startsWith(marker) ? marker + value : value

@@ -5,6 +5,7 @@
 
 import { InvalidArgumentError } from '../../../errors.ts'
 import { requireDataNumber, requireLength, shownValue } from '../../../ports/arguments.ts'
+import { stringifyJson } from '../../../ports/values/nesting.ts'
 import { processWide } from '../../../runtime/modules/process-wide.ts'
 
 export interface Summary<Value, Result> {
@@ -96,7 +97,7 @@ export function numberInput(value: unknown): number {
 
 /** Values are equal if their JSON is. */
 export function jsonInput(value: unknown, lengthMax: number): string {
-  const text = JSON.stringify(value)
+  const text = stringifyJson('value', value) as string
   requireLength('value as JSON', text, lengthMax)
   return text
 }

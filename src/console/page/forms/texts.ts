@@ -2,6 +2,7 @@
  * A form keeps what was typed as text. These functions turn stored values into such texts, and the texts into a request.
  */
 
+import { isAmbiguousNumber, unambiguousForms } from '../../../runtime/text/ambiguous-number.ts'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
 import type { FormFields, FormTiming } from '../../work/forms/types.ts'
 import { formatDate } from '../parts/when.tsx'
@@ -58,6 +59,7 @@ export function toTexts(values: FormFields): Texts {
 
 function parseNumber(text: string): number {
   if (!/^-?\d+(\.\d+)?$/.test(text.trim())) throw new Error('Enter a number.')
+  if (isAmbiguousNumber(text)) throw new Error(`Enter ${unambiguousForms(text)}.`)
   return Number(text)
 }
 

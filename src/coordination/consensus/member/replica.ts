@@ -14,7 +14,7 @@ import {
   UnavailableError,
 } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
-import { canonicalJson } from '../../../primitives/canonical-json.ts'
+import { storedCanonicalJson } from '../../../primitives/canonical-json.ts'
 import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
 import type { StoredBackup } from '../backup.ts'
 import { digestLength, digestOf } from '../digest.ts'
@@ -80,7 +80,7 @@ const format = 1
 const largeSnapshotBytes = 32 * 2 ** 20
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
 
-const sortedJson = (value: unknown): string => canonicalJson('a value', value, Infinity)
+const sortedJson = (value: unknown): string => storedCanonicalJson('a value', value)
 
 /** Sorting takes more stack than writing, and a command that throws here would stop the member at every start. */
 function sortedOrAsGiven(command: unknown, json: string): string {

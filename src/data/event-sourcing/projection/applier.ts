@@ -1,7 +1,9 @@
 /**
  * Applies commands to a copy, and deals with one that fails: it is identified, and then blocks the copy or parks its key.
  */
+
 import { errorFields, errorText } from '../../../errors/describe-error.ts'
+import { shorten } from '../../../errors/shorten.ts'
 import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { HoldfastNode } from '../../../ports/node.ts'
 import type { Outage } from '../../../runtime/lifecycle/outage.ts'
@@ -170,7 +172,7 @@ function recordFailure(
   error: unknown,
 ): StreamName & Readonly<Record<string, unknown>> {
   const stream = { aggregate: source.name, key }
-  const text = errorText(error).slice(0, 500)
+  const text = shorten(errorText(error), 500)
   failures.delete(streamId(stream))
   failures.set(streamId(stream), { ...stream, generation, position, revision, id, error: text })
   const [oldest = ''] = failures.keys()

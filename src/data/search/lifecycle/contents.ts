@@ -1,9 +1,11 @@
 /**
  * The content of a document for any generation, from the layout that is stored with it.
  */
+
 import { errorFields } from '../../../errors/describe-error.ts'
 import { requireLength } from '../../../ports/arguments.ts'
 import type { IndexedDocument } from '../../../ports/search/search-store.ts'
+import type { StoredValue } from '../../../ports/versioned.ts'
 import { extractContent } from '../documents.ts'
 import { documentLengthMax } from '../fields.ts'
 import type { IndexLayout } from '../layout.ts'
@@ -37,7 +39,15 @@ export async function encodeDocument(
   id: string,
   input: unknown,
 ): Promise<EncodedDocument> {
-  const stored = await values.store(input)
+  return checkDocument({ values }, id, await values.store(input))
+}
+
+/** The second half of `encodeDocument`, for a write that waits between the two. */
+export async function checkDocument(
+  { values }: Pick<IndexContext, 'values'>,
+  id: string,
+  stored: StoredValue,
+): Promise<EncodedDocument> {
   const body = JSON.stringify(stored)
   requireLength(`document "${id}" as JSON`, body, documentLengthMax)
   return { body, document: await values.read(stored) }

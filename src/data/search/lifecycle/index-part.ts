@@ -1,10 +1,12 @@
 /**
  * A search index as a part of its node: the checks of each call, the start and the shutdown.
  */
+
 import { ClosedError, outcomeOf } from '../../../errors.ts'
 import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
 import type { HoldfastNode, Part } from '../../../ports/node.ts'
 import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+import type { StoredValue } from '../../../ports/versioned.ts'
 import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../../runtime/lifecycle/calls/running-calls.ts'
 import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
@@ -22,7 +24,7 @@ import {
   type SearchWriteOptions,
 } from '../types.ts'
 import { requireGenerations } from './catalog.ts'
-import { type EncodedDocument, encodeDocument } from './contents.ts'
+import { checkDocument } from './contents.ts'
 import type { DefinedIndex } from './context.ts'
 import { type OpenIndex, openIndex } from './open-index.ts'
 import { dropGeneration, dropIndex } from './retirement.ts'
@@ -34,6 +36,7 @@ import { createWriteQueue } from './writer.ts'
 const writeNames = optionNames<SearchWriteOptions>({ version: true })
 const readyNames = optionNames<SearchReadyOptions>({ timeoutMs: true, signal: true })
 const dropNames = optionNames<SearchDropOptions>({ generation: true })
+const ignore = (): void => {}
 
 export function createIndexPart(
   node: HoldfastNode,
@@ -73,7 +76,7 @@ export function createIndexPart(
   function write(
     input: DocumentId,
     options: SearchWriteOptions | undefined,
-    encode: (id: string) => Promise<EncodedDocument | undefined>,
+    copy?: () => Promise<StoredValue>,
   ): Promise<void> {
     return call(() => {
       const id = toDocumentId(name, input)
@@ -83,11 +86,12 @@ export function createIndexPart(
         checkOptionNames(node, `a write to ${subject}`, options, writeNames)
       const rowVersion =
         version === undefined ? undefined : toRowVersion(`version of "${id}"`, version)
-      return enqueue(
-        id,
-        () => encode(id),
-        async (encoded) => (opened.current ?? (await opened())).write({ id, encoded, rowVersion }),
-      )
+      const copying = copy?.()
+      copying?.catch(ignore) // It is awaited in its turn.
+      return enqueue(id, async () => {
+        const encoded = copying && (await checkDocument(defined, id, await copying))
+        await (opened.current ?? (await opened())).write({ id, encoded, rowVersion })
+      })
     })
   }
 
@@ -104,9 +108,8 @@ export function createIndexPart(
   }
 
   return {
-    set: (id, document, options) =>
-      write(id, options, (text) => encodeDocument(defined, text, document)),
-    delete: (id, options) => write(id, options, async () => undefined),
+    set: (id, document, options) => write(id, options, () => defined.values.store(document)),
+    delete: (id, options) => write(id, options),
     find: (text, options = {}) =>
       call(() => findInServing({ node, name }, opened, { text, match, options })),
     status: () =>

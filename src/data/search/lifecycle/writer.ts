@@ -24,29 +24,43 @@ export interface Write {
 }
 
 const writesMax = 100_000
+/** A write that runs takes several kilobytes, and one that waits little more than its document. This many fill a few commits. */
+const runningMax = 2_000
 
-/** Writes of one id take effect in the order of the calls, however long each takes to encode. */
-export function createWriteQueue(index: string) {
+/** Returns a function that runs a write in its turn. Writes of one id take effect in the order of the calls. */
+export function createWriteQueue(
+  index: string,
+): (id: string, write: () => Promise<void>) => Promise<void> {
   const inOrder = orderByKey()
-  let count = 0
-  return async <Encoded>(
-    id: string,
-    encode: () => Promise<Encoded>,
-    write: (encoded: Encoded) => Promise<void>,
-  ): Promise<void> => {
-    if (count >= writesMax) {
+  /** The writes from `admitted` up to `called` wait here, by their numbers. */
+  const waiting = new Map<number, () => void>()
+  let called = 0
+  let admitted = 0
+  let running = 0
+
+  function admitNext(): void {
+    const admit = waiting.get(admitted)
+    if (admit === undefined) {
+      running -= 1
+      return
+    }
+    waiting.delete(admitted)
+    admitted += 1
+    admit()
+  }
+
+  return (id, write) => {
+    if (running + waiting.size >= writesMax) {
       throw new LimitExceededError(
         `${writesMax} writes to the search index "${index}" are in flight; wait for some`,
       )
     }
-    const encoding = encode()
-    encoding.catch(() => {}) // It is awaited in its turn.
-    count += 1
-    try {
-      await inOrder(id, () => encoding.then(write))
-    } finally {
-      count -= 1
-    }
+    const run = (): Promise<void> => inOrder(id, write).finally(admitNext)
+    if (running === runningMax)
+      return new Promise<void>((admit) => waiting.set(called++, admit)).then(run)
+    running += 1
+    // In a later tick, as for an admitted write, which it must not overtake.
+    return Promise.resolve().then(run)
   }
 }
 

@@ -2,7 +2,9 @@
  * Message codec. The body, the id and the headers are those of AMQP, so that other programs can send and read. The header
  * `holdfast` holds the envelope as JSON: what AMQP has no field for, and on Holdfast's own queues the headers once more.
  */
+
 import { createHash } from 'node:crypto'
+import { shorten } from '../../../errors/shorten.ts'
 import { InvalidArgumentError } from '../../../errors.ts'
 import { isBinary, nullBody, textOfBytes } from '../../../ports/data/byte-text.ts'
 import { deadLetterHeaders, type QueueMessage } from '../../../ports/queue-store.ts'
@@ -228,7 +230,7 @@ export function deadCopy(
 ): EncodedMessage {
   const { raw, envelope } = received
   const table = senderHeaders(raw.properties.headers)
-  const shortReason = reason.slice(0, 1_000).toWellFormed()
+  const shortReason = shorten(reason, 1_000)
   const plain = {
     [deadLetterHeaders.reason]: shortReason,
     [deadLetterHeaders.attempts]: `${attempts}`,

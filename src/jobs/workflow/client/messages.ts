@@ -1,11 +1,13 @@
 /**
  * Signals and requests: how they are stored in a run's journal, and which runs accept them.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { HoldfastError, OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../errors.ts'
 import type { WriteResult } from '../../../ports/jobs/job-exchange.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JournalEntry, StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import { requireDepth } from '../../../ports/values/nesting.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import type { JobClient } from '../../core/internal-types.ts'
 import { resolveAlias } from '../../core/outbox/aliases.ts'
@@ -64,7 +66,9 @@ export function encodeMessage(client: JobClient, id: string, message: Message): 
     ...(payload === undefined ? {} : { payload }),
     ...(message.hasOwnId && { hasOwnId: true as const }),
   }
-  return client.values.encodeEntry(id, `payload of ${kind} "${name}"`, entry, key)
+  const subject = `payload of ${kind} "${name}"`
+  requireDepth(subject, payload)
+  return client.values.encodeEntry(id, subject, entry, key)
 }
 
 /** A client may outlive the change to a secret that it lacks, so a check expires. */

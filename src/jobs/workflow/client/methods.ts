@@ -7,6 +7,7 @@ import {
   requireObject,
   requireOptions,
   requireText,
+  toStoredReason,
 } from '../../../ports/arguments.ts'
 import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import type { JournalEntry } from '../../../ports/jobs/stored-job.ts'
@@ -94,11 +95,6 @@ export function createWorkflowMethods(
   function checkId(id: string): string {
     requireKey(`id of ${subject}`, id)
     return id
-  }
-
-  function checkReason(reason: string): string {
-    requireText('reason', reason, 500)
-    return reason
   }
 
   function requireAddress(id: string, messageName: string, kind: Message['kind'] = 'signal'): void {
@@ -201,8 +197,8 @@ export function createWorkflowMethods(
       if (step !== undefined) requireText('step', step, nameLengthMax)
       return skipStep(client, checkId(id), step)
     },
-    rollBack: async (id, reason) => rollBackRun(client, checkId(id), checkReason(reason)),
-    force: async (id, reason) => forceRun(client, checkId(id), checkReason(reason)),
+    rollBack: async (id, reason) => rollBackRun(client, checkId(id), toStoredReason(reason)),
+    force: async (id, reason) => forceRun(client, checkId(id), toStoredReason(reason)),
     discard: (id) => client.discard(id),
     cancelAll: (filter) => applyToAll(client, filter, cancelCommand(client)),
     retryAll: (filter) =>

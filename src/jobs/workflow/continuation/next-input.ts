@@ -14,7 +14,7 @@ import {
   checkedOutput,
   checkInput,
 } from '../../../transactions/steps/checked-input.ts'
-import { decodeValue, encodeValue, valueLengthMax } from '../../core/values.ts'
+import { decodeValue, encodeAccepted, valueLengthMax } from '../../core/values.ts'
 import type { ContinueOptions } from '../flow-types.ts'
 import type { RunRules } from '../rule-types.ts'
 import { type Comparison, isRecord, memberOf, parseRawValues, typeOf } from './raw-values.ts'
@@ -58,7 +58,7 @@ interface Verdict {
   readonly paths: readonly (readonly string[])[]
 }
 
-const copyOf = (value: unknown): unknown => decodeValue(encodeValue('an input', value))
+const copyOf = (value: unknown): unknown => decodeValue(encodeAccepted('an input', value))
 
 export const inputOf = ({ recorded, stored }: CurrentPass): unknown =>
   checkedOutput(recorded ?? {}, stored)

@@ -2,7 +2,7 @@
  * Calls are matched by name and number. After a repair the function takes another path, so a call can match the record of one
  * that followed the failure: in a `catch`, or in a later iteration of a loop. This replays the failure, and compares both paths.
  */
-import { encodeValue } from '../../core/values.ts'
+import { encodeAccepted } from '../../core/values.ts'
 import { type ReplayedRun, type ReplayHost, startReplay } from '../definition.ts'
 import { CallRecord, type ValueRecord } from '../replay/call-record.ts'
 import { type Difference, describeCall } from '../replay/difference.ts'
@@ -52,7 +52,7 @@ function describeWork(run: ReplayedRun, { plan, input }: CallSource): string | u
   const work = plan?.isSignal ? undefined : (plan?.transaction?.work ?? plan?.work)
   if (plan?.child === undefined) return work && rulesOf(run.meta).describeStep(work)
   try {
-    return `${plan.child.target.client.subject} ${encodeValue('an input', input)}`
+    return `${plan.child.target.client.subject} ${encodeAccepted('an input', input)}`
   } catch {
     return undefined // a replay does not check the input of a child that has ended
   }

@@ -23,7 +23,7 @@ import {
 import type { Database } from '../../../ports/transaction.ts'
 import type { Backoff } from '../../../runtime/backoff.ts'
 import { getTarget } from '../../core/targets.ts'
-import { decodeValue, encodeValue } from '../../core/values.ts'
+import { decodeValue, encodeAccepted } from '../../core/values.ts'
 import type {
   ChildOptions,
   FlowCallOptions,
@@ -224,7 +224,7 @@ export function planSignal(
     )
   }
   receiver.requireAddress(id, signal)
-  const copy = decodeValue(encodeValue(`payload of ${subject}`, payload))
+  const copy = decodeValue(encodeAccepted(`payload of ${subject}`, payload))
   const work: CallPlan['work'] = (step) =>
     receiver.signal(history.currentChildId(id), signal, copy, { id: step.id })
   return { work, isSignal: true, attemptsMax: 1_000 }

@@ -3,9 +3,11 @@
  * matched with the history. These calls never throw, because they are often made from callbacks, where that would end the process:
  * a value that cannot be stored is dropped and reported.
  */
+
 import { errorMessage } from '../../../errors/describe-error.ts'
 import { InvalidArgumentError, isRefusal } from '../../../errors.ts'
 import { requireObject, requireText } from '../../../ports/arguments.ts'
+import { requireDepth } from '../../../ports/values/nesting.ts'
 import type { Clock } from '../../../runtime/clock.ts'
 import { encodeValue, type JobValues, toJobError } from '../../core/values.ts'
 import { nameLengthMax } from './call-plans.ts'
@@ -37,7 +39,9 @@ export function encodeStreamRecord(
 ): string {
   requireText('name of a stream', record.name, nameLengthMax)
   const stored = continuation === 0 ? record : { ...record, continuation }
-  return values.encodeEntry(id, `a value of stream "${record.name}"`, stored).value
+  const subject = `a value of stream "${record.name}"`
+  requireDepth(subject, record.value)
+  return values.encodeEntry(id, subject, stored).value
 }
 
 export class Effects {

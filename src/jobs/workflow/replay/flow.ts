@@ -16,7 +16,7 @@ import { checkOptionNames, optionNames } from '../../../ports/options/option-nam
 import { isolations } from '../../../ports/transaction.ts'
 import { captureContinuation } from '../../../runtime/lifecycle/continuation.ts'
 import { checkBeginOptions } from '../../core/options.ts'
-import { decodeValue, encodeValue } from '../../core/values.ts'
+import { decodeValue, encodeAccepted, encodeValue } from '../../core/values.ts'
 import type {
   ChildOptions,
   ContinueOptions,
@@ -141,7 +141,8 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
     const buildPlan = (subject: string, key: string): CallPlan => {
       const record = history.records.get(key)
       // Copy the input at the time of the call, unless the child has already ended.
-      const encoded = record?.end === undefined ? encodeValue(`input of ${subject}`, input) : 'null'
+      const encode = record === undefined ? encodeValue : encodeAccepted
+      const encoded = record?.end === undefined ? encode(`input of ${subject}`, input) : 'null'
       const plan = planChild(node, subject, target, encoded, callOptions as never)
       if (record === undefined) checkBeginOptions(node, subject, plan.child?.options ?? {})
       const [stored, called] = [record?.child?.name, plan.child?.target.client.options.name]

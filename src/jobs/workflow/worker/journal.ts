@@ -2,9 +2,11 @@
  * Keeps a `History` equal to the stored journal while a worker holds the run. An entry reaches the history only after the store
  * has it, and at the position that the store gave it. Tags and the values of streams are sent in the same writes, in order.
  */
+
 import { isRefusedValue } from '../../../drivers/shared/batcher.ts'
 import { CapabilityMissingError } from '../../../errors.ts'
 import type { JobTags, JournalEntry } from '../../../ports/jobs/stored-job.ts'
+import { requireDepth } from '../../../ports/values/nesting.ts'
 import type { ClaimWrite } from '../../core/internal-types.ts'
 import { requireTags } from '../../core/options.ts'
 import { toStorableError } from '../../core/store/refusal.ts'
@@ -120,6 +122,7 @@ export class Journal {
 
   #encode(entry: Entry, subject = 'a journal entry', key?: string): JournalEntry {
     const { client, about } = this.#context
+    if (entry.type === 'ended') requireDepth(`${subject} of ${client.subject}`, entry.result)
     return client.values.encodeEntry(about.id, subject, entry, key)
   }
 

@@ -4,6 +4,7 @@
  */
 import {
   type HoldfastError,
+  InvalidArgumentError,
   LimitExceededError,
   OutcomeUnknownError,
   UnavailableError,
@@ -137,8 +138,8 @@ export function clientSession(
     },
     send(call) {
       const body = encodeRequest(call.request, call.atMs - clock.monotonicMs())
-      const refused = overLimit(body.length)
-      if (refused !== undefined) return call.reject(new LimitExceededError(refused))
+      const error = limitError(body.length)
+      if (error !== undefined) return call.reject(error)
       call.id = ++lastId
       calls.set(call.id, call)
       if (call.streamPlan !== undefined) {
@@ -164,15 +165,25 @@ export function clientSession(
     close: (error) => connection.close(error),
   }
 
-  function overLimit(bytes: number): string | undefined {
+  function limitError(bytes: number): HoldfastError | undefined {
+    // A retry cannot help a request that is too large by itself.
     if (bytes > peerMessageBytesMax) {
-      return `the request takes ${bytes} bytes; the server accepts ${peerMessageBytesMax}`
+      return new InvalidArgumentError(
+        `the request takes ${bytes} bytes; the server accepts ${peerMessageBytesMax}. Send it as a stream, or raise messageBytesMax`,
+      )
+    }
+    if (bytes > options.sendBytesMax) {
+      return new InvalidArgumentError(
+        `the request takes ${bytes} bytes; sendBytesMax is ${options.sendBytesMax}. Send it as a stream, or raise that limit`,
+      )
     }
     if (calls.size >= options.callsMax) {
-      return `${options.callsMax} calls are in flight on this connection`
+      return new LimitExceededError(`${options.callsMax} calls are in flight on this connection`)
     }
     if (connection.waitingBytes + bytes > options.sendBytesMax) {
-      return `${connection.waitingBytes} bytes are waiting to be sent; the limit is ${options.sendBytesMax}`
+      return new LimitExceededError(
+        `${connection.waitingBytes} bytes are waiting to be sent; the limit is ${options.sendBytesMax}`,
+      )
     }
     return undefined
   }

@@ -139,12 +139,10 @@ test('a job applies toJSON at any depth, and a workflow refuses it', async ({ no
   expect((await mail.find('a')).input).toEqual({ list: [plain], bare: { model: plain }, ...kept })
   await expect(idle(node).begin(new Model())).rejects.toThrow('cannot be stored')
   const nested = (depth) => range(depth).reduce((inner) => [inner], new Model())
-  await mail.begin(nested(62))
-  expect(await errorOf(mail.begin(nested(63)))).toMatchObject({
-    message:
-      'input of job "j" cannot be stored: it is nested more than 64 levels deep; pass plain data',
-    cause: { name: 'TypeError' },
-  })
+  await mail.begin(nested(900))
+  expect((await errorOf(mail.begin(nested(1_001)))).message).toContain(
+    'input of job "j" is nested more than 1000 levels deep',
+  )
 })
 
 test('every way to begin waits for an asynchronous schema', async ({ node }) => {
