@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { tokenize } from '../../../src/data/search/analyzer.ts'
 import { searchIndex } from '../../../src/data/search/search-index.ts'
 import { loadAnalysis } from '../../../src/data/search/text/analysis.ts'
+import { highlightMatches } from '../../../src/data/search/text/highlights.ts'
 import { type SearchLanguage, searchLanguages } from '../../../src/data/search/text/languages.ts'
 import { passagesOf } from '../../../src/ports/search/phrases.ts'
 import { termsOf, textConditionOf } from '../../../src/ports/search/text-conditions.ts'
@@ -125,4 +126,15 @@ it('a text in ASCII has the words that it has beside other letters', () => {
       expect([...tokenize(text), 'e']).toEqual(tokenize(`${text} é`))
     }),
   )
+})
+
+it('highlights characters and pairs of Chinese and Japanese, also with marks and outside the BMP', async () => {
+  const analysis = await loadAnalysis(2, undefined)
+  const marked = (text: string, ...terms: string[]) =>
+    highlightMatches(analysis, text, terms)
+      .map((part) => (part.isMatch ? `[${part.text}]` : part.text))
+      .join('')
+  expect(marked('tea 喝绿茶，绿 茶', '绿茶', 'tea')).toBe('[tea] 喝[绿茶]，绿 茶')
+  expect(marked('𠮷野家の𠮷', '𠮷')).toBe('[𠮷]野家の[𠮷]')
+  expect(marked('都市ｶﾞｽ管', 'ガス')).toBe('都市[ｶﾞｽ]管')
 })
