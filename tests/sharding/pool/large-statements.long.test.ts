@@ -18,7 +18,7 @@ const common: Shape[] = [
 largeStatementSuite('postgres', [
   ...common,
   { rows, tenants, tail: 'RETURNING id' },
-  { rows, tenants, table: 'accounts' },
+  { rows: 100_000, tenants, table: 'accounts' },
   { rows, tenants, table: 'orders', tail: 'ON CONFLICT (id) DO UPDATE SET note = excluded.note' },
   // Postgres takes 65,535 parameters. With so few rows, the loaded code is most of the memory.
   { rows: 20_000, tenants, form: 'parameters', ratioMax: 3 },
