@@ -30,14 +30,14 @@ const assigned = new RegExp(
 )
 /** `"password": "…"`, as in JSON, YAML, TOML and what `util.inspect` prints. */
 const quoted = new RegExp(
-  String.raw`((?:${secretWords})\\?["']?(?:[ \t]{0,8}(?::|=>|=)[ \t]{0,8}\[? ?))(${quotedValue})`,
+  String.raw`((?:${secretWords}|\bauth)\\?["']?(?:[ \t]{0,8}(?::|=>|=)[ \t]{0,8}\[? ?))(${quotedValue})`,
   'gi',
 )
 /** `"password": 123456`. */
 const numeric = new RegExp(String.raw`((?:${secretWords})\\?" ?: ?)(\d{4,})(?= ?[,}\n])`, 'gi')
 /** `password: …` and `--password …`, which also occur in sentences. */
 const unquoted = new RegExp(
-  String.raw`(${secretWords})(:[ \t]{1,8}|[ \t]{1,8}[:=][ \t]{1,8}|(?<=--[\w-]{1,40}) (?!-)|(?<=(?<![\w:/.-])(?:password|passwd|(?:x-)?api[-_]?key)):)([^\s,;"'\\{}[\]()<][^\s,;"}]{0,1024})(?=( [^\s=]{1,40}(?!\S))?)`,
+  String.raw`(${secretWords})(:[ \t]{1,8}|[ \t]{1,8}[:=][ \t]{1,8}|(?<=--[\w-]{1,40}) (?!-)|(?<=(?<![\w:/.-])(?:password|passwd|(?:x-)?api[-_]?key)):)([^\s,;"'\\{}[\]()<](?:[^\s,;"}]|[,;](?=\w)){0,1024})(?=( [^\s=]{1,40}(?!\S))?)`,
   'gi',
 )
 /** `dbPass`, whose end cannot be told from that of `bypass` without its case. */
@@ -45,6 +45,8 @@ const camelCasePass =
   /([a-z]Pass\\?["']?(?:=|: ?))(?:(\\?["'])[^"'\\]{0,1024}|[^\s&;,"'}]{4,1024})/g
 const xmlElement = new RegExp(`(<[\\w:-]{0,40}(?:${secretWords})>)[^<]{1,1024}(?=</)`, 'gi')
 const sqlPassword = /\b((?:IDENTIFIED (?:WITH \w{1,40} )?BY|PASSWORD) )'[^']{0,1024}'/g
+/** The connection strings of Go's MySQL driver. */
+const dsnPassword = /(\w:)[^\s:@]{1,256}(?=@(?:tcp|unix)\()/g
 const curlUser = /((?<!\S)(?:-u|--user) ["']?[\w.@-]{1,256}:)[^\s"']+/g
 
 /** These headers have a list of parameters, any of which may be the credential. */
@@ -80,6 +82,7 @@ export function redact(text: string): string {
     .replace(camelCasePass, `$1$2${hidden}`)
     .replace(xmlElement, `$1${hidden}`)
     .replace(sqlPassword, `$1'${hidden}'`)
+    .replace(dsnPassword, `$1${hidden}`)
     .replace(curlUser, `$1${hidden}`)
     .replace(bearerToken, `$1 ${hidden}`)
     .replace(jsonWebToken, hidden)
@@ -115,7 +118,8 @@ function hideQuotedValue(all: string, name: string, value: string): string {
 
 const plainWord = /^[A-Z]?[a-z'’-]{1,20}[.:!?)]?$|^[A-Za-z]*Error:?$|^E[A-Z]{3,12}[:,]?$/
 const stateWord =
-  /^(?:required|missing|invalid|incorrect|wrong|expired|empty|undefined|null|none|true|false|yes|no|ok|done|failed|string)\W?$/i
+  /^(?:required|missing|invalid|incorrect|wrong|expired|empty|undefined|null|none|true|false|yes|no|not|mismatch|unknown|ok|done|failed|string)\W?$/i
+const numberOrForeignWord = /^(?:\d{1,3}\W?$|[^\x21-\x7e])/
 const authorizationScheme = /^authorization$/i
 
 /** `password: hunter2` is a secret. `password: must have a digit` and `invalid token: expired` are sentences. */
@@ -126,11 +130,13 @@ function hideUnquotedValue(
   value: string,
   nextWord: string | undefined,
 ): string {
-  const isWord = plainWord.test(value)
   // The next word may be the next name, as in `password: letmein port: 25`.
-  const isLast = nextWord === undefined || (nextWord.endsWith(':') && /^[a-z]/.test(value))
-  const mayBePassword = passwordName.test(name) && isLast
-  const isSentence = (isWord && !mayBePassword) || /^(?:\d{1,3}\W?$|[^\x21-\x7e])/.test(value)
+  const endsHere = /^ (?:for|at|on|from|and|\S+:)$/.test(nextWord ?? '') && /^[a-z]/.test(value)
+  const isAlone = nextWord === undefined || endsHere
+  const isParticiple = /(?:ed|ing)\W?$/.test(value) && !passwordName.test(name)
+  const isSentence = plainWord.test(value)
+    ? !isAlone || isParticiple
+    : numberOrForeignWord.test(value)
   const isScheme = authorizationScheme.test(name) && nextWord === ` ${hidden}`
   if (isSentence || isScheme || stateWord.test(value) || isFencingToken(name, value)) return all
   return name + separator + hidden
