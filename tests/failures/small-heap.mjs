@@ -14,7 +14,7 @@ const calls = {
   jobs: () => job(node, 'j').beginAll(listOf((n) => ({ input: { n } }))),
   'jobs with ids': () => job(node, 'j').beginAll(listOf((n) => ({ id: `j${n}`, input: { n } }))),
   'large jobs': () => job(node, 'j').beginAll(listOf((n) => ({ input: { n, padding } }))),
-  runs: () => workflow(node, 'w').beginAll(listOf((n) => ({ input: { n } }))),
+  runs: () => workflow(node, 'w', () => {}).beginAll(listOf((n) => ({ input: { n } }))),
   queue: () => queue(node, 'q').sendAll(listOf((n) => ({ payload: { n, padding } }))),
   topic: () => topic(node, 't').sendAll(listOf((n) => ({ payload: { n, padding } }))),
   cache: () => cache(node, 'c', { freshMs: 1_000 }).getAll(listOf((n) => `k${n}`)),
