@@ -279,7 +279,7 @@ export const packagesOf = {
   'src/codecs/': /^devalue$/,
   'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
   'src/runtime/framing/': /^@bufbuild\/protobuf\/wire$/,
-  'src/runtime/text/ipv6.ts': /^ipaddr\.js$/,
+  'src/runtime/ipv6.ts': /^ipaddr\.js$/,
   'src/runtime/dns/': /^dns-packet$/,
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
   'src/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // Node 20 has no zstd, and misreads Windows-1252

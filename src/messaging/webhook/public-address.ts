@@ -7,8 +7,8 @@
  */
 import ipaddr from 'ipaddr.js'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
+import { parseIpv6 } from '../../runtime/ipv6.ts'
 import type { ConnectOptions, Network } from '../../runtime/network.ts'
-import { parseIpv6 } from '../../runtime/text/ipv6.ts'
 
 /** @param address as `URL` or a name server writes it; IPv6 without brackets. */
 export function isPublic(address: string): boolean {

@@ -2,7 +2,7 @@
  * The address of an HTTP client, for the gateway and every adapter. Any client can write `X-Forwarded-For`, so only the
  * entries that trusted proxies have appended count.
  */
-import { type Ipv6, parseIpv6 } from '../../runtime/text/ipv6.ts'
+import { type Ipv6, parseIpv6 } from '../../runtime/ipv6.ts'
 
 // Each request has an address, and this is several times faster than `ipaddr.js`.
 const octet = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
