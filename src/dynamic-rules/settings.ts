@@ -20,7 +20,7 @@ import type {
 } from '../resilience/overrides/targets.ts'
 import { retry } from '../resilience/retry.ts'
 import { timeout } from '../resilience/timeout.ts'
-import { isAmbiguousNumber, unambiguousForms } from '../runtime/text/ambiguous-number.ts'
+import { isAmbiguousNumber, unambiguousForms } from '../runtime/reading/ambiguous-number.ts'
 import { requireWeight } from '../services/discovery/service-entry.ts'
 import { requireBalancing } from '../services/service/client-endpoints.ts'
 import type { RuleValues } from './types.ts'

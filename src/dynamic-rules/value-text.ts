@@ -1,7 +1,7 @@
 /**
  * Values as operators type and read them, on the command line and in the console.
  */
-import { isAmbiguousNumber } from '../runtime/text/ambiguous-number.ts'
+import { isAmbiguousNumber } from '../runtime/reading/ambiguous-number.ts'
 import type { RuleValue, RuleValues } from './types.ts'
 
 /** Text that is no decimal number, or an ambiguous one, stays text, and the check of its option says what it expects. */

@@ -1,7 +1,7 @@
 /**
  * Parsers for option values. They are strict, so that a typo causes an error and not a different value.
  */
-import { isAmbiguousNumber } from '../../runtime/text/ambiguous-number.ts'
+import { isAmbiguousNumber } from '../../runtime/reading/ambiguous-number.ts'
 import type { ValueKind } from './option.ts'
 
 const textLengthMax = 4_096

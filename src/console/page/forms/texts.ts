@@ -2,7 +2,7 @@
  * A form keeps what was typed as text. These functions turn stored values into such texts, and the texts into a request.
  */
 
-import { isAmbiguousNumber, unambiguousForms } from '../../../runtime/text/ambiguous-number.ts'
+import { isAmbiguousNumber, unambiguousForms } from '../../../runtime/reading/ambiguous-number.ts'
 import { parseExactJson } from '../../work/forms/exact-json.ts'
 import type { FormFields, FormTiming } from '../../work/forms/types.ts'
 import { formatDate } from '../parts/when.tsx'

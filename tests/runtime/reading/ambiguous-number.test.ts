@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { positiveNumber } from '../../../src/cli/command-line/value-kinds.ts'
 import { parseRuleValue } from '../../../src/dynamic-rules/value-text.ts'
-import { unambiguousForms } from '../../../src/runtime/text/ambiguous-number.ts'
+import { unambiguousForms } from '../../../src/runtime/reading/ambiguous-number.ts'
 
 it.each([
   ['1.000', '1000 or 1'],
