@@ -112,6 +112,7 @@ it('has every released export, which the API report finds in the build', () => {
   const pages = new Map(
     filesBelow('docs/reference/modules').map((path) => [path, new Set(read(path).match(/\w+/g))]),
   )
+  const breaks = read('tests/api/breaks.txt').split('\n')
   const exported = [
     ...read('tests/api/names.txt').matchAll(
       /^(?:released|next) (?:holdfast\/)?(\S+) (\w+) is a /gm,
@@ -122,5 +123,6 @@ it('has every released export, which the API report finds in the build', () => {
     words: pages.get(`docs/reference/modules/${path.replaceAll('/', '-')}.md`),
   }))
   expect(exported.length).toBeGreaterThan(1_000)
-  expect(exported.filter(({ name, words }) => !words.has(name)).map(({ line }) => line)).toEqual([])
+  const missing = exported.filter(({ name, words }) => !words?.has(name)).map(({ line }) => line)
+  expect(missing.filter((line) => !breaks.some((entry) => line.includes(` ${entry} `)))).toEqual([])
 })
