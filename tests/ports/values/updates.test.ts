@@ -163,6 +163,15 @@ describe('an update under a schema', () => {
     })
   })
 
+  it('takes a result up to the limit of nesting, and names the limit beyond it', async () => {
+    const schema = z.object({ fee: cents, notes: z.unknown() })
+    const nested = (depth) => JSON.parse('['.repeat(depth) + ']'.repeat(depth))
+    const withNotes = (depth) =>
+      update(schema, { fee: 1, notes: [] }, (old) => ({ ...old, notes: nested(depth) }))
+    expect((await withNotes(999)).fee).toBe(100)
+    await expect(withNotes(50_000)).rejects.toThrow('nested more than 1000 levels deep')
+  })
+
   it('lets the function convert back by itself', async () => {
     const schema = z
       .object({ seconds: z.number(), label: z.string().optional() })

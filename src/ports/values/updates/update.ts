@@ -3,6 +3,7 @@
  * writing the result as it is would convert each member again.
  */
 import { InvalidArgumentError } from '../../../errors.ts'
+import { requireDepth } from '../nesting.ts'
 import { inputForms, type Origin } from './input-forms.ts'
 import { countDifferences, findDamage } from './read-back.ts'
 import { type Shape, Snapshots } from './shape.ts'
@@ -50,6 +51,7 @@ export class SchemaUpdate {
     write: Write<Stored>,
     keepsStripped: boolean,
   ): Promise<Written<Stored>> {
+    requireDepth(this.#subject, result)
     const changed = this.#snapshots.take(result)
     const best = await this.#closest(
       inputForms(changed, this.#origins, keepsStripped),
