@@ -35,7 +35,7 @@ export interface Fields {
 /** A field's number, and its unsigned integer or its bytes. */
 export type WireField = readonly [number: number, value: bigint | Uint8Array]
 
-/** Leaves out fields of a fixed width, which no caller reads. @throws {CorruptDataError} */
+/** A field of a fixed width gives its bytes. @throws {CorruptDataError} */
 export function readFields(message: Uint8Array): WireField[] {
   const reader = new BinaryReader(message)
   const fields: WireField[] = []
@@ -44,7 +44,7 @@ export function readFields(message: Uint8Array): WireField[] {
       const [number, type] = reader.tag()
       if (type === WireType.Varint) fields.push([number, BigInt(reader.uint64())])
       else if (type === WireType.LengthDelimited) fields.push([number, reader.bytes()])
-      else reader.skip(type, number)
+      else fields.push([number, reader.skip(type, number)])
     }
   } catch (cause) {
     throw new CorruptDataError('the server sent a malformed message', { cause })
