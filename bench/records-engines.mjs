@@ -7,10 +7,11 @@ import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { createPostgresConnection } from '../dist/drivers/postgres/client.js'
-import { script as recordTables } from '../dist/drivers/postgres/migrations/001-baseline-records.sql.js'
 import { postgresRecords } from '../dist/drivers/postgres/records.js'
+import { postgresStoreSchema } from '../dist/drivers/postgres/server/schema.js'
 import { createRedisConnection } from '../dist/drivers/redis/client.js'
 import { redisRecords } from '../dist/drivers/redis/records.js'
+import { schemaStatements } from '../dist/runtime/migrations/sql-statements.js'
 import { nodeRuntime } from '../dist/runtime/nodejs/index.js'
 
 const [rounds = 7, roundMs = 300] = process.argv.slice(2).map(Number)
@@ -70,7 +71,8 @@ const postgres = await postgresServer()
 const pool = new pg.Pool({ connectionString: postgres.url, max: 10 })
 pool.on('error', () => {}) // its server was stopped
 const connection = createPostgresConnection(pool, { timers })
-await connection.migrate(`${recordTables}; create table plain (key text primary key, value text)`)
+const storeScript = schemaStatements(postgresStoreSchema, 'postgres').join(';')
+await connection.migrate(`${storeScript}; create table plain (key text primary key, value text)`)
 const text = `insert into plain values ($1, $2) on conflict (key) do update set value = excluded.value`
 const inPostgres = postgresRecords(connection, options)
 await measure('Postgres', {

@@ -23,6 +23,7 @@ import {
   postgresServer,
 } from '../../src/testing/engines/index.ts'
 import { newJob, onBothServers, readsOf, takeOf } from './mysql-family/jobs.ts'
+import { installed } from './postgres/store-sql.ts'
 
 interface Subject {
   readonly store: JobStore
@@ -188,11 +189,12 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
     return { ...subject, client, filledAtMs: Date.now() }
   }
 
-  test('equal a plain count in every snapshot, while watermarks move and 0.3 deletes jobs', async () => {
+  test('equal a plain count in every snapshot, while watermarks move and expired jobs are deleted', async () => {
     const subject = await open()
     const { scope, query, filledAtMs } = subject
-    const wrong = `select * from holdfast_job_count_statuses('${scope}') as stored (name text, jobs bigint)
-      where jobs <> (select count(*) from holdfast_job where scope = '${scope}' and status = name)`
+    const wrong =
+      installed(`select * from holdfast_job_count_statuses('${scope}') as stored (name text, jobs bigint)
+      where jobs <> (select count(*) from holdfast_job where scope = '${scope}' and status = name)`)
     await compareUnderWork(subject, {
       async beside(round) {
         for (let step = 0; step < 5; step++) {
@@ -200,7 +202,10 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
           await query(`select holdfast_job_merge_counts('${scope}', ${until}, null)`)
           expect(await query(wrong)).toEqual([])
         }
-        if (round === 3) await query(`select holdfast_job_tend('${scope}', ${Date.now()})`)
+        if (round === 3)
+          await query(
+            `delete from holdfast_job where scope = '${scope}' and state = 'ended' and due <= ${Date.now()}`,
+          )
         if (round === 6) await fill(subject, 30_000, 100)
         expect(await query(wrong)).toEqual([])
       },
@@ -216,7 +221,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
     await client.query('begin')
     const before = Number((await client.query(read)).rows[0].rows)
     await client.query(
-      `select * from holdfast_job_count_statuses('${scope}') as s (s text, n bigint)`,
+      installed(`select * from holdfast_job_count_statuses('${scope}') as s (s text, n bigint)`),
     )
     const after = Number((await client.query(read)).rows[0].rows)
     await client.query('commit')
@@ -231,16 +236,18 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
       `update holdfast_job set state = 'running', status = 'running' where key = '${scope}0'`,
     )
     await expectExact(subject)
-    await query(`update holdfast_job set state = 'ended', status = 'completed' where key = '${scope}0';
+    await query(
+      installed(`update holdfast_job set state = 'ended', status = 'completed' where key = '${scope}0';
       update holdfast_job_count set counted = counted - 7 * 3600000 where scope = '${scope}';
-      select holdfast_job_advance_counts(array['${scope}'], null)`)
+      select holdfast_job_advance_counts(array['${scope}'], null)`),
+    )
     await expectExact(subject)
   })
 
   test('make nobody wait for an open transaction, and serve a reader that may not write', async () => {
     const subject = await open()
     const { scope, client, query } = subject
-    const advance = `select holdfast_job_advance_counts(array['${scope}'], null)`
+    const advance = installed(`select holdfast_job_advance_counts(array['${scope}'], null)`)
     await client.query(`begin read only; ${advance}; commit`)
     await client.query(`begin; delete from holdfast_job where key = '${scope}0'`)
     await expectExact(subject)
@@ -253,20 +260,19 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'stored counts on Po
     await expectExact(subject)
   })
 
-  test('let a role with the privileges of 0.3 delete jobs, also in a schema of their own', async () => {
+  test('include the jobs that ended before the migration, also in a schema of their own', async () => {
     const pool = new Pool({ connectionString: server.url })
     onTestFinished(() => pool.end())
     const [baseline, ...migrations] = schemaStatements(postgresJobSchema, 'postgres')
     const query = async (sql: string) => (await pool.query(inSchema(sql, 'own'))).rows
-    await query(`create schema own; ${baseline}; create role old; grant usage on schema own to old;
-      grant select, insert, update, delete on holdfast_job to old`)
+    await query(`create schema own; ${baseline}`)
     const scope = toJobScope('n', 'a')
     const columns = { key: `'${scope}' || n`, seq: 'n' }
     await fill({ scope, query, columns }, 0, 1_000)
     for (const statement of migrations) await query(statement)
     const store = await opened('n', postgres(pool, { schema: 'own' }))
     await expectExact({ store, scope, query })
-    await query('begin; set local role old; delete from holdfast_job where seq < 10; commit')
+    await query('delete from holdfast_job where seq < 10')
     await expectExact({ store, scope, query })
     expect(await query('select sum(jobs)::int as jobs from holdfast_job_count')).toEqual([
       { jobs: 1_000 },

@@ -21,8 +21,10 @@ const messagesIn = (
   select 1, 'r', now(), n, repeat('x', 1500), 0 from generate_series(1, ${count}) n`
 const rows = {
   holdfast_queue_message: messagesIn('holdfast_queue_message', 2_000),
-  holdfast_job: `select holdfast_job_add('s:', json_agg(json_build_object('id', n, 'input', repeat('x', 1500), 'meta', '',
-    'grp', '', 'priority', 0, 'delay', 0, 'child', false))) from generate_series(1, 2000) n`,
+  holdfast_job: `insert into holdfast_job
+    (seq, created, changed, due, priority, child, key, scope, id, grp, state, status, meta, input)
+    select n, 0, 0, 0, 0, false, 's:' || n, 's:', n, '', 'waiting', 'waiting', '', repeat('x', 1500)
+    from generate_series(1, 2000) n`,
   holdfast_outbox: `insert into holdfast_outbox (outbox, target, id, message, at)
     select 'o', 't', 'i', repeat('x', 1500), 0 from generate_series(1, 2000)`,
 }

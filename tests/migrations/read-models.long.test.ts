@@ -70,13 +70,15 @@ for (const engine of sqlEngines) {
     test('doctor lists what an upgrade from 0.5 needs, until the printed SQL has run', async () => {
       const { sql, script, url, role, service } = await migratedDatabase()
       const pending = [
-        ...(isPostgres ? ['search/numbers (optional)'] : []),
+        ...(isPostgres ? ['search/numbers'] : []),
         'outbox/target-index (optional)',
         'shards/row-log (optional)',
         'event-store/publishers (optional)',
         'projection/sources-and-parking',
       ]
-      const names = pending.map((name) => `'${name.split(/[/ ]/)[1]}'`)
+      const names = pending
+        .map((name) => name.split(/[/ ]/)[1])
+        .flatMap((name) => [`'${name}'`, `'${name}-tables'`])
       await sql(
         `DELETE FROM holdfast_migration WHERE name IN (${names}); DROP TABLE holdfast_inbox`,
       )

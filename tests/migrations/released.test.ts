@@ -5,8 +5,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { digest } from '../../src/drivers/postgres/client.ts'
-import { postgresStoreSchema } from '../../src/drivers/postgres/server/schema.ts'
+import { format as postgresFormat } from '../../src/drivers/postgres/server/schema.ts'
 import { redisMigrations } from '../../src/drivers/redis/server/migrations.ts'
 import { migrations as sqliteFormats } from '../../src/drivers/sqlite/migrations.ts'
 import { joinedSchemas, storeSchemas } from '../../src/migrations/catalogue.ts'
@@ -56,6 +55,18 @@ test('no recorded migration was changed, removed or reordered; append a new one 
 
 /** These had only routines. Stores list them as applied, so a new migration with such a name would be skipped. */
 const retired = {
+  postgres: {
+    stores: [
+      'lease-lookups',
+      'rate-changes',
+      'topic-reads',
+      'saved-rates',
+      'queue-byte-limit',
+      'rate-steps',
+      'lease-priority',
+    ],
+    jobs: ['byte-limits'],
+  },
   mysql: {
     stores: [
       'queue-cancel-frees-id',
@@ -81,10 +92,8 @@ test('every migration is recorded in released.json', () => {
   expect(recorded).toEqual(current())
 })
 
-test('the format numbers and the digest stay those that 0.2 accepts', () => {
-  const [, script, mark] = postgresStoreSchema.baseline.postgres
-  expect(digest(script)).toBe('17bd183088a3788d')
-  expect(mark).toContain("values (1, '17bd183088a3788d')")
+test('the format numbers stay, because a release refuses a newer one', () => {
+  expect(postgresFormat).toBe(1)
   expect(sqliteFormats).toHaveLength(2)
 })
 
@@ -99,7 +108,7 @@ test.each(dialects)('no migration on %s replaces a routine, drops or renames', (
     expect(new Set([...names, 'baseline', 'routines']).size).toBe(names.length + 2)
     for (const migration of migrations) {
       expect(migration.name).toMatch(/^[a-z0-9-]{1,100}$/)
-      // A public function cannot get a new name, and release 0.2 does not reinstall this one.
+      // A public function cannot get a new name.
       const allowed = 'alter function holdfast_begin_job set search_path'
       expect(JSON.stringify(migration[dialect] ?? []).replace(allowed, '')).not.toMatch(
         /\b(drop (table|column|function|procedure)|rename|alter (function|procedure))\b/i,

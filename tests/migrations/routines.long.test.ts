@@ -20,7 +20,7 @@ import {
 } from '../golden/stores.mjs'
 import { databasesOn, driverAt } from './servers.ts'
 
-const engines = ['mariadb', 'mysql'] as const
+const engines = ['mariadb', 'mysql', 'postgres'] as const
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const [previousVersion, previousCommit] = Object.entries(releases).at(-1)
@@ -47,8 +47,28 @@ const mysqlCatalog = {
     FROM information_schema.routines WHERE routine_schema = DATABASE() ORDER BY 1`,
 }
 
+/**
+ * A function with a fixed name may differ in comments and layout, which the digest ignores. The dumps also hold the
+ * tables of shards and captured changes, whose triggers a new store lacks.
+ */
+const postgresCatalog = {
+  tables: `select relname, relkind, relpersistence, reloptions from pg_class
+    where relname like 'holdfast%' and pg_table_is_visible(oid) order by 1`,
+  columns: `select table_name, ordinal_position, column_name, udt_name, is_nullable, column_default, is_identity,
+      collation_name
+    from information_schema.columns where table_schema = 'public' and table_name like 'holdfast%' order by 1, 2`,
+  indexes: `select indexdef from pg_indexes where schemaname = 'public' and tablename like 'holdfast%' order by 1`,
+  triggers: `select pg_get_triggerdef(oid) from pg_trigger
+    where not tgisinternal and tgrelid::regclass::text like 'holdfast%' order by 1`,
+  sequenceOwners: `select pg_get_serial_sequence('holdfast_job', 'seq') as jobs,
+      pg_get_serial_sequence('holdfast_queue_message', 'position') as queues
+    where to_regclass('holdfast_job') is not null`,
+  routines: `select proname as name, md5(regexp_replace(pg_get_functiondef(oid), '--[^\\n]*|\\s', '', 'g')) as digest
+    from pg_proc where proname like 'holdfast%' and pg_function_is_visible(oid) order by 1`,
+}
+
 /** For each engine, the queries that describe a database. `routines` must select a `name`. */
-const catalogs = { mariadb: mysqlCatalog, mysql: mysqlCatalog }
+const catalogs = { mariadb: mysqlCatalog, mysql: mysqlCatalog, postgres: postgresCatalog }
 
 async function describeStore(store) {
   const description = {}
@@ -161,8 +181,9 @@ for (const engine of engines) {
 
         const after = await describeStore(store)
         expect({ ...after, routines: [] }).toEqual({ ...expected, routines: [] })
+        // A function with a fixed name is in both, and must end as in a new store.
         const routines = new Map(
-          [...expected.routines, ...before.routines].map((one) => [one.name, one]),
+          [...before.routines, ...expected.routines].map((one) => [one.name, one]),
         )
         expect(new Map(after.routines.map((one) => [one.name, one]))).toEqual(routines)
         expect(await pendingMigrations(driver)).toEqual([])

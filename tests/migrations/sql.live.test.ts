@@ -3,9 +3,9 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { lock } from '../../src/coordination/index.ts'
 import { procedureName } from '../../src/drivers/mysql-family/schema.ts'
+import { routineNames } from '../../src/drivers/postgres/server/routine-names.ts'
 import { holdfast } from '../../src/index.ts'
-import { inbox, outbox, queue } from '../../src/messaging/index.ts'
-import { storeSchemas } from '../../src/migrations/catalogue.ts'
+import { inbox, outbox } from '../../src/messaging/index.ts'
 import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
 import { engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { expectedOf } from '../golden/expected.mjs'
@@ -130,50 +130,6 @@ for (const engine of sqlEngines) {
       await serve(driver)
     })
 
-    test.runIf(engine === 'postgres')(
-      'a role without DDL rights runs on the stores of 0.4, and sees blocks after the migration',
-      async () => {
-        const database = await newDatabase()
-        const grant = () =>
-          migrate(driverAt(engine, database.url), { tables: [], grant: database.role })
-        const { migrations } = storeSchemas[engine][0]
-        const later = migrations.splice(
-          migrations.findIndex(({ name }) => /^(topic-search-path|byte-limits)$/.test(name)),
-        )
-        await grant().finally(() => migrations.push(...later))
-        const nodes = [1, 2].map(() =>
-          holdfast({
-            namespace: 'shop',
-            otherwise: driverAt(engine, database.service.url),
-            observe: [],
-          }),
-        )
-        onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))))
-        const [one, two] = [await nodes[0].port('rates'), await nodes[1].port('rates')]
-        const rule = {
-          key: 'ann',
-          algorithm: 'fixed-window',
-          count: 1_000_000,
-          everyMs: 1_000,
-          cost: 1,
-        }
-        const isAllowed = async () => (await one.take([rule])).allowed
-        const block = () => two.change({ kind: 'block', key: 'ann', forMs: 3_600_000 })
-        expect(await isAllowed()).toBe(true)
-        await expect(block()).rejects.toThrow('holdfast migrate')
-        const mail = queue(nodes[0], 'mail')
-        const received = new Promise((resolve) =>
-          mail.consume(async () => resolve(true), { concurrency: 1 }),
-        )
-        await nodes[0].start()
-        await mail.send('hello')
-        await received
-        await grant()
-        await block()
-        await expect.poll(isAllowed, { timeout: 30_000 }).toBe(false)
-      },
-    )
-
     if (engine === 'postgres') {
       test('blocks and resets commit synchronously, although their function turns that off', async () => {
         const { url, sql } = await newDatabase()
@@ -190,6 +146,24 @@ for (const engine of sqlEngines) {
         await rates.count({ kind: 'hit', key: 'ann', windowMs: 3_600_000 })
         const rows = await sql('SELECT mode FROM commits ORDER BY id')
         expect(rows.map(({ mode }) => mode)).toEqual(['local', 'local', 'off'])
+      })
+
+      test('a role without DDL rights is told to migrate when a function has changed', async () => {
+        const database = await newDatabase()
+        const owner = driverAt(engine, database.url)
+        await migrate(owner, { grant: database.role })
+        await database.sql(`DROP FUNCTION ${routineNames.get('holdfast_queue_leave')}`)
+        expect(await pendingMigrations(owner)).toEqual(['stores/routines'])
+        for (const options of [{}, { migrate: false }]) {
+          await expect(
+            serve(driverAt(engine, database.service.url, options)),
+          ).rejects.toMatchObject({
+            code: 'configuration',
+            message: expect.stringMatching(/stores\/routines.*npx holdfast migrate/),
+          })
+        }
+        expect(await migrate(owner, { grant: database.role })).toEqual(['stores/routines'])
+        await serve(driverAt(engine, database.service.url))
       })
     } else {
       test('a role without DDL rights is told to migrate and grant when a procedure has changed', async () => {

@@ -177,7 +177,7 @@ export const blindDrivers = [
   mutant(
     'postgres-renews-ended',
     'postgresLeases',
-    'postgres/migrations/006-lease-lookups.sql',
+    'postgres/routines/leases.sql',
     'or r.token <> tok or r.until <= t or r.turn',
     'or r.token <> tok or r.turn',
     'an ended lease is renewed',
@@ -209,7 +209,7 @@ export const blindDrivers = [
   mutant(
     'postgres-write-clears-end',
     'postgresRecords',
-    'postgres/migrations/001-baseline-records.sql',
+    'postgres/routines/records.sql',
     'expires = coalesce(new_expires, r.expires)',
     'expires = new_expires',
     'a write without expiresInMs keeps the record for ever',
@@ -225,7 +225,7 @@ export const blindDrivers = [
   mutant(
     'postgres-redrive-stays-parked',
     'postgresQueues',
-    'postgres/migrations/001-baseline-queues.sql',
+    'postgres/routines/queues.sql',
     'set parked = null where',
     'set parked = k.parked where',
     'new messages of a key die after its redrive',
@@ -233,15 +233,15 @@ export const blindDrivers = [
   mutant(
     'postgres-delayed-not-waiting',
     'postgresQueues',
-    'postgres/migrations/001-baseline-queues.sql',
-    "w.id = m.i and w.state in ('r', 'l', 'b'))",
-    "w.id = m.i and w.state = 'r')",
+    'postgres/routines/queues.sql',
+    "w.id = m.i and w.state in ('r', 'l', 'b')",
+    "w.id = m.i and w.state = 'r'",
     'while-waiting overlooks delayed and blocked messages',
   ),
   mutant(
     'postgres-takeover-keeps-epoch',
     'postgresLogs',
-    'postgres/migrations/002-topic-positions.sql',
+    'postgres/routines/logs.sql',
     'set epoch = c.epoch % 2000000000 + 1, member = me,',
     'set member = me,',
     'a silent member commits after another one took its partition',
@@ -249,7 +249,7 @@ export const blindDrivers = [
   mutant(
     'postgres-missed-when-read',
     'postgresLogs',
-    'postgres/migrations/008-topic-reads.sql',
+    'postgres/routines/logs.sql',
     'coalesce((r.removed_xid, r.removed_number) > (q.x',
     'coalesce((r.removed_xid, r.removed_number) >= (q.x',
     'a reader that had read all that was removed hears that it missed entries',

@@ -126,7 +126,7 @@ const postgres = [
   mutant(
     'postgres-renewal-shortens',
     'postgresLeases',
-    'src/drivers/postgres/migrations/006-lease-lookups.sql',
+    'src/drivers/postgres/routines/leases.sql',
     "r.until := greatest(r.until, t + ttl * interval '1 ms');",
     "r.until := t + ttl * interval '1 ms';",
     'a late answer to a short renewal takes time from a longer one',
@@ -134,7 +134,7 @@ const postgres = [
   mutant(
     'postgres-late-release-was-held',
     'postgresLeases',
-    'src/drivers/postgres/migrations/014-lease-priority.sql',
+    'src/drivers/postgres/routines/leases.sql',
     'r.token = tok and r.until > clock_timestamp() and not r.turn, false)',
     'r.token = tok and not r.turn, false)',
     'who comes too late hears that its work was protected to the end',
@@ -142,7 +142,7 @@ const postgres = [
   mutant(
     'postgres-repeated-attempt-is-refused',
     'postgresLeases',
-    'src/drivers/postgres/migrations/014-lease-priority.sql',
+    'src/drivers/postgres/routines/leases.sql',
     'if is_taken and r.attempt = a and not r.turn then',
     'if false then',
     'who asks again after a lost answer is refused its own lease',
@@ -150,7 +150,7 @@ const postgres = [
   mutant(
     'postgres-expired-record-in-the-way',
     'postgresRecords',
-    'src/drivers/postgres/migrations/001-baseline-records.sql',
+    'src/drivers/postgres/routines/records.sql',
     'where r.value is null or r.expires <= clock_timestamp()',
     'where r.value is null',
     'an expired record cannot be made anew',
@@ -158,7 +158,7 @@ const postgres = [
   mutant(
     'postgres-put-forgets-due',
     'postgresRecords',
-    'src/drivers/postgres/migrations/001-baseline-records.sql',
+    'src/drivers/postgres/routines/records.sql',
     'due = case when due_ms is null and not is_deletion then r.due else new_due end',
     'due = new_due',
     'a saga that writes its state is never taken up again',
@@ -182,7 +182,7 @@ const postgres = [
   mutant(
     'postgres-lost-delivery-stays-lost',
     'postgresQueueFaults',
-    'src/drivers/postgres/migrations/005-queue-scan-positions.sql',
+    'src/drivers/postgres/routines/queues.sql',
     '  if known is not null then',
     '  if false then',
     'messages whose delivery was lost on the way never come again',
@@ -190,7 +190,7 @@ const postgres = [
   mutant(
     'postgres-giving-back-counts',
     'postgresQueues',
-    'src/drivers/postgres/migrations/005-queue-scan-positions.sql',
+    'src/drivers/postgres/routines/queues.sql',
     'attempts = m.attempts - case when s.c then 0 else 1 end',
     'attempts = m.attempts',
     'messages given back unread run out of attempts',
@@ -198,7 +198,7 @@ const postgres = [
   mutant(
     'postgres-alarm-leaves-with-its-holder',
     'postgresQueues',
-    'src/drivers/postgres/migrations/001-baseline-queues.sql',
+    'src/drivers/postgres/routines/queues.sql',
     '  update holdfast_queue q set alarm_at = null where q.id = left_queue and q.alarm_at is not null;\n',
     '',
     'a delayed message waits for a consumer that has left',
@@ -206,7 +206,7 @@ const postgres = [
   mutant(
     'postgres-checkpoint-goes-back',
     'postgresLogs',
-    'src/drivers/postgres/migrations/001-baseline-logs.sql',
+    'src/drivers/postgres/routines/logs.sql',
     'greatest(c.position, k.q collate "C")',
     'k.q',
     'a late commit makes a group read again what it had done',
@@ -214,7 +214,7 @@ const postgres = [
   mutant(
     'postgres-window-forgets-the-last',
     'postgresRates',
-    'src/drivers/postgres/migrations/001-baseline-rates.sql',
+    'src/drivers/postgres/routines/rates.sql',
     'previous := used;\n    used := 0;',
     'previous := 0;\n    used := 0;',
     'a sliding window lets twice its count pass around a border',

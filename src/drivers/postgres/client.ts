@@ -3,7 +3,7 @@
  *
  * Both clients must return the same values. Arguments are therefore text, numbers, booleans, bytes, or flat arrays of text and
  * numbers. JSON is sent as text (`$1::text::jsonb`), and statements select 64-bit values as `::text` and times as numbers.
- * Table and function names are written without a schema.
+ * Table and function names are written without a schema, and `query` gives a function its installed name.
  */
 
 import { ClosedError } from '../../errors.ts'

@@ -4,7 +4,7 @@
  */
 import { withIndexScans, withLockTimeout } from './connection/local-settings.ts'
 
-/** How long a free lock is reserved for the first waiter. Must agree with `migrations/*lease*.sql`. */
+/** How long a free lock is reserved for the first waiter. Must agree with `routines/leases.sql`. */
 export const turnMs = 1_000
 
 /** Tokens are derived from the clock, so that those of a new store start above those of its predecessor. */
@@ -23,19 +23,11 @@ on conflict (name) do update set token = greatest(l.token + 1, excluded.token), 
 where (l.until <= clock_timestamp() or l.attempt is null and l.holders is null) and l.line = '{}'
 returning l.name, l.token::text`
 
-/** Arguments: names, attempts, tokens. Returns the released names. A locked row is left to `holdfast_lease_release`. */
+/**
+ * Arguments: names, attempts, tokens. Returns the released names, and leaves a locked row to the caller. It also releases the
+ * locks that have waiters, which saves their handover a round trip.
+ */
 export const releaseLocksStatement: string = `
-with mine as (
-  select l.name from holdfast_lease l
-    join unnest($1::text[], $2::text[], $3::bigint[]) as asked (n, a, t)
-    on l.name = n and l.attempt = a and l.token = t
-  where l.until > clock_timestamp() and not l.turn and l.line = '{}'
-  order by l.name for update of l skip locked)
-update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name
-returning l.name`
-
-/** The same for version 3 of the functions. It also releases the locks that have waiters, which saves their handover a round trip. */
-export const releaseAndWakeStatement: string = `
 with mine as (
   select l.name, a, t, l.line = '{}' as is_alone from holdfast_lease l
     join unnest($1::text[], $2::text[], $3::bigint[]) as asked (n, a, t)
@@ -44,7 +36,7 @@ with mine as (
   order by l.name for update of l skip locked),
 freed as (
   update holdfast_lease l set attempt = null, until = clock_timestamp() from mine where l.name = mine.name and is_alone)
-select name from mine where case when is_alone then true else (holdfast_lease_release_v3(name, a, t)).held end`
+select name from mine where case when is_alone then true else (holdfast_lease_release(name, a, t)).held end`
 
 /** Variants of both statements for use while an open transaction keeps the old versions of each row. */
 export const acquireNewestLocksStatement: string = `select * from holdfast_lease_take_locks(
@@ -56,28 +48,17 @@ type LeaseCalls = Readonly<
   Record<'acquire' | 'share' | 'release' | 'renew' | 'withdraw' | 'evict', string>
 >
 
-/** For a schema whose migration `lease-priority` is pending. */
-export const earlierLeaseCalls = (version: '' | '_v2'): LeaseCalls => ({
-  acquire: `select token::text, ms from holdfast_lease_acquire${version}(${leaseName}, $2, $3::float8, $4, $5, $6)`,
-  share: `select token::text, ms from holdfast_lease_share${version}(${leaseName}, $2, $3::float8, $4, $5, $6, $7, $8::int)`,
-  release: `select held, token::text, ms
-  from holdfast_lease_release${version}(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`,
-  renew: `select holdfast_lease_renew${version}(${leaseName}, $2, $3::bigint, $4::float8) as ms`,
-  withdraw: `select holdfast_lease_withdraw${version}(${leaseName}, $2)`,
-  evict: `select holdfast_lease_evict(${leaseName}) as held`,
-})
-
 /** `acquire` and `share` take the time waited as their seventh argument. */
 export const leaseCalls: LeaseCalls = {
   acquire: `select token::text, ms, poll_ms
-  from holdfast_lease_acquire_v3(${leaseName}, $2, $3::float8, $4, $5, $6, $7::float8)`,
+  from holdfast_lease_acquire(${leaseName}, $2, $3::float8, $4, $5, $6, $7::float8)`,
   share: `select token::text, ms, poll_ms
-  from holdfast_lease_share_v3(${leaseName}, $2, $3::float8, $4, $5, $6, $7::float8, $8, $9::int)`,
+  from holdfast_lease_share(${leaseName}, $2, $3::float8, $4, $5, $6, $7::float8, $8, $9::int)`,
   release: `select held, token::text, ms, poll_ms
-  from holdfast_lease_release_v3(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`,
-  renew: earlierLeaseCalls('_v2').renew,
-  withdraw: `select holdfast_lease_withdraw_v3(${leaseName}, $2)`,
-  evict: `select holdfast_lease_evict_v3(${leaseName}) as held`,
+  from holdfast_lease_release(${leaseName}, $2, $3::bigint, $4, $5::float8, $6, $7, $8, $9, $10::int)`,
+  renew: `select holdfast_lease_renew(${leaseName}, $2, $3::bigint, $4::float8) as ms`,
+  withdraw: `select holdfast_lease_withdraw(${leaseName}, $2)`,
+  evict: `select holdfast_lease_evict(${leaseName}) as held`,
 }
 
 export const readStatement: string = `

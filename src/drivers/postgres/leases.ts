@@ -32,12 +32,10 @@ import { createWaiterHeartbeats, waitersStatement } from './lease-heartbeats.ts'
 import {
   acquireLocksStatement,
   acquireNewestLocksStatement,
-  earlierLeaseCalls,
   leaseCalls,
   listMax,
   listStatement,
   readStatement,
-  releaseAndWakeStatement,
   releaseLocksStatement,
   releaseNewestLocksStatement,
   sweepStatement,
@@ -54,6 +52,7 @@ const capabilities: LeaseCapabilities = {
   ttlStepMs: 1,
   capacityMax: 100,
   shared: true,
+  preventsStarvation: true,
   forgets: 'never',
   notes:
     'With an asynchronous replica a failover can lose the last leases; then tokens repeat only if the clocks of the ' +
@@ -63,8 +62,6 @@ const capabilities: LeaseCapabilities = {
 export interface PostgresLeasesOptions {
   readonly namespace: string
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random'>
-  /** The migrations that have not been applied. Default: none. */
-  readonly pending?: readonly string[]
 }
 
 interface AcquireRow {
@@ -80,14 +77,10 @@ interface ReleaseRow extends AcquireRow {
 /** Requires the tables of `postgresStoreSchema`. */
 export function postgresLeases(
   connection: PostgresConnection,
-  { namespace, runtime, pending = [] }: PostgresLeasesOptions,
+  { namespace, runtime }: PostgresLeasesOptions,
 ): LeaseStore {
   const { clock, timers, random } = runtime
-  const hasLookups = !pending.includes('lease-lookups')
-  const hasPriority = hasLookups && !pending.includes('lease-priority')
-  const calls = hasPriority ? leaseCalls : earlierLeaseCalls(hasLookups ? '_v2' : '')
-  const releaseStatement = hasPriority ? releaseAndWakeStatement : releaseLocksStatement
-  const getHorizon = hasLookups ? watchHorizon(connection, clock) : undefined
+  const getHorizon = watchHorizon(connection, clock)
   const keyOf = (name: string): string => scopeOf(namespace, name)
   const channel = `holdfast_${random.id('postgres-leases')}`
   const wakes = leaseWakes(timers, channel, (...args) => connection.listen(...args))
@@ -114,7 +107,7 @@ export function postgresLeases(
       lockTimeoutMs,
     ]
     type Row = { name: string; token: string }
-    const statement = getHorizon?.() ? acquireNewestLocksStatement : acquireLocksStatement
+    const statement = getHorizon() ? acquireNewestLocksStatement : acquireLocksStatement
     const rows = await connection.query<Row>(statement, values)
     const tokens = new Map(rows.map(({ name, token }) => [name, token]))
     return requests.map((request) =>
@@ -130,7 +123,7 @@ export function postgresLeases(
         leases.map(({ attemptId }) => attemptId),
         leases.map(({ token = 0n }) => token),
       ]
-      const statement = getHorizon?.() ? releaseNewestLocksStatement : releaseStatement
+      const statement = getHorizon() ? releaseNewestLocksStatement : releaseLocksStatement
       const rows = await connection.query<{ name: string }>(statement, values)
       const released = new Set(rows.map(({ name }) => name))
       return leases.map(({ name }) => released.has(keyOf(name)))
@@ -161,8 +154,8 @@ export function postgresLeases(
   )
 
   return {
-    capabilities: { ...capabilities, preventsStarvation: hasPriority },
-    inspection: leaseInspection(connection, keyOf, calls.evict),
+    capabilities,
+    inspection: leaseInspection(connection, keyOf),
 
     async acquire(request) {
       requireRequest(request, capabilities)
@@ -174,11 +167,14 @@ export function postgresLeases(
         if (token !== undefined) return toResult(request, sentMs, { token, ms: ttlMs }, false)
       }
       const place = await wakes.registerWaiter(request)
-      const values = [keyOf(name), attemptId, ttlMs, holder, place, channel]
-      if (hasPriority) values.push(wakes.waitedMs(attemptId, clock.monotonicMs()))
+      const waitedMs = wakes.waitedMs(attemptId, clock.monotonicMs())
+      const values = [keyOf(name), attemptId, ttlMs, holder, place, channel, waitedMs]
       const [row] = isSharedLease
-        ? await connection.query<AcquireRow>(calls.share, [...values, ...sharedArguments(request)])
-        : await connection.query<AcquireRow>(calls.acquire, values)
+        ? await connection.query<AcquireRow>(leaseCalls.share, [
+            ...values,
+            ...sharedArguments(request),
+          ])
+        : await connection.query<AcquireRow>(leaseCalls.acquire, values)
       return toResult(request, sentMs, row as AcquireRow, true)
     },
 
@@ -188,7 +184,7 @@ export function postgresLeases(
       const { name, attemptId, token = 0n } = lease
       const sentMs = clock.monotonicMs()
       const values = [keyOf(name), attemptId, token, ttlMs]
-      const [row] = await connection.urgent.query<{ ms: number }>(calls.renew, values)
+      const [row] = await connection.urgent.query<{ ms: number }>(leaseCalls.renew, values)
       const renewed = toRenewedLease(lease, sentMs, row?.ms ?? 0)
       if (contended.has(lease)) contended.add(renewed)
       return renewed
@@ -206,7 +202,7 @@ export function postgresLeases(
       if (next) wakes.waitedMs(next.attemptId, clock.monotonicMs()) // Its wait starts now.
       const kind = next && isShared(next) ? sharedArguments(next) : [null, null]
       const values = [keyOf(name), attemptId, token, ...nextValues, ...kind]
-      const [row] = await connection.query<ReleaseRow>(calls.release, values)
+      const [row] = await connection.query<ReleaseRow>(leaseCalls.release, values)
       const { held } = row as ReleaseRow
       return next ? { held, next: toResult(next, sentMs, row as ReleaseRow, true) } : { held }
     },
@@ -215,7 +211,7 @@ export function postgresLeases(
       requireLeaseName(name)
       requireAttempt(attemptId)
       wakes.forget(attemptId)
-      await connection.query(calls.withdraw, [keyOf(name), attemptId])
+      await connection.query(leaseCalls.withdraw, [keyOf(name), attemptId])
     },
 
     async read(name) {
@@ -237,7 +233,6 @@ export function postgresLeases(
 function leaseInspection(
   connection: PostgresConnection,
   keyOf: (name: string) => string,
-  evictStatement: string,
 ): LeaseInspection {
   return {
     async list(prefix, { after = '' } = {}) {
@@ -248,7 +243,7 @@ function leaseInspection(
     },
     async evict(name) {
       requireLeaseName(name)
-      const [row] = await connection.query<{ held: boolean }>(evictStatement, [keyOf(name)])
+      const [row] = await connection.query<{ held: boolean }>(leaseCalls.evict, [keyOf(name)])
       return row?.held === true
     },
     async waiters(name) {

@@ -46,10 +46,6 @@ import { isStaleId, withIdCheck } from './server/row-ids.ts'
 export interface PostgresQueuesOptions extends SqlQueuesOptions {
   /** Called when the row of a queue is gone. */
   readonly onEmptied?: () => void
-  /** `false`: only the functions of the first schema exist. Default: `true`. */
-  readonly isMigrated?: boolean
-  /** `false` while `byteLimitMigration` is pending. Default: `true`. */
-  readonly limitsBytes?: boolean
 }
 
 const statements = {
@@ -75,24 +71,16 @@ export function postgresQueues(
   connection: PostgresConnection,
   options: PostgresQueuesOptions,
 ): ClosableQueueStore {
-  const { runtime, isMigrated = true } = options
-  const getHorizon = isMigrated
-    ? watchHorizon(connection, runtime.clock, 'holdfast_queue_message')
-    : undefined
-  const beginScan = getHorizon && createScanPositions(getHorizon, runtime.clock)
+  const { runtime } = options
+  const getHorizon = watchHorizon(connection, runtime.clock, 'holdfast_queue_message')
+  const beginScan = createScanPositions(getHorizon, runtime.clock)
   const wakeUps = createWakeUps(
     connection,
     runtime,
     `holdfast_queue_${runtime.random.id('channel')}`,
     getHorizon,
   )
-  const send = createExchangeSender(
-    connection,
-    runtime.timers,
-    wakeUps.countConsumers,
-    beginScan,
-    options.limitsBytes,
-  )
+  const send = createExchangeSender(connection, runtime.timers, wakeUps.countConsumers, beginScan)
   const wait = alignedWaits(runtime)
 
   const query = <Row>(text: string, { id, name }: SqlQueue, ...values: PostgresArgument[]) =>

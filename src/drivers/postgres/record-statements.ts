@@ -3,7 +3,7 @@
  */
 import { withIndexScans, withLockTimeout } from './connection/local-settings.ts'
 
-/** Must agree with `migrations/001-baseline-records.sql`. */
+/** Must agree with `routines/records.sql`. */
 export const wakeChannel = 'holdfast_records'
 
 /** The next version is derived from the clock, so that those of a new store start above those of its predecessor. */

@@ -53,7 +53,7 @@ export interface PostgresRecordsOptions {
   readonly timers: Timers
 }
 
-/** Requires the tables of `001-baseline-records.sql`. */
+/** Requires the tables of `postgresStoreSchema`. */
 export function postgresRecords(
   connection: PostgresConnection,
   { namespace, timers }: PostgresRecordsOptions,

@@ -240,7 +240,7 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
     await expect(mails.send('mail')).rejects.toMatchObject({ code: 'unavailable' })
   })
 
-  test('a role without DDL rights runs on the tables of 0.2 with a warning, and on a printed script without one', async () => {
+  test('a role without DDL rights is refused on unmigrated tables, and runs on a printed script without a warning', async () => {
     const { url, ownerUrl, ask } = await started('least-privilege')
     async function warningsOf(options) {
       const { node, events } = nodeOn(postgres(url, options))
@@ -256,21 +256,10 @@ engineSuite(['postgres', 'pgbouncer'], 'hosted Postgres', () => {
     expect((await diagnosed(postgres(url))).migrations.severity).toBe('error')
     await ask(`${postgresStoreSchema.baseline.postgres.join(';')};
       grant select, insert, update, delete on all tables in schema public to app`)
-    expect(await warningsOf({})).toEqual([
-      'the migration stores/topic-positions',
-      'the migration stores/queue-vacuum',
-      'the migration stores/queue-position-owner',
-      'the migration stores/queue-scan-positions',
-      'the migration stores/lease-lookups',
-      'the migration stores/rate-changes',
-      'the migration stores/topic-reads',
-      'the migration stores/queue-arrivals',
-      'the migration stores/topic-search-path',
-      'the migration stores/saved-rates',
-      'the migration stores/queue-byte-limit',
-      'the migration stores/rate-steps',
-      'the migration stores/lease-priority',
-    ])
+    await expect(warningsOf({})).rejects.toMatchObject({
+      code: 'configuration',
+      message: expect.stringMatching(/stores\/topic-positions is pending.*npx holdfast migrate/),
+    })
 
     await ask(await migrationSql('postgres', { schema: 'jobs', grant: 'app' }))
     expect(await migrate(postgres(ownerUrl, { schema: 'jobs' }))).toEqual([])

@@ -77,7 +77,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
       for (const { connection } of all) connection.close()
       await Promise.all(all.map(({ end }) => end()))
     }
-    function open(url: string, pending: readonly string[] = []): LeaseStore {
+    function open(url: string): LeaseStore {
       const connection = connect(url)
       const counted: PostgresConnection = {
         ...connection,
@@ -86,7 +86,7 @@ for (const [name, clientFor] of Object.entries(clients)) {
           return connection.query(text, values)
         },
       }
-      return postgresLeases(counted, { namespace: 'test', runtime, pending })
+      return postgresLeases(counted, { namespace: 'test', runtime })
     }
 
     it('LK-6: a heartbeat that arrives late does not shorten the deadline of a waiter', async () => {
@@ -125,20 +125,6 @@ for (const [name, clientFor] of Object.entries(clients)) {
       attemptId,
       ttlMs: 600_000,
       line: { fair: false, wake: vi.fn() },
-    })
-
-    it('LK-6: shares a wait queue with the functions of release 0.5', async () => {
-      const [current, earlier] = [open(server.url), open(server.url, ['lease-priority'])]
-      const [second, third] = [unfair('mixed', 'second'), unfair('mixed', 'third')]
-      const first = await current.acquire(unfair('mixed', 'first'))
-      expect((await earlier.acquire(second)).lease).toBeUndefined()
-      expect((await current.release(first.lease, third)).next.lease).toBeUndefined()
-      await expect.poll(() => second.line.wake).toHaveBeenCalled()
-      const { lease } = await earlier.acquire(second)
-      expect((await current.acquire(third)).lease).toBeUndefined()
-      await earlier.release(lease)
-      await expect.poll(() => third.line.wake).toHaveBeenCalled()
-      expect((await current.acquire(third)).lease.token).toBeGreaterThan(lease.token)
     })
 
     it('LK-6: a release that finds a waiter is one statement', async () => {

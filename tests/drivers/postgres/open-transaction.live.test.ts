@@ -7,6 +7,7 @@ import { toJobScope } from '../../../src/drivers/postgres/jobs/sql.ts'
 import { holdfast } from '../../../src/index.ts'
 import { queue } from '../../../src/messaging/index.ts'
 import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
+import { installed } from './store-sql.ts'
 
 const operations = 12_000
 const eventually = (read) => expect.poll(read, { timeout: 60_000, interval: 20 })
@@ -68,12 +69,13 @@ async function jobsNamed(name) {
     expect(taken).toHaveLength(count)
     await write(...taken.map((id) => ({ id, lease: 'l', move })))
   }
-  const addAsRelease03 = (client, id) =>
-    client.query('select holdfast_job_add($1, $2)', [
-      toJobScope('shop', name),
-      JSON.stringify([{ ...plain, id, grp: '', delay: 0, child: false }]),
+  const addIn = (client, id) =>
+    client.query('select holdfast_job_insert($1)', [
+      JSON.stringify([
+        { ...plain, scope: toJobScope('shop', name), id, grp: '', delay: 0, child: false },
+      ]),
     ])
-  return { store, add, take, write, run, addAsRelease03 }
+  return { store, add, take, write, run, addIn }
 }
 
 async function consumedQueue(name) {
@@ -123,7 +125,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'an open transaction
     await jobs.run(500)
     const before = await buffers(jobs.run)
     const open = await openSnapshot()
-    await jobs.addAsRelease03(open, 'late')
+    await jobs.addIn(open, 'late')
     for (let done = 0; done < operations; done += 500) await jobs.run(500)
     await eventually(() => buffers(jobs.run)).toBeLessThan(3 * before)
     await open.query('commit')
@@ -138,7 +140,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'an open transaction
     await other.add({ id: 'released' }, { id: 'expired' }, { id: 'due', delayMs: 600_000 })
     await other.take()
     const open = await session('begin; savepoint nested')
-    await other.addAsRelease03(open, 'late')
+    await other.addIn(open, 'late')
     await other.add({ id: 'locked' })
     await other.write({ id: 'due', move: { to: 'reschedule', inMs: 1 } })
     const locker = await session(
@@ -210,7 +212,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'an open transaction
     await pause.query('commit')
     await advance(async () => expect(await run()).toEqual([]))
     await sql.query(
-      `select holdfast_queue_leave(-1), holdfast_queue_redrive(${id}, '{redriven}', 0)`,
+      installed(`select holdfast_queue_leave(-1), holdfast_queue_redrive(${id}, '{redriven}', 0)`),
     )
     await open.query('commit')
     await locker.query('commit')

@@ -2,11 +2,11 @@
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { createPostgresConnection } from '../../../src/drivers/postgres/client.ts'
-import { script as recordTables } from '../../../src/drivers/postgres/migrations/001-baseline-records.sql'
 import { sweepStatement } from '../../../src/drivers/postgres/record-statements.ts'
 import { postgresRecords } from '../../../src/drivers/postgres/records.ts'
 import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
+import { storeScript } from './store-sql.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 
@@ -16,7 +16,7 @@ engineSuite('postgres', 'the sweep of records in Postgres', () => {
     await using server = await postgresServer()
     const pool = new pg.Pool({ connectionString: server.url })
     const connection = createPostgresConnection(pool, { timers })
-    await connection.migrate(recordTables)
+    await connection.migrate(storeScript)
     const records = postgresRecords(connection, { namespace: 'test', timers })
     const creation = { space: 's', value: '1', expected: 'absent' } as const
     await records.put({ ...creation, key: 'kept' })

@@ -1,10 +1,10 @@
 /** Every record case on a real Postgres. */
 
 import { createPostgresConnection } from '../../../src/drivers/postgres/client.ts'
-import { script as recordTables } from '../../../src/drivers/postgres/migrations/001-baseline-records.sql'
 import { postgresRecords } from '../../../src/drivers/postgres/records.ts'
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
 import { conformsLive, postgresClients } from '../../../tests/drivers/live-conformance.ts'
+import { storeScript } from './store-sql.ts'
 
 conformsLive(
   {
@@ -12,7 +12,7 @@ conformsLive(
     title: 'records in Postgres',
     clients: postgresClients,
     prepare: (client, { timers }) =>
-      createPostgresConnection(client, { timers }).migrate(recordTables),
+      createPostgresConnection(client, { timers }).migrate(storeScript),
     open(client, { timers }, namespace) {
       const connection = createPostgresConnection(client, { timers })
       return { store: postgresRecords(connection, { namespace, timers }), close: connection.close }

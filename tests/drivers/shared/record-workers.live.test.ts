@@ -6,7 +6,6 @@ import { Redis } from 'ioredis'
 import pg from 'pg'
 import { afterEach, describe, expect, it } from 'vitest'
 import { createPostgresConnection } from '../../../src/drivers/postgres/client.ts'
-import { script as recordTables } from '../../../src/drivers/postgres/migrations/001-baseline-records.sql'
 import { postgresRecords } from '../../../src/drivers/postgres/records.ts'
 import { createRedisConnection } from '../../../src/drivers/redis/client.ts'
 import { redisRecords } from '../../../src/drivers/redis/records.ts'
@@ -14,6 +13,7 @@ import type { RecordStore } from '../../../src/ports/record-store.ts'
 import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import { sleep } from '../../../src/runtime/sleep.ts'
 import { engineSuiteWith, postgresServer, redisServer } from '../../../src/testing/engines/index.ts'
+import { storeScript } from '../postgres/store-sql.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()
@@ -86,7 +86,7 @@ engineSuite('postgres', 'workers on records in Postgres', () => {
     const pool = new pg.Pool({ connectionString: server.url })
     pool.on('error', () => {}) // its server was stopped
     const connection = createPostgresConnection(pool, { timers })
-    await connection.migrate(recordTables)
+    await connection.migrate(storeScript)
     await worksOff('postgres', server.url, postgresRecords(connection, options))
     connection.close()
     await pool.end()

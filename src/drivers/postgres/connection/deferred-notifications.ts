@@ -1,7 +1,6 @@
 /**
  * A deferred notification stands in for later ones, in case the sender exits before it sends them. A listener turns `~poll
  * PAYLOAD` into a few repeats of the payload, and `~after ID PAYLOAD` into one delivery when that transaction has ended.
- * Release 0.3 ignores both.
  */
 import type { Timer, Timers } from '../../../runtime/clock.ts'
 

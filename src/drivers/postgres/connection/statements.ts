@@ -1,12 +1,14 @@
 /**
- * The form in which a statement is sent: qualified by the schema, prepared or not, and with the transaction settings
- * that the session lacks.
+ * The form in which a statement is sent: with the installed names of functions, qualified by the schema, prepared or
+ * not, and with the transaction settings that the session lacks.
  */
 
 import { InvalidArgumentError } from '../../../errors.ts'
 import { toHex } from '../../../runtime/bytes.ts'
+import { withInstalledNames } from '../../../runtime/migrations/sql-routines.ts'
 import { mapSqlCode } from '../../../runtime/text/sql-lexer.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import { routineNames } from '../server/routine-names.ts'
 import type { Statement } from './sessions.ts'
 
 export type PostgresValue = string | number | bigint | boolean | null | Uint8Array
@@ -42,7 +44,7 @@ export function createStatementBuilder(
     }
     let form = cache.get(source)
     if (form === undefined) {
-      const text = inSchema(source, schema)
+      const text = inSchema(withInstalledNames(source, routineNames), schema)
       form = { text, name: `holdfast_${digest(text)}` }
       cache.set(source, form)
     }

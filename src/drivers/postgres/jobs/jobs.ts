@@ -75,6 +75,7 @@ const NAMES = `
   from holdfast_job_name n where namespace = $1::text order by name`
 const ADD = 'select holdfast_job_add_batch($1::text::json, $2::boolean) as result'
 const ADD_NEW = 'select holdfast_job_add_new($1::text::json) as result'
+/** It runs on the user's connection, where no name is rewritten. This function has a fixed one. */
 const ADD_IN = `
   select array_to_json(holdfast_job_insert(?::text::json))::text as result, txid_current()::text as transaction, ${LOCATION}`
 const ADD_AND_NOTIFY = `${ADD}, ${notifyAtCommit('$3::text::text[]', 'own')}`
@@ -82,7 +83,7 @@ const ADD_NEW_AND_NOTIFY = `${ADD_NEW}, ${notifyAtCommit('$2::text::text[]', 'ow
 const ADD_IN_AND_NOTIFY = `${ADD_IN}, ${notifyAtCommit("string_to_array(?::text, ',')", 'joined')}`
 /** The result is an object of pauses, or else the array of the exchange. */
 const EXCHANGE = `
-  select holdfast_job_exchange_batch_v2(
+  select holdfast_job_exchange_batch(
     $1::text::json, $2::int, $3::text, $4::boolean, $5::text::text[], $6::text::json, $7::boolean, $8::text::json,
     $9::text::jsonb, $10::bigint, $11::text::text[]) as result`
 const GET = `select * from holdfast_job_get($1::text, $2::text::text[], $3::boolean) as job (${typedJobColumns})`

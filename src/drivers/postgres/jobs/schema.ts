@@ -1,19 +1,33 @@
 /**
- * The schema of jobs and workflows in Postgres. To change it, append a migration: CONTRIBUTING.md has the rules.
+ * The schema of jobs and workflows in Postgres. To change a table, append a migration; a function is edited in
+ * `../routines/jobs.sql`. CONTRIBUTING.md has the rules.
  */
 
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import { routines } from '../routines/jobs.sql'
 import { statements as baseline } from './migrations/001-baseline.sql'
 import { statements as sharedBatches } from './migrations/002-shared-batches.sql'
+import { statements as beginJob } from './migrations/002-shared-batches-begin-job.sql'
+import { statements as fixedFunctions } from './migrations/002-shared-batches-functions.sql'
 import { statements as searchPaths } from './migrations/003-search-paths.sql'
-import { statements as byteLimits } from './migrations/004-byte-limits.sql'
 
 export const postgresJobSchema: SqlSchema = {
   name: 'jobs',
   baseline: { postgres: baseline },
   migrations: [
-    { name: 'shared-batches', altersTable: 'holdfast_job', postgres: sharedBatches },
-    { name: 'search-paths', altersTable: 'holdfast_job, holdfast_job_tag', postgres: searchPaths },
-    { name: 'byte-limits', postgres: byteLimits },
+    {
+      name: 'shared-batches',
+      hadRoutines: true,
+      altersTable: 'holdfast_job',
+      // The tables come last, because their statements block `holdfast_job` until the commit.
+      postgres: [...fixedFunctions, ...beginJob, ...sharedBatches],
+    },
+    {
+      name: 'search-paths',
+      hadRoutines: true,
+      altersTable: 'holdfast_job, holdfast_job_tag',
+      postgres: searchPaths,
+    },
   ],
+  routines: { postgres: routines },
 }

@@ -1,5 +1,5 @@
 /**
- * Names and SQL fragments of jobs in Postgres. They must agree with the functions in `migrations/`.
+ * Names and SQL fragments of jobs in Postgres. They must agree with the functions in `../routines/jobs.sql`.
  */
 import { scopeOf } from '../../shared/names.ts'
 

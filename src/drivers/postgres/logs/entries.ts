@@ -10,13 +10,12 @@ import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { PostgresConnection } from '../client.ts'
 import { createAppendNotifier } from './append-notifier.ts'
 import type { PostgresLogNames } from './names.ts'
-import type { LogStatements } from './statements.ts'
+import { logStatements } from './statements.ts'
 
 export function postgresLogEntries(
   connection: PostgresConnection,
   runtime: Runtime,
   names: PostgresLogNames,
-  statements: LogStatements,
 ): LogEntries {
   const notify = createAppendNotifier(connection, runtime)
 
@@ -39,7 +38,9 @@ export function postgresLogEntries(
         const headersJson = headers && JSON.stringify(headers)
         return { n: index, p: partition, i: name, k: key, h: headersJson, b: body }
       })
-      const stored = await names.query<PositionRow>(log, statements.append, [JSON.stringify(rows)])
+      const stored = await names.query<PositionRow>(log, logStatements.append, [
+        JSON.stringify(rows),
+      ])
       const partitions = entries.map(({ partition }) => partition)
       await notify(await names.channel(log), partitions)
       // Numbers are assigned in row order.
@@ -49,7 +50,9 @@ export function postgresLogEntries(
       const requestRows = requests.map(({ partition, after, limit }, index) => {
         return { n: index, p: partition, ...parsePosition(after), l: limit }
       })
-      const rows = await names.query<EntryRow>(log, statements.read, [JSON.stringify(requestRows)])
+      const rows = await names.query<EntryRow>(log, logStatements.read, [
+        JSON.stringify(requestRows),
+      ])
       return requests.map(({ after, limit }, index) => {
         const pageRows = rows.filter(({ question }) => question === index)
         const entries = pageRows.filter(({ xid }) => xid !== null).map(parseEntry)
@@ -64,10 +67,10 @@ export function postgresLogEntries(
         }
       })
     },
-    newest: (log) => queryPosition(log, statements.newest, []),
-    at: (log, partition, timeMs) => queryPosition(log, statements.at, [partition, timeMs]),
+    newest: (log) => queryPosition(log, logStatements.newest, []),
+    at: (log, partition, timeMs) => queryPosition(log, logStatements.at, [partition, timeMs]),
     async sweep(log) {
-      await names.query(log, statements.sweep, [])
+      await names.query(log, logStatements.sweep, [])
     },
     listen(log, listener) {
       const { anything, message } = parseNotifications(listener)

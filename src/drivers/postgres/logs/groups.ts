@@ -5,14 +5,9 @@ import type { Position } from '../../../ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { PostgresArgument } from '../client.ts'
 import type { PostgresLogNames } from './names.ts'
-import type { LogStatements } from './statements.ts'
+import { logStatements, memberSuffix } from './statements.ts'
 
-/** @param memberSuffix is appended to the stored name of each member. */
-export function postgresLogGroups(
-  names: PostgresLogNames,
-  statements: LogStatements,
-  memberSuffix: string,
-): LogGroups {
+export function postgresLogGroups(names: PostgresLogNames): LogGroups {
   async function queryUrgent<Result>(log: string, text: string, ...values: PostgresArgument[]) {
     const [row] = await names.query<{ answer: string }>(log, text, values, true)
     return JSON.parse(row?.answer || 'null') as Result
@@ -23,7 +18,7 @@ export function postgresLogGroups(
       const values = [...memberValues, encodeClaims(keeps), encodeClaims(ends)]
       const [share, kept, taken] = await queryUrgent<HeartbeatRow>(
         log,
-        statements.attend,
+        logStatements.attend,
         ...values,
       )
       return {
@@ -40,20 +35,20 @@ export function postgresLogGroups(
       })
       const committed = await queryUrgent<number[]>(
         log,
-        statements.commit,
+        logStatements.commit,
         group,
         JSON.stringify(rows),
       )
       return checkpoints.map(({ number }) => committed.includes(number))
     },
     async release(log, group, claims) {
-      await queryUrgent(log, statements.release, group, encodeClaims(claims))
+      await queryUrgent(log, logStatements.release, group, encodeClaims(claims))
     },
     async leave(log, group, member) {
-      await queryUrgent(log, statements.leave, group, member + memberSuffix)
+      await queryUrgent(log, logStatements.leave, group, member + memberSuffix)
     },
     async stats(log, group) {
-      const [row] = await names.query<StatsRow>(log, statements.stats, [group])
+      const [row] = await names.query<StatsRow>(log, logStatements.stats, [group])
       const { waiting, oldest_ms, members } = row as StatsRow
       return { waiting, oldestMs: Math.round(oldest_ms), members }
     },

@@ -12,11 +12,9 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import type { PostgresConnection } from '../client.ts'
-import { positionMigration, readMigration } from '../server/schema.ts'
 import { postgresLogEntries } from './entries.ts'
 import { postgresLogGroups } from './groups.ts'
 import { postgresLogNames } from './names.ts'
-import { logStatements, memberSuffix } from './statements.ts'
 
 export interface PostgresLogsOptions {
   readonly runtime: Runtime
@@ -24,8 +22,6 @@ export interface PostgresLogsOptions {
   readonly namespace: string
   /** Called when the row of a log is gone. */
   readonly onEmptied?: () => void
-  /** The migrations that the tables lack. Default: none. */
-  readonly pending?: readonly string[]
 }
 
 const capabilities: LogCapabilities = {
@@ -37,12 +33,10 @@ const capabilities: LogCapabilities = {
 /** Requires the tables of `postgresStoreSchema`. */
 export function postgresLogs(
   connection: PostgresConnection,
-  { runtime, namespace, onEmptied, pending = [] }: PostgresLogsOptions,
+  { runtime, namespace, onEmptied }: PostgresLogsOptions,
 ): ClosableLogStore {
-  const hasOffsets = !pending.includes(positionMigration.name)
-  const statements = logStatements(hasOffsets, pending.includes(readMigration.name) ? 2 : 3)
   const names = postgresLogNames(connection, namespace, onEmptied)
-  const entries = postgresLogEntries(connection, runtime, names, statements)
-  const groups = postgresLogGroups(names, statements, hasOffsets ? memberSuffix : '')
+  const entries = postgresLogEntries(connection, runtime, names)
+  const groups = postgresLogGroups(names)
   return logStore({ capabilities, ...entries, ...groups }, runtime)
 }

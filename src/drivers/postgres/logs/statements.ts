@@ -13,25 +13,13 @@ export const shiftXid = (xid: string, offset: string): string =>
 export const horizon = (offset: string): string =>
   shiftXid('pg_snapshot_xmin(pg_current_snapshot())', offset)
 
-export type LogStatements = Readonly<Record<keyof ReturnType<typeof uncheckedStatements>, string>>
-
-/** @param hasOffsets `false` selects the functions of release 0.2. */
-export function logStatements(hasOffsets: boolean, readVersion: 2 | 3): LogStatements {
-  const entries = Object.entries(uncheckedStatements(hasOffsets, readVersion))
-  const checked = entries.map(([name, text]) => [name, withIdCheck('holdfast_log', text)])
-  return Object.fromEntries(checked) as LogStatements
-}
-
 export const channelPrefix = 'holdfast_log_'
 
-function uncheckedStatements(hasOffsets: boolean, readVersion: number) {
-  const offset = hasOffsets ? 'holdfast_log_offset($1::int)' : '0 * $1::int'
-  const call = (name: string, values: string, version = 2): string =>
-    hasOffsets ? `${name}_v${version}($1::int${values}, ${offset})` : `${name}($1::int${values})`
-  const channel = `'${channelPrefix}' || $1::int`
-  const heartbeatArguments = `, $2, $3, $4::float8, $5::boolean, $6::text::json, $7::text::json, ${channel}`
-  return {
-    append: `
+const offset = 'holdfast_log_offset($1::int)'
+const channel = `'${channelPrefix}' || $1::int`
+
+const unchecked = {
+  append: `
 with shift as materialized (select ${offset} as amount),
 own as materialized (
   select ${shiftXid('pg_current_xact_id()', 'shift.amount')} as xid, ${horizon('shift.amount')} as horizon from shift)
@@ -39,15 +27,20 @@ insert into holdfast_log_entry (log, partition, xid, horizon, id, key, headers, 
 select $1::int, e.p, own.xid, own.horizon, e.i, e.k, e.h, e.b
 from own, json_to_recordset($2::text::json) as e (n int, p int, i text, k text, h text, b text) order by e.n
 returning xid::text, number::text`,
-    read: `select * from ${call('holdfast_log_read', ', $2::text::json', readVersion)}`,
-    newest: `select ${horizon(offset)}::text as xid, '0' as number`,
-    at: `select * from ${call('holdfast_log_at', ', $2::int, $3::float8')}`,
-    sweep: `select ${call('holdfast_log_sweep', '')}::text as swept`,
-    attend: `select ${call('holdfast_log_attend', heartbeatArguments)}::text as answer`,
-    commit:
-      'select array_to_json(holdfast_log_commit($1::int, $2, $3::text::json))::text as answer',
-    release: `select holdfast_log_release($1::int, $2, $3::text::json, ${channel})::text as answer`,
-    leave: `select holdfast_log_leave($1::int, $2, $3, ${channel})::text as answer`,
-    stats: 'select * from holdfast_log_stats($1::int, $2)',
-  }
+  read: `select * from holdfast_log_read($1::int, $2::text::json, ${offset})`,
+  newest: `select ${horizon(offset)}::text as xid, '0' as number`,
+  at: `select * from holdfast_log_at($1::int, $2::int, $3::float8, ${offset})`,
+  sweep: `select holdfast_log_sweep($1::int, ${offset})::text as swept`,
+  attend: `select holdfast_log_attend(
+  $1::int, $2, $3, $4::float8, $5::boolean, $6::text::json, $7::text::json, ${channel}, ${offset})::text as answer`,
+  commit: 'select array_to_json(holdfast_log_commit($1::int, $2, $3::text::json))::text as answer',
+  release: `select holdfast_log_release($1::int, $2, $3::text::json, ${channel})::text as answer`,
+  leave: `select holdfast_log_leave($1::int, $2, $3, ${channel})::text as answer`,
+  stats: 'select * from holdfast_log_stats($1::int, $2)',
 }
+
+type LogStatements = Readonly<Record<keyof typeof unchecked, string>>
+
+export const logStatements: LogStatements = Object.fromEntries(
+  Object.entries(unchecked).map(([name, text]) => [name, withIdCheck('holdfast_log', text)]),
+) as LogStatements

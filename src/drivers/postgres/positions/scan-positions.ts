@@ -1,6 +1,6 @@
 /**
  * Decides when the scans of one table need positions, and remembers them between statements.
- * `holdfast_queue_locate` in `005-queue-scan-positions.sql` says what a position is.
+ * `holdfast_queue_locate` in `../routines/queues.sql` says what a position is.
  */
 import type { Clock } from '../../../runtime/clock.ts'
 import type { PostgresConnection } from '../client.ts'

@@ -4,7 +4,6 @@
 import type { ServerFinding } from '../../../ports/data/server-findings.ts'
 import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
 import type { PostgresStatements } from '../client.ts'
-import { arrivalsMigration } from '../server/schema.ts'
 
 /** The second part is always true. Only a query that repeats it can use this index, so no other plan changes. */
 export const isArrival = "state = 'r' and since > '-infinity'"
@@ -16,13 +15,11 @@ const definition = `${index} on holdfast_queue_message (queue, since) where ${is
 /** An expression: null if the index is missing, and false if its build has not finished. */
 export const hasArrivalsIndex: string = `(select indisvalid from pg_index where indexrelid = to_regclass('${index}'))`
 
-/** Warns if the migration is applied, but the index is not usable. */
+/** Warns if the index is not usable. Its migration leaves a large table to the operator. */
 export async function arrivalsFindings(
   connection: PostgresStatements,
-  pending: readonly string[],
   schema: string | undefined,
 ): Promise<ServerFinding[]> {
-  if (pending.includes(arrivalsMigration.name)) return []
   type Row = { readonly is_valid: boolean | null }
   const [row] = await connection.query<Row>(`select ${hasArrivalsIndex} as is_valid`)
   if (row?.is_valid) return []

@@ -33,22 +33,10 @@ const sharedRows = `json_to_recordset(${withLockTimeout('$1::text::json', '$2')}
     done bigint[], others text, known bigint[], scan jsonb)`
 const sharedArguments = `a.ttl, case when ${isPausedSql('a.queue')} then 0 else a.take end, a.held, a.done, a.others::json, a.known`
 
-const migratedStatements = (version: number) => ({
-  alone: `select * from holdfast_queue_exchange_v${version}(${singleArguments}, $9::text, $10::text, $12::text::jsonb)`,
+const statements = {
+  alone: `select * from holdfast_queue_exchange(${singleArguments}, $9::text, $10::text, $12::text::jsonb)`,
   shared: `select a.n, e.* from ${sharedRows},
-  lateral holdfast_queue_exchange_v${version}(a.queue, a.consumer, ${sharedArguments}, a.channel, a.name, a.scan) e`,
-})
-
-// These check the channel and queue, because after the tables were emptied or restored, an id may belong to another consumer.
-const unmigratedStatements = {
-  alone: `select * from holdfast_queue_exchange(${singleArguments})
-  where exists (select from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
-    where c.id = $2::bigint and c.channel = $9::text and q.id = $1::int and q.name = $10::text)`,
-  shared: `select a.n, e.* from ${sharedRows},
-  lateral holdfast_queue_exchange(a.queue,
-    (select c.id from holdfast_queue_consumer c join holdfast_queue q on q.id = c.queue
-      where c.id = a.consumer and c.channel = a.channel and q.id = a.queue and q.name = a.name),
-    ${sharedArguments}) e`,
+  lateral holdfast_queue_exchange(a.queue, a.consumer, ${sharedArguments}, a.channel, a.name, a.scan) e`,
 }
 
 /** A consumer that holds nothing has no heartbeat to lose. */
@@ -73,15 +61,12 @@ function rememberPosition(
   scan?.remember(String(queue.id), JSON.parse(located ?? 'null'))
 }
 
-/** @param beginScan is absent while a migration is pending. */
 export function createExchangeSender(
   connection: PostgresConnection,
   timers: Timers,
   countConsumers: () => number,
-  beginScan: BeginScan | undefined,
-  limitsBytes = true,
+  beginScan: BeginScan,
 ): SendExchange {
-  const statements = beginScan ? migratedStatements(limitsBytes ? 3 : 2) : unmigratedStatements
   return createSharedStatement<Exchange, readonly ExchangeRow[]>({
     timers,
     weight,
@@ -91,7 +76,7 @@ export function createExchangeSender(
     rankOf: ({ others }) => (others === null ? 1 : 0),
     async sendAlone(exchange) {
       const { queue, consumer, ttlMs, take, left, done, others, known, channel } = exchange
-      const scan = beginScan?.()
+      const scan = beginScan()
       const position = scan ? JSON.stringify(scan.argumentFor(String(queue.id))) : null
       const target = isIdle(exchange) ? connection : connection.urgent
       const rows = await target.query<ExchangeRow>(statements.alone, [
@@ -106,13 +91,13 @@ export function createExchangeSender(
         channel,
         queue.name,
         exchange.lockTimeoutMs,
-        ...(beginScan ? [position] : []),
+        position,
       ])
       rememberPosition(scan, exchange, rows)
       return rows
     },
     async sendShared(batch, lockTimeoutMs) {
-      const scan = beginScan?.()
+      const scan = beginScan()
       const requestRows = batch.map(
         ({ queue, consumer, channel, ttlMs, take, left, done, others, known }, n) => ({
           n,

@@ -53,7 +53,7 @@ const mayShare = ({ json, lockTimeoutMs = lockTimeoutsMs.batch }: Insert): boole
 export function createPublisher(
   connection: PostgresConnection,
   timers: Timers,
-  beginScan: BeginScan | undefined,
+  beginScan: BeginScan,
 ): Pick<SqlQueueEngine, 'isFull' | 'publish' | 'publishChecked'> {
   async function insertAlone({ queue, json, lockTimeoutMs }: Insert): Promise<readonly number[]> {
     const [row] = await (lockTimeoutMs === undefined
@@ -106,7 +106,7 @@ export function createPublisher(
   const isFull = createSharedStatement<{ readonly queue: SqlQueue }, boolean>({
     timers,
     async sendAlone({ queue: { id, name } }) {
-      const scan = beginScan?.()
+      const scan = beginScan()
       if (scan && (await findQueuesWithCapacity([id], scan))[0]?.name === name) return false
       const [row] = await connection.query<{ is_full: boolean }>(statements.isFull, [id, name])
       return row?.is_full ?? false
@@ -114,7 +114,7 @@ export function createPublisher(
     async sendShared(batch) {
       const rows = await findQueuesWithCapacity(
         batch.map(({ queue }) => queue.id),
-        beginScan?.(),
+        beginScan(),
       )
       const names = new Map(rows.map(({ id, name }) => [id, name]))
       return batch.map(({ queue }) => (names.get(queue.id) === queue.name ? false : undefined))

@@ -1,5 +1,5 @@
 /**
- * The plain SQL statements for queues in Postgres. `../migrations/*queue*.sql` have the stored functions.
+ * The plain SQL statements for queues in Postgres. `../routines/queues.sql` has the stored functions.
  */
 import { pollPrefix } from '../connection/deferred-notifications.ts'
 

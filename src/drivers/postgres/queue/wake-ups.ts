@@ -23,10 +23,9 @@ export function createWakeUps(
   connection: PostgresConnection,
   runtime: Runtime,
   channel: string,
-  getHorizon: GetHorizon | undefined,
+  getHorizon: GetHorizon,
 ): WakeUps {
-  const statements = (): WakeStatements =>
-    getHorizon?.() ? skippingWakeStatements : wakeStatements
+  const statements = (): WakeStatements => (getHorizon() ? skippingWakeStatements : wakeStatements)
   const callbacks = new Map<string, () => void>()
   const waking = new Map<number, 'once' | 'again'>()
   let listening: Promise<() => void> | undefined

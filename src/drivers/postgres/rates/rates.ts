@@ -3,7 +3,6 @@
  * one statement, which is committed asynchronously unless it changes a block.
  */
 
-import { ConfigurationError } from '../../../errors.ts'
 import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
 import type { Timers } from '../../../runtime/clock.ts'
 import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
@@ -33,29 +32,18 @@ const syncedStatement = `with applied as materialized (${applyStatement})
 select answer, set_config('synchronous_commit', null, true) from applied`
 
 const questions = withLockTimeout('$1::text::json', '$2')
-const takeStatement = `select holdfast_rate_take_v4(${questions}, $3::text::json)::text as answer`
-const isMigrated = `coalesce(has_function_privilege(to_regproc('holdfast_rate_take_v4'), 'execute'), false)`
-
-/** Returns no row once the migration of blocks has run, because these functions would ignore them. */
-function earlierTakeStatement(pending: readonly string[]): string {
-  const earlier = pending.includes('rate-changes') ? 'holdfast_rate_take' : 'holdfast_rate_take_v2'
-  const take = pending.includes('saved-rates') ? earlier : 'holdfast_rate_take_v3'
-  return `select json_build_array(${take}(${questions}))::text as answer where not ${isMigrated}`
-}
+const takeStatement = `select holdfast_rate_take(${questions}, $3::text::json)::text as answer`
 
 interface RateOptions {
   readonly namespace: string
   readonly timers: Timers
-  /** The names of the migrations that have not run. */
-  readonly pending?: readonly string[]
 }
 
-/** Requires the table of `001-baseline-rates.sql`. */
+/** Requires the tables of `postgresStoreSchema`. */
 export function postgresRates(
   connection: PostgresConnection,
-  { namespace, timers, pending = [] }: RateOptions,
+  { namespace, timers }: RateOptions,
 ): RateStore {
-  let hasSteps = !pending.includes('rate-steps')
   const encodeLimit = (limit: RateAsk, index: number): object => {
     const { key, algorithm, count, everyMs, cost } = limit
     const identity = { n: index, k: scopeOf(namespace, key), a: algorithmCodes[algorithm] }
@@ -66,15 +54,8 @@ export function postgresRates(
     const blockKeys = requests
       .flat()
       .map(({ key }) => [scopeOf(namespace, key), scopeOf(namespace, blockKeyOf(key))])
-    const values = [json, lockTimeoutMs]
-    let [row] = hasSteps
-      ? []
-      : await connection.query<{ answer: string }>(earlierTakeStatement(pending), values)
-    if (row === undefined) {
-      hasSteps = true
-      values.push(JSON.stringify(Object.fromEntries(blockKeys)))
-      row = (await connection.query<{ answer: string }>(takeStatement, values))[0]
-    }
+    const values = [json, lockTimeoutMs, JSON.stringify(Object.fromEntries(blockKeys))]
+    const [row] = await connection.query<{ answer: string }>(takeStatement, values)
     const [[nowMs, results], blocks] = JSON.parse(row?.answer ?? '[[0,[]]]') as [
       Reply,
       Record<string, number> | null,
@@ -88,12 +69,6 @@ export function postgresRates(
     })
   }
   async function apply(requests: readonly (readonly RateStep[])[], lockTimeoutMs: number) {
-    if (!hasSteps && (await connection.query(`select 1 where ${isMigrated}`)).length === 0) {
-      throw new ConfigurationError(
-        'refunds, resets, blocks and rate limit stores need the migration stores/rate-steps. Run "holdfast migrate" as the owner of the tables',
-      )
-    }
-    hasSteps = true
     const statement = requests.some(changesBlock) ? syncedStatement : applyStatement
     const steps = requests
       .flat()

@@ -10,9 +10,7 @@ const UNLIST = `
   with listed as (delete from holdfast_search_index where name = $1 returning name),
   shards as (delete from holdfast_search_shard where name = $1 returning id)
   insert into holdfast_search_index select '${marker}' || id, id from shards`
-const MARKERS = `
-  select layout as id, to_regclass('holdfast_search_number') is not null as "hasNumbers"
-  from holdfast_search_index where name like '${marker}%'`
+const MARKERS = `select layout as id from holdfast_search_index where name like '${marker}%'`
 const UNMARK = `delete from holdfast_search_index where name = '${marker}' || $1::text`
 
 const batchLength = 2_000
@@ -30,9 +28,9 @@ const deletions = [
 
 export async function dropIndex(connection: PostgresConnection, name: string): Promise<void> {
   await connection.query(UNLIST, [name])
-  const shards = await connection.query<{ id: string; hasNumbers: boolean }>(MARKERS)
-  for (const { id, hasNumbers } of shards) {
-    for (const sql of deletions.slice(0, hasNumbers ? 3 : 2)) {
+  const shards = await connection.query<{ id: string }>(MARKERS)
+  for (const { id } of shards) {
+    for (const sql of deletions) {
       for (let count = 1; count > 0; )
         count = (await connection.query<{ count: number }>(sql, [id]))[0]?.count ?? 0
     }

@@ -9,7 +9,7 @@ import { postgresDatabase } from '../database.ts'
 import { arrivalsFindings } from '../queue/arrivals-index.ts'
 import { toConnectError } from './errors.ts'
 import { finding, readServerFacts, serverFindings } from './preflight.ts'
-import { postgresStoreSchema } from './schema.ts'
+import { arrivalsMigration, postgresStoreSchema } from './schema.ts'
 
 export async function diagnoseServer(
   connection: PostgresConnection,
@@ -137,6 +137,6 @@ async function privilegeFindings(
       pending.length === 0 ? 'up to date' : `pending: ${pending.join(', ')}`,
       isBlocked && ['error', 'this role cannot apply them', change],
     ),
-    ...(await arrivalsFindings(connection, pending, schema)),
+    ...(pending.includes(arrivalsMigration.name) ? [] : await arrivalsFindings(connection, schema)),
   ]
 }

@@ -2,15 +2,13 @@
  * Opens the stores of the Postgres driver for one node.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, isHoldfastError } from '../../../errors.ts'
+import { ConfigurationError } from '../../../errors.ts'
 import { reportFindings } from '../../../ports/data/server-findings.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
 import type { DriverContext, DriverStores, Port } from '../../../ports/driver.ts'
 import { isSlowPoll } from '../../../ports/options/slow-poll.ts'
 import type { SearchStore } from '../../../ports/search/search-store.ts'
 import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
-import { ensureSchema, sqlTarget } from '../../../runtime/migrations/sql-target.ts'
+import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
 import { servesMovablePorts, trackMarkReadings } from '../../shared/connection/move-guard.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'
@@ -36,33 +34,13 @@ import { postgresRegistry } from '../registry.ts'
 import { readStateAndGuard } from './move-guard.ts'
 import type { PostgresSettings } from './options.ts'
 import {
-  finding,
   findServerError,
   readServerFacts,
   type ServerFacts,
   serverFindings,
   sharedClientFinding,
 } from './preflight.ts'
-import {
-  advisoryLockSchema,
-  arrivalsMigration,
-  byteLimitMigration,
-  cacheSchema,
-  exchangeMigration,
-  leaseLookupMigration,
-  leasePriorityMigration,
-  positionMigration,
-  postgresStoreSchema,
-  rateChangeMigration,
-  rateStepsMigration,
-  readMigration,
-  savedRatesMigration,
-  searchNumbersMigration,
-  searchPathMigration,
-  searchSchema,
-  sequenceOwnerMigration,
-  vacuumMigration,
-} from './schema.ts'
+import { advisoryLockSchema, cacheSchema, postgresStoreSchema, searchSchema } from './schema.ts'
 import type { StoredState } from './stored-state.ts'
 
 export type PostgresPort =
@@ -126,17 +104,15 @@ export async function openStores(
   }
   const ensure = (tables: SqlSchema) => ensureSchema(context, database, tables)
   let advisory: Awaited<ReturnType<typeof advisoryLeases>> | undefined
-  let pending: readonly string[] = []
   let state: StoredState
   try {
     const facts = await checkServer(rawConnection, observer, schema)
     if (direct !== undefined) await requireSameDatabase(rawConnection)
     state = await readStateAndGuard(rawConnection, context, facts, { schema, ownsPool }, readings)
     if (ports?.some((port) => !lazyPorts.includes(port)) ?? true) {
-      if (!state.wasUpToDate(postgresStoreSchema))
-        pending = await ensureStoreTables(context, database)
+      if (!state.wasUpToDate(postgresStoreSchema)) await ensure(postgresStoreSchema)
       if (!state.hadArrivalsIndex)
-        reportFindings(observer, 'postgres', await arrivalsFindings(rawConnection, pending, schema))
+        reportFindings(observer, 'postgres', await arrivalsFindings(rawConnection, schema))
       if (locks === 'advisory') {
         await ensure(advisoryLockSchema)
         advisory = await advisoryLeases(connection, { runtime, namespace, schema })
@@ -147,14 +123,8 @@ export async function openStores(
     throw error
   }
   const onEmptied = () => observer.event('storeEmptied', { driver: 'postgres', namespace })
-  const queues = postgresQueues(connection, {
-    runtime,
-    namespace,
-    isMigrated: !pending.includes(exchangeMigration.name),
-    limitsBytes: !pending.includes(byteLimitMigration.name),
-    onEmptied,
-  })
-  const logs = postgresLogs(connection, { runtime, namespace, onEmptied, pending })
+  const queues = postgresQueues(connection, { runtime, namespace, onEmptied })
+  const logs = postgresLogs(connection, { runtime, namespace, onEmptied })
   const jobs = postgresJobs(connection, database, context, state)
   const records = postgresRecords(connection, { timers, namespace })
   if (isSlowPoll(pollMs)) {
@@ -164,14 +134,14 @@ export async function openStores(
   attachStoredValues({ queues, logs, jobs }, database, namespace)
   const unpublishPool = publishPool(observer, 'postgres', () => countConnections(client))
   return {
-    leases: advisory ?? postgresLeases(connection, { runtime, namespace, pending }),
+    leases: advisory ?? postgresLeases(connection, { runtime, namespace }),
     registry: postgresRegistry(connection, { runtime, namespace }),
     records,
     queues,
     database,
     logs,
     jobs,
-    rates: postgresRates(connection, { namespace, timers, pending }),
+    rates: postgresRates(connection, { namespace, timers }),
     search: searchOnDemand(connection, { runtime, namespace }, ensure),
     cache: postgresCache(connection, { runtime, namespace, ensure: () => ensure(cacheSchema) }),
     moveMark: state.moveMark,
@@ -208,73 +178,19 @@ async function requireSameDatabase(connection: PostgresConnection): Promise<void
   )
 }
 
-/** What a node risks while one of these migrations is pending. */
-const pendingMigrationRisks = new Map([
-  [
-    positionMigration.name,
-    'consumer groups of topics can skip messages after a failover or a restore',
-  ],
-  [vacuumMigration.name, 'long queues are vacuumed late, and their consumers slow down'],
-  [
-    sequenceOwnerMigration.name,
-    'after a move by logical replication, new dead letters can repeat the positions of old ones',
-  ],
-  [arrivalsMigration.name, 'queues slow down while another transaction stays open'],
-  [exchangeMigration.name, 'queues slow down while another transaction stays open'],
-  [leaseLookupMigration.name, 'busy locks slow down while another transaction stays open'],
-  [leasePriorityMigration.name, 'a process that keeps a lock busy can starve a more distant one'],
-  [rateChangeMigration.name, 'a rate limit whose options change can refuse calls for too long'],
-  [savedRatesMigration.name, 'a rate limit whose options change can allow too many calls'],
-  [rateStepsMigration.name, 'limiters cannot refund, reset or block, and rate limit stores fail'],
-  [readMigration.name, 'consumers of topics can slow down as their partitions grow'],
-  [searchPathMigration.name, 'a restore of only the data can fail for the messages of topics'],
-  [byteLimitMigration.name, 'a consumer can take 1,000 large messages in one statement'],
-])
-
-/**
- * A role without DDL privileges can run on the tables of release 0.2 until their owner migrates.
- * @returns the migrations that are still pending.
- */
-async function ensureStoreTables(
-  context: DriverContext,
-  database: DatabaseStore,
-): Promise<readonly string[]> {
-  try {
-    await ensureSchema(context, database, postgresStoreSchema)
-    return []
-  } catch (error) {
-    if (!isHoldfastError(error) || !['configuration', 'busy'].includes(error.code)) throw error
-    const pending = await sqlTarget(context, database, postgresStoreSchema).pending()
-    const findings = pending.map((name) => {
-      const risk = pendingMigrationRisks.get(name)
-      if (risk === undefined) throw error
-      return finding(`the migration stores/${name}`, 'pending', [
-        'warning',
-        risk,
-        errorMessage(error),
-      ])
-    })
-    if (findings.length === 0) throw error
-    reportFindings(context.observer, 'postgres', findings)
-    return pending
-  }
-}
-
 function searchOnDemand(
   connection: PostgresConnection,
   context: Pick<DriverContext, 'runtime' | 'namespace'>,
   ensure: (schema: SqlSchema) => Promise<unknown>,
 ): SearchStore {
-  async function load(needsNumbers: boolean) {
-    const required = [{ ...searchNumbersMigration, isOptional: false }]
-    await ensure(needsNumbers ? { ...searchSchema, migrations: required } : searchSchema)
+  async function load() {
+    await ensure(searchSchema)
     return (await import('../search/search.ts')).postgresSearch(connection, context)
   }
   return {
     capabilities: { distributes: false, copiesMax: 1 },
-    open: async (definition) =>
-      (await load(definition.layout.startsWith('format 2;'))).open(definition),
-    layoutOf: async (index) => (await load(false)).layoutOf(index),
-    drop: async (index) => (await load(false)).drop(index),
+    open: async (definition) => (await load()).open(definition),
+    layoutOf: async (index) => (await load()).layoutOf(index),
+    drop: async (index) => (await load()).drop(index),
   }
 }

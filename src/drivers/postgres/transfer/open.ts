@@ -15,7 +15,7 @@ import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owner
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
 import { highestOf, prefixRange, type SqlStore, sqlStore } from '../../shared/transfer/sql-store.ts'
-import { createPostgresConnection, type PostgresConnection } from '../client.ts'
+import { createPostgresConnection } from '../client.ts'
 import { postgresDatabase } from '../database.ts'
 import { postgresJobSchema } from '../jobs/schema.ts'
 import type { ClientSource } from '../server/client-source.ts'
@@ -23,7 +23,7 @@ import { presenceKey, schemaOf } from '../server/move-guard.ts'
 import type { PostgresSettings } from '../server/options.ts'
 import { findServerError, readServerFacts } from '../server/preflight.ts'
 import { postgresStoreSchema } from '../server/schema.ts'
-import { moveComment, postgresActivity } from './activity.ts'
+import { postgresActivity } from './activity.ts'
 import { postgresCollections } from './index.ts'
 import { postgresRecordItems, toEpochMs } from './records.ts'
 
@@ -53,7 +53,7 @@ export async function postgresTransfer(
   const { runtime, namespace } = context
   const { timers } = runtime
   const { client, release } = await source.open(timers, unreported)
-  const rawConnection = createPostgresConnection(client, {
+  const connection = createPostgresConnection(client, {
     timers,
     schema,
     isPrepared: false,
@@ -61,11 +61,8 @@ export async function postgresTransfer(
   })
   // A pooler announces ids of its own, so its sessions count as those of others.
   const ownPids = new Set<number | undefined>()
-  rawConnection.beforeStatement(({ announcedPid }) => void ownPids.add(announcedPid))
-  const close = (): Promise<void> => rawConnection.close().finally(release)
-  const query: PostgresConnection['query'] = (text, values) =>
-    rawConnection.query(`${moveComment} ${text}`, values)
-  const connection = { ...rawConnection, query, urgent: { query } }
+  connection.beforeStatement(({ announcedPid }) => void ownPids.add(announcedPid))
+  const close = (): Promise<void> => connection.close().finally(release)
   const database = { ...postgresDatabase(connection, timers, schema), migrate }
   const queryRows: SqlStore['query'] = async (text, values = []) =>
     (await database.run({ text, values })).rows
@@ -76,7 +73,7 @@ export async function postgresTransfer(
   const nowMs = async (): Promise<number> =>
     Number((await queryRows(`select ${toEpochMs('clock_timestamp()')} as now`))[0]?.now)
   async function identify() {
-    const facts = await readServerFacts(rawConnection)
+    const facts = await readServerFacts(connection)
     const error = findServerError(facts)
     if (error) throw error
     const [row] = await queryRows(SERVER)
@@ -99,7 +96,7 @@ export async function postgresTransfer(
     valueBytesMax: {},
     namespaces: () => listNamespaces(store),
     foreignTest: () => loadForeignTest(store),
-    activity: async () => postgresActivity(store, { schema, key }, await nowMs()),
+    activity: async () => postgresActivity(store, key, await nowMs()),
     markValidMs,
     hasOtherSessions: async () =>
       (await queryRows(SESSIONS)).some(({ pid }) => !ownPids.has(Number(pid))),

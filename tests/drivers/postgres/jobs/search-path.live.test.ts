@@ -13,6 +13,7 @@ import {
   engineSuiteWith,
   postgresServer,
 } from '../../../../src/testing/engines/index.ts'
+import { installed } from '../store-sql.ts'
 
 const statements = [postgresStoreSchema, postgresJobSchema].flatMap((schema) =>
   schemaStatements(schema, 'postgres'),
@@ -48,9 +49,10 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'another search_path
       select holdfast_job_merge_counts(scope, 5000, null) from holdfast_job_name`)
     return query
   }
-  const counts = (schema: string) => `set local search_path = ${schema};
+  const counts = (schema: string) =>
+    installed(`set local search_path = ${schema};
     select jobs::int, (select count(*)::int from holdfast_job_tag)
-    from holdfast_job_name, holdfast_job_count_statuses(scope) as counted (status text, jobs bigint) where status = 'completed'`
+    from holdfast_job_name, holdfast_job_count_statuses(scope) as counted (status text, jobs bigint) where status = 'completed'`)
 
   test.each([
     ['implicit', undefined],

@@ -1,4 +1,4 @@
-/** Unique keys of jobs in Postgres: races between connections, users' transactions, and the functions of release 0.3. */
+/** Unique keys of jobs in Postgres: races between connections, and users' transactions. */
 import { Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { postgres } from '../../../../src/drivers/postgres/index.ts'
@@ -116,13 +116,12 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'unique keys in Post
     },
   )
 
-  it('forgets a key when release 0.3 deletes its job, and leaves none for an id that exists', async () => {
+  it('forgets a key when its job is deleted, and leaves none for an id that exists', async () => {
     const { add, write } = await open()
     await add(made('gone', 'ended', 'old'))
     expect(await add(made('gone', 'ended', 'unused'))).toMatchObject({ outcome: 'exists' })
     await write(end('gone', 0))
-    await pool.query(`select holdfast_job_exchange(scope, null, 0, true, null, null)
-      from holdfast_job_name where namespace = 'n${count}'`)
+    await pool.query("delete from holdfast_job where id = 'gone'")
     const left = "select from holdfast_job_unique where id = 'gone'"
     expect((await pool.query(left)).rowCount).toBe(0)
   })

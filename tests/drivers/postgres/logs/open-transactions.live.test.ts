@@ -22,6 +22,7 @@ import {
   engineSuiteWith,
   postgresServer,
 } from '../../../../src/testing/engines/index.ts'
+import { installed } from '../store-sql.ts'
 
 engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', () => {
   const runtime = nodeRuntime()
@@ -66,7 +67,7 @@ engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', 
     await client.query('begin')
     const before = await visited()
     const question = JSON.stringify([{ n: 0, p: 0, x: '0', m: '0', l: 10 }])
-    await client.query(logStatements(true, 3).read, [rows[0].log, question, 'test:long'])
+    await client.query(installed(logStatements.read), [rows[0].log, question, 'test:long'])
     const after = await visited()
     await client.query('commit')
     client.release()

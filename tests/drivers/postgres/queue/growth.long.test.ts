@@ -10,6 +10,7 @@ import { postgresStoreSchema } from '../../../../src/drivers/postgres/server/sch
 import { migrate } from '../../../../src/migrations/index.ts'
 import { schemaStatements } from '../../../../src/runtime/migrations/sql-statements.ts'
 import { engineSuiteWith, postgresServer } from '../../../../src/testing/engines/index.ts'
+import { installed } from '../store-sql.ts'
 
 const rowsRead = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables
   where relname = 'holdfast_queue_message'`
@@ -38,12 +39,15 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a long queue in Pos
     const messages = Array.from({ length: 60_001 }, (_, n) => {
       return { n, i: `${n}`, b: 'x'.repeat(200), t: 0, d: n === 0 ? 0 : delayMs, u: false }
     })
-    await client.query('select holdfast_queue_publish(1, $1)', [JSON.stringify(messages)])
+    await client.query(installed('select holdfast_queue_publish(1, $1)'), [
+      JSON.stringify(messages),
+    ])
     await client.query("insert into holdfast_queue (name) values ('long')")
     const [{ id }] = (await client.query(addConsumerStatement, [1, '', 60_000])).rows
     await client.query('begin')
-    const exchange =
-      "select id from holdfast_queue_exchange_v3(1, $1, 60000, 64, 0, '{}', null, null, '', 'long', null)"
+    const exchange = installed(
+      "select id from holdfast_queue_exchange(1, $1, 60000, 64, 0, '{}', null, null, '', 'long', null)",
+    )
     const delivered = (await client.query(exchange, [id])).rows
     const [{ rows }] = (await client.query(rowsRead)).rows
     await client.end()

@@ -4,8 +4,10 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { buildExchangeCall, encodeJobs } from '../../../../../src/drivers/postgres/jobs/encoding.ts'
 import { postgresJobSchema } from '../../../../../src/drivers/postgres/jobs/schema.ts'
 import { APPEND, toJobScope } from '../../../../../src/drivers/postgres/jobs/sql.ts'
+import { routineNames } from '../../../../../src/drivers/postgres/server/routine-names.ts'
 import { schemaStatements } from '../../../../../src/runtime/migrations/sql-statements.ts'
 import { engineSuiteWith, postgresServer } from '../../../../../src/testing/engines/index.ts'
+import { installed } from '../../store-sql.ts'
 
 const scopeOf = (name) => toJobScope('test', name)
 const take = { lease: 'l', ttlMs: 60_000, pins: false, limit: 10, after: '' }
@@ -42,13 +44,15 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
   function add(fields = {}) {
     const job = { id: 'a', input: '1', meta: '{}', group: '', priority: 0, delayMs: 0 }
     const jobs = [{ name: 'scan', job: { ...job, hasParent: false, ...fields } }]
-    return client.query('select holdfast_job_add_new($1)', [encodeJobs(scopeOf, jobs)])
+    return client.query(installed('select holdfast_job_add_new($1)'), [encodeJobs(scopeOf, jobs)])
   }
 
   async function exchange(exchange) {
     const call = buildExchangeCall(scopeOf, [{ name: 'scan', exchange }], false, () => undefined)
     const { rows } = await client.query(
-      'select holdfast_job_exchange_batch_v2($1, $2, $3, $4, $5, $6, $7, $8, $9, 16000000, $10) as result',
+      installed(
+        'select holdfast_job_exchange_batch($1, $2, $3, $4, $5, $6, $7, $8, $9, 16000000, $10) as result',
+      ),
       [...call.values, [`pause:${scopeOf('scan')}`]],
     )
     return call.parseResults(rows[0].result)[0]
@@ -58,7 +62,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
   async function countCalls(name) {
     const { rows } = await client.query(
       'select coalesce(pg_stat_get_xact_function_calls($1::regproc), 0)::int as calls',
-      [name],
+      [routineNames.get(name) ?? name],
     )
     return rows[0].calls
   }
@@ -105,7 +109,13 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a single job in Pos
     await exchange({ writes: [], take })
     await client.query('begin')
     const before = await countCalls('holdfast_job_sync_v2')
-    const { rows } = await client.query(APPEND, [`${scopeOf('scan')}a`, 'l', 'step', null, '1'])
+    const { rows } = await client.query(installed(APPEND), [
+      `${scopeOf('scan')}a`,
+      'l',
+      'step',
+      null,
+      '1',
+    ])
     expect(rows).toEqual([{ result: '["running",1]' }])
     expect(await countCalls('holdfast_job_sync_v2')).toBe(before)
     await exchange({ writes: [{ ...end, seen: 1 }] })
