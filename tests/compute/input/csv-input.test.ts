@@ -325,7 +325,7 @@ describe('typed columns', () => {
   })
 })
 
-it('stores an input as 0.2 did, so that both releases take an id for the same job', () => {
+it('stores an input without what it detects, so that an id names the same job', () => {
   expect(JSON.stringify(toStoredInput(csv('a')).input)).toBe(
     '{"format":"csv","files":"a","skipMax":0,"splitBytes":16777216,"delimiter":",","multiline":false}',
   )

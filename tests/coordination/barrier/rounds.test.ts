@@ -7,7 +7,7 @@ import { withNode } from '../../../src/testing/with-node.ts'
 import { recordedEvents } from '../../scenarios/recorded-events.sim.ts'
 
 describe('rounds of a barrier', () => {
-  it('tells how a round ended after many later ones, unless 0.2 has written since', () => {
+  it('tells how a round ended after many later ones, unless its record is of 0.2', () => {
     let ids = 0
     const join = (record, party) => joinRound(record, party, 2, () => `round-${++ids}`)
     const first = join({ rounds: [] }, 'a')

@@ -11,7 +11,7 @@ import { inVirtualTime, type World } from '../../../src/testing/world.ts'
 const near = lru({ entriesMax: 100 })
 const keysOf = (length: number): string[] => Array.from({ length }, (_, index) => `key ${index}`)
 
-/** @param isBasic whether the driver has only the methods of release 0.4. */
+/** @param isBasic whether the driver lacks the optional methods. */
 async function fixtureOf(world: World, runtime: HoldfastNode['runtime'], isBasic: boolean) {
   const pass = (durationMs: number) => sleep(runtime.timers, durationMs)
   const owner = world.node(runtime, { otherwise: sqlite('/test.db') })
@@ -69,7 +69,7 @@ const withCaches =
 
 describe.each([
   ['a current driver', false],
-  ['a driver of 0.4', true],
+  ['a basic driver', true],
 ])('on %s', (_, isBasic) => {
   it(
     'deleteTag removes the entries that have the tag now, also from near tiers',

@@ -236,7 +236,7 @@ for (const saveEveryMs of [undefined, 100]) {
 }
 
 test(
-  'on a store like memcached, only its own tag or a deletion by 0.5 discards a load',
+  'on a store like memcached, only its own tag or a deletion that names no tag discards a load',
   async ({ rows, source, pass, real, runtime }) => {
     const [one, two] = [await rows(), await rows()]
     async function deleteAsRelease5() {

@@ -230,7 +230,7 @@ it(
 it(
   'the file takes large writes, follows a rotation of secrets, and has one owner',
   withProcesses(async (named) => {
-    // Release 0.4 takes no lock, so the file also fences its earlier owner.
+    // The file also fences its earlier owner.
     function open(...letters: string[]) {
       const { runtime } = named('a')
       const { lock: _, ...disk } = runtime.disk

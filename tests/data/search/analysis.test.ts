@@ -25,7 +25,7 @@ it(
 )
 
 it(
-  'this release and 0.2 find the documents of each other',
+  'an index in format 1 has the spellings of 0.2',
   withNode(({ node }) => expectDocumentsOfEarlierRelease(node)),
 )
 

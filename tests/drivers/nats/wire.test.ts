@@ -44,7 +44,7 @@ describe('messages in NATS', () => {
     expect(decodeEnvelope(stored(encodePlain(forwarded)))).toMatchObject(forwarded)
   })
 
-  test('the envelope is that of 0.2', () => {
+  test('the envelope keeps its format', () => {
     expect(
       encodeEnvelope({ message: { id: 'a', body: '1' }, publishedAtMs: 5, attempts: 0 }),
     ).toEqual({

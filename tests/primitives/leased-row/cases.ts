@@ -113,7 +113,7 @@ export async function expectReported(given, blocker, waiter) {
 
 export function fenceCases(place): void {
   const isPostgres = place.dialect === 'postgres'
-  const asRelease04 =
+  const withoutGate =
     ({ fenced: { space, name, token } }) =>
     (tx) => {
       tx.on('error', () => {})
@@ -140,19 +140,19 @@ export function fenceCases(place): void {
   })
 
   test.each(['new', 'stored'])(
-    'ends a holder of 0.4 on a %s row, and spares one of another key',
+    'ends a holder without a gate on a %s row, and spares one of another key',
     async (row) => {
       const { acquire, begin, freeze } = setUp(
         place,
         row === 'new' ? { database: place.driver() } : {},
       )
-      const healthy = await freeze(asRelease04(await acquire('other')))
+      const healthy = await freeze(withoutGate(await acquire('other')))
       const old = await acquire()
       if (row === 'stored')
         await begin((tx) =>
           run(tx, 'INSERT INTO holdfast_fence VALUES (?, ?, 0)', old.fenced.space, old.fenced.name),
         ).commit()
-      const frozen = await freeze(asRelease04(old))
+      const frozen = await freeze(withoutGate(old))
       await sleep(500) // the transaction must be older than the next lease
       await old.release()
       await begin((await acquire()).fence).commit()

@@ -38,7 +38,7 @@ for (const engine of ['postgres', 'mariadb', 'mysql']) {
     })
     if (dialect !== 'postgres') return
     test.each(Object.entries({ ...orms, ...clients.postgres }))(
-      '%s ends a holder of 0.4',
+      '%s ends a holder without a gate',
       async (name, open) => {
         const engines = /Kysely|postgres.js/.test(name) ? { database: place.driver() } : {}
         const given = setUp(place, { open, max: /Prisma/.test(name) ? 2 : 1, ...engines })

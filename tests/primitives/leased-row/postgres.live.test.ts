@@ -50,7 +50,7 @@ engineSuiteWith(describe, { controlled: true })(
     const open = clients.postgres['postgres.js']
     test('a holder on postgres.js 4 is ended', () => expectTakeover(setUp(place, { open })))
 
-    test.each(['a wrapper', 'release 0.4'])(
+    test.each(['a wrapper', 'a plain statement'])(
       'postgres.js under %s may reconnect, and is only reported',
       async (under) => {
         const given = setUp(place, { open: () => open(named(), 1), database: place.driver() })

@@ -146,7 +146,7 @@ test('CQ-4: onFailure parks a key, and retries it until it succeeds', async (sho
     { key: 'ann', waiting: 2, isAutomatic: true, error: expect.stringContaining('poison') },
   ])
   const version = async () => (await shop.ask('SELECT version FROM holdfast_projection'))[0].version
-  expect(await version(), 'which makes 0.5 stand back').toBe(-1)
+  expect(await version(), 'which marks the waiting events').toBe(-1)
   before = failsOn()
   await own.lines.wait(last)
   expect([await shop.sent(), await version()]).toEqual([['bob 1', 'ann 1', 'ann 2'], 1])

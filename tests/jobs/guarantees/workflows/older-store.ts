@@ -1,4 +1,4 @@
-/** Makes the node's store ignore `JobSuccessor`, as a third-party driver for release 0.4 does. */
+/** Makes the node's store ignore `JobSuccessor`, as a third-party driver may. */
 export async function ignoreSuccessors(node): Promise<void> {
   const { batch } = await node.port('jobs')
   const { exchange } = batch
