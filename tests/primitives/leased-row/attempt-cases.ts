@@ -1,3 +1,6 @@
+/**
+ * The rows of idempotency keys and of workflow steps, when an attempt's transaction outlives the attempt.
+ */
 import { expect, test } from 'vitest'
 import { workflow } from '../../../src/jobs/index.ts'
 import { idempotency } from '../../../src/transactions/index.ts'

@@ -1,3 +1,4 @@
+/** A remote `RecordStore`, which validates each call and forwards it. */
 import type {
   DueRecord,
   RecordCapabilities,
