@@ -49,7 +49,9 @@ describe('limiter', () => {
         ])
       expect(await both()).toMatchObject({ allowed: true, remaining: 1 })
       expect((await both()).allowed).toBe(true)
-      expect(await both()).toMatchObject({ allowed: false, remaining: 0, retryAfterMs: 30_000 })
+      // The calls before it have taken some simulated time.
+      const retryAfterMs = expect.closeTo(30_000, -1)
+      expect(await both()).toMatchObject({ allowed: false, remaining: 0, retryAfterMs })
       expect((await user.take('ann', { cost: 0 })).remaining).toBe(8)
     }),
   )

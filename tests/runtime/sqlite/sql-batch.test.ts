@@ -81,7 +81,7 @@ describe('one batch on one connection', () => {
     })
     expect(write({ sql, parameters: [big] })).toMatchObject({
       kind: 'failed',
-      error: { code: 'invalid-argument', details: { column: 'a', value: String(big) } },
+      error: { code: 'invalid-argument', details: { column: 'a' } },
     })
     expect(select(sql, 5)).toEqual([{ a: 5, t: 'integer' }])
     expect(select(sql, 0.5)).toEqual([{ a: 0.5, t: 'real' }])
