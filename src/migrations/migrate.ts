@@ -20,7 +20,7 @@ import {
 } from '../runtime/migrations/migrator.ts'
 import { type Dialect, migrationNames, type SqlSchema } from '../runtime/migrations/sql-schema.ts'
 import { sqlTarget } from '../runtime/migrations/sql-target.ts'
-import { nodeRuntime } from '../runtime/nodejs/index.ts'
+import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
 import { requireSchemaName } from '../runtime/text/sql-schema-names.ts'
 import { joinedSchemas, storeSchemas } from './catalogue.ts'
 import { grantStatements } from './grants.ts'

@@ -10,7 +10,7 @@ import type { StopOptions } from '../ports/node.ts'
 import type { MisuseContext } from '../ports/options/misuse.ts'
 import { checkOptionNames, type OptionNames, optionNames } from '../ports/options/option-names.ts'
 import { requireSecrets } from '../primitives/encryption/keyring.ts'
-import type { Runtime } from '../runtime/index.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { type MutualTls, requireLoopback, requireTls } from '../runtime/tls/credentials.ts'
 
 export interface HoldfastOptions extends PortDrivers {

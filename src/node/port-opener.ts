@@ -283,7 +283,7 @@ async function warnOfDefaultFile(
 }
 
 async function createDefaultDriver({ runtime, namespace }: DriverContext): Promise<Driver<never>> {
-  const { sqlite } = await import('../drivers/sqlite/index.ts')
+  const { sqlite } = await import('../drivers/sqlite/driver.ts')
   await runtime.disk.makeDirectory('.holdfast')
   return sqlite(defaultPath(namespace))
 }

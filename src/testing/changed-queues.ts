@@ -1,7 +1,7 @@
 /**
  * A test fixture: a SQLite driver whose queue store is changed on purpose.
  */
-import { sqlite } from '../drivers/sqlite/index.ts'
+import { sqlite } from '../drivers/sqlite/driver.ts'
 import type { Driver } from '../ports/driver.ts'
 import type { QueueStore } from '../ports/queue-store.ts'
 

@@ -2,7 +2,7 @@
  * A test fixture: a node in virtual time, on one SQLite file of its machine, stopped when the body is done.
  */
 
-import { sqlite } from '../drivers/sqlite/index.ts'
+import { sqlite } from '../drivers/sqlite/driver.ts'
 import { holdfast } from '../node/holdfast.ts'
 import type { HoldfastOptions } from '../node/index.ts'
 import type { HoldfastNode } from '../ports/node.ts'

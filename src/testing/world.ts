@@ -13,7 +13,7 @@ import {
 } from './engine-models/embedded-engine.ts'
 import { createGuards, type ProgramGuards } from './program-guards.ts'
 import { inVirtualTimeOn } from './simulator/in-virtual-time.ts'
-import { simulate as simulateWorld } from './simulator/node/index.ts'
+import { simulate as simulateWorld } from './simulator/node/simulate.ts'
 import type {
   Process,
   World as SimulatedWorld,

@@ -2,7 +2,7 @@
  * Merges the members' reports into the status of the cluster. Each member is authoritative for its own state, and the
  * membership comes from the report with the highest term.
  */
-import type { MemberReport, MemberStatus } from '../../drivers/cluster/index.ts'
+import type { MemberReport, MemberStatus } from '../../drivers/cluster/operator.ts'
 
 export interface ClusterStatus {
   readonly leader: string | undefined

@@ -3,14 +3,14 @@
  */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { backupClusterFolder } from '../../drivers/cluster/backup/folder-backup.ts'
 import {
-  backupClusterFolder,
   type ClusterOperator,
   clusterOperator,
   type MemberStatus,
-} from '../../drivers/cluster/index.ts'
+} from '../../drivers/cluster/operator.ts'
 import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { type NodeRuntime, nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import { sleep } from '../../runtime/sleep.ts'
 import { fileSize, withProgress } from '../progress.ts'
 import {

@@ -1,7 +1,7 @@
 /**
  * The parsed arguments of the `holdfast cluster` commands.
  */
-import type { ClusterCredentials } from '../../drivers/cluster/index.ts'
+import type { ClusterCredentials } from '../../drivers/cluster/credentials.ts'
 
 /** The credentials and the output format. */
 export interface ClusterAccess {

@@ -3,9 +3,9 @@
  */
 
 import process from 'node:process'
-import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/index.ts'
+import { type ClusterMemberOptions, clusterMember } from '../../drivers/cluster/member.ts'
 import { silentObserver } from '../../observability/observer.ts'
-import { nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import { eventWriter } from '../../runtime/nodejs/observers/standard-error.ts'
 import { printText } from '../command-line/output.ts'
 import { stopRequested } from '../stop-request.ts'

@@ -3,7 +3,7 @@
  */
 import process from 'node:process'
 import { holdfast } from '../../node/index.ts'
-import { dnsServer } from '../../services/index.ts'
+import { dnsServer } from '../../services/dns/dns-server.ts'
 import { type EngineChoice, loadEngines } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 

@@ -24,7 +24,7 @@ const levelOfState: Readonly<Record<string, string>> = { resting: 'warn', quaran
 
 async function openCollector(name: string, folder: string) {
   const { holdfast } = await import('../../node/index.ts')
-  const { sqlite } = await import('../../drivers/sqlite/index.ts')
+  const { sqlite } = await import('../../drivers/sqlite/driver.ts')
   const { logs } = await import('../../log-collector/logs.ts')
   const node = holdfast({ namespace: supervisorName, otherwise: sqlite(`${folder}/index.db`) })
   const options = { files: [`${folder}/*.log`], retainMs, machine: supervisorName }

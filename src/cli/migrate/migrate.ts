@@ -10,8 +10,8 @@ import {
   migrate,
   migrationSql,
   pendingMigrations,
-} from '../../migrations/index.ts'
-import { standardErrorEvents } from '../../runtime/nodejs/index.ts'
+} from '../../migrations/migrate.ts'
+import { standardErrorEvents } from '../../runtime/nodejs/observers/standard-error.ts'
 import { printText } from '../command-line/output.ts'
 import { loadEngines } from '../engine-choice.ts'
 import { type OpenStore, openStore } from './open-store.ts'

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
 import type { Driver } from '../../ports/driver.ts'
-import { loadSqlite } from '../../runtime/nodejs/index.ts'
+import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 import type { SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
 import { serverDriver } from '../store/drivers.ts'
 
@@ -34,7 +34,7 @@ export async function openStore(
  * `user_version` and journal mode must stay as they are.
  */
 async function openSqlite(path: string, isReadOnly: boolean): Promise<OpenStore> {
-  const { sqlite } = await import('../../drivers/sqlite/index.ts')
+  const { sqlite } = await import('../../drivers/sqlite/driver.ts')
   if (!existsSync(path)) {
     if (!isReadOnly) return { driver: sqlite(path) }
     throw new InvalidArgumentError(`the file ${shownValue(path)} does not exist`)

@@ -39,7 +39,7 @@ export async function resolveAddress(
       `the ${option === 'from' ? 'file' : 'folder'} ${requiredPath} of --${option} does not exist`,
     )
   }
-  const { sqlite } = await import('../../drivers/sqlite/index.ts')
+  const { sqlite } = await import('../../drivers/sqlite/driver.ts')
   return { driver: sqlite(resolve(path)), place: resolve(path) }
 }
 

@@ -11,16 +11,16 @@ export interface UrlOptions {
 type DriverFactory = (url: string, options: UrlOptions) => Promise<Driver<never>>
 
 const postgres: DriverFactory = async (url, options) =>
-  (await import('../../drivers/postgres/index.ts')).postgres(url, options)
+  (await import('../../drivers/postgres/driver.ts')).postgres(url, options)
 const mysql: DriverFactory = async (url, { migrate = true }) =>
-  (await import('../../drivers/mysql/index.ts')).mysql(url, { migrate })
+  (await import('../../drivers/mysql/driver.ts')).mysql(url, { migrate })
 const mariadb: DriverFactory = async (url, { migrate = true }) =>
-  (await import('../../drivers/mariadb/index.ts')).mariadb(url, { migrate })
+  (await import('../../drivers/mariadb/driver.ts')).mariadb(url, { migrate })
 const redis: DriverFactory = async (url, { migrate = true }) =>
-  (await import('../../drivers/redis/index.ts')).redis(url, { migrate })
+  (await import('../../drivers/redis/driver.ts')).redis(url, { migrate })
 const rabbitmq: DriverFactory = async (url) =>
-  (await import('../../drivers/rabbitmq/index.ts')).rabbitmq(url)
-const nats: DriverFactory = async (url) => (await import('../../drivers/nats/index.ts')).nats(url)
+  (await import('../../drivers/rabbitmq/driver.ts')).rabbitmq(url)
+const nats: DriverFactory = async (url) => (await import('../../drivers/nats/driver.ts')).nats(url)
 
 const servers = { postgres, postgresql: postgres, mysql, mariadb, redis, rediss: redis }
 const brokers = { amqp: rabbitmq, amqps: rabbitmq, nats }

@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import { namespaceOfScope } from '../../drivers/shared/connection/namespaces.ts'
 import { InvalidArgumentError } from '../../errors.ts'
 import { shownValue } from '../../ports/arguments.ts'
-import { loadSqlite } from '../../runtime/nodejs/index.ts'
+import { loadSqlite } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
 
 const folder = '.holdfast'
 

@@ -12,7 +12,7 @@ import type {
 import type { HoldfastNode } from '../../ports/node.ts'
 import type { Database } from '../../ports/transaction.ts'
 import { decisions } from '../../primitives/decision/decision.ts'
-import { nodeRuntime } from '../../runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
 import { commitPrefix, type StoredCommit } from '../../transactions/coordinator/state.ts'
 import { formatBranch, searchOwner } from '../../transactions/two-phase-commit/recovery.ts'
 import { parseBranch } from '../../transactions/two-phase-commit/resources.ts'

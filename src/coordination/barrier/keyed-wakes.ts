@@ -7,8 +7,8 @@
  * poll, which also reports an outage.
  */
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import type { Runtime } from '../../runtime/index.ts'
 import { notifier } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface RecordAddress {
   readonly space: string

@@ -12,9 +12,10 @@ import {
 } from '../../errors.ts'
 import type { RecordStore, RecordWrite } from '../../ports/record-store.ts'
 import { backoffMs, withJitterMs } from '../../runtime/backoff.ts'
-import { type Runtime, sleep } from '../../runtime/index.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
 import { notifier } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import { type RecordAddress, watchKey, writeHint } from './keyed-wakes.ts'
 
 export interface Change<Value> {

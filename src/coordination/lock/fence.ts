@@ -28,8 +28,8 @@ import type {
 import { joinLeased, locking } from '../../primitives/leased-row/leased-row.ts'
 import { markedRowsMax } from '../../primitives/leased-row/postgres-locks.ts'
 import type { LeasedRow, RowHolder } from '../../primitives/leased-row/types.ts'
-import type { SqlStatement } from '../../runtime/index.ts'
 import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import type { SqlStatement } from '../../runtime/sql.ts'
 import { requireSchemaName } from '../../runtime/text/sql-schema-names.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline-fence.mysql.sql'
 import {

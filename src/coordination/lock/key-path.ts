@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from '../../errors.ts'
 import { requireText } from '../../ports/arguments.ts'
-import type { Runtime } from '../../runtime/index.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 /** A string of 1 to 16_384 characters, or an integer. `7`, `7n` and `'7'` are the same key. */
 export type LockKey = string | number | bigint

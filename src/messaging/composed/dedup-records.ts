@@ -8,8 +8,8 @@ import { errorMessage } from '../../errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../errors.ts'
 import type { QueueMessage } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { Runtime } from '../../runtime/index.ts'
-import { sleep } from '../../runtime/index.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import { createTombstones } from './tombstones.ts'
 
 export type DedupMode = NonNullable<QueueMessage['once']>

@@ -6,8 +6,8 @@
 import type { OutageReports } from '../../ports/data/outage-reports.ts'
 import type { Delivery, QueueMessage, Receiver, Settlement } from '../../ports/queue-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import type { Runtime } from '../../runtime/index.ts'
-import { sleep } from '../../runtime/index.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import type { DedupRecords } from './dedup-records.ts'
 import {
   attemptsHeader,

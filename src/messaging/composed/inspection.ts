@@ -15,8 +15,8 @@ import {
   type QueueStore,
   type Settlement,
 } from '../../ports/queue-store.ts'
-import type { Runtime } from '../../runtime/index.ts'
 import { notifier } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { splitInternalHeaders } from './internal-headers.ts'
 
 const visibleMax = 1_000

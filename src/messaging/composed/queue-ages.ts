@@ -4,7 +4,7 @@
  */
 import type { QueueStats, QueueStore } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { Runtime } from '../../runtime/index.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface QueueAges {
   /** Checks whether the queue is empty, before a message is sent. */

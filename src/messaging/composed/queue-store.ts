@@ -15,7 +15,7 @@ import type {
   Support,
 } from '../../ports/queue-store.ts'
 import type { RecordStore } from '../../ports/record-store.ts'
-import type { Runtime } from '../../runtime/index.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { createDedupRecords } from './dedup-records.ts'
 import { createDeliveryFilter, type DeliveryFilter } from './delivery-filter.ts'
 import { createInspection } from './inspection.ts'

@@ -3,7 +3,8 @@
  * is a sliding window: at most `count` messages start in any span of `everyMs`.
  */
 import type { Delivery } from '../../ports/queue-store.ts'
-import type { Runtime, Timer } from '../../runtime/index.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 export interface DeliveryBufferOptions {
   readonly runtime: Runtime

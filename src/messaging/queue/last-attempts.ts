@@ -4,7 +4,7 @@
  */
 import type { Delivery, Inflow, Settlement } from '../../ports/queue-store.ts'
 import { withJitterMs } from '../../runtime/backoff.ts'
-import type { Runtime } from '../../runtime/index.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { DeliveryBuffer } from './delivery-buffer.ts'
 
 export interface LastAttemptOptions {

@@ -3,7 +3,6 @@
  * messages of one tick.
  */
 
-import { createPageTurns, isPaged, type PageTurns } from '../dispatch/body-pages.ts'
 import { errorMessage } from '../../errors/describe-error.ts'
 import {
   CancelledError,
@@ -20,9 +19,10 @@ import { checkOptionNames } from '../../ports/options/option-names.ts'
 import type { Published, QueueMessage } from '../../ports/queue-store.ts'
 import type { PendingWrites } from '../../primitives/calls/pending-writes.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { sleep } from '../../runtime/index.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import { sleep } from '../../runtime/sleep.ts'
+import { createPageTurns, isPaged, type PageTurns } from '../dispatch/body-pages.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import {
   buildHeaders,
@@ -196,12 +196,18 @@ export function createSender<Payload>(
       await observer.span(spanName, { kind: 'producer', attributes }, async (span) => {
         const turns = createPageTurns()
         const stored = listed.map((item, index) => {
-          const build = (body: Body): QueueMessage => buildMessage(ids[index] ?? '', body, item, span)
+          const build = (body: Body): QueueMessage =>
+            buildMessage(ids[index] ?? '', body, item, span)
           const body =
             checked instanceof Promise
               ? checked.then((bodies) => bodies[index] as Body)
               : turns.next(checked[index] as Body)
-          return store(body instanceof Promise ? body.then(build) : build(body), item.id, options, turns)
+          return store(
+            body instanceof Promise ? body.then(build) : build(body),
+            item.id,
+            options,
+            turns,
+          )
         })
         const results = await Promise.allSettled(stored)
         const failed = results.flatMap((result, index) =>

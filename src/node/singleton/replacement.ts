@@ -4,7 +4,7 @@
  */
 
 import type { Part } from '../../ports/node.ts'
-import type { Timers } from '../../runtime/index.ts'
+import type { Timers } from '../../runtime/clock.ts'
 import type { OpenOnce } from '../../runtime/lifecycle/open-once.ts'
 
 export interface Entry {

@@ -22,8 +22,9 @@ import {
 import { type Observer, silentObserver } from '../../observability/observer.ts'
 import { requireInteger } from '../../ports/arguments.ts'
 import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { Runtime, Timer } from '../../runtime/index.ts'
+import type { Timer } from '../../runtime/clock.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { Checkpoint } from './checkpoint.ts'
 
 export interface LowWatermarkOptions {

@@ -5,8 +5,9 @@
 import { isHoldfastError, outcomeOf } from '../../errors.ts'
 import type { Lease, LeaseAnswer, PlaceInLine } from '../../ports/lease-store.ts'
 import { backoffMs } from '../../runtime/backoff.ts'
-import { type Runtime, sleep } from '../../runtime/index.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { sleep } from '../../runtime/sleep.ts'
 import type { HolderContext } from './types.ts'
 
 const withdrawBackoff = { baseMs: 100, capMs: 3_200, jitter: 'equal' } as const

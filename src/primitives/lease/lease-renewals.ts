@@ -4,7 +4,8 @@
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
-import type { Runtime, Timer } from '../../runtime/index.ts'
+import type { Timer } from '../../runtime/clock.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { HeldLeaseView, LeaseRenewals, RenewableLease } from './types.ts'
 
 /** The maximum number of leases that a snapshot lists. The rest are only counted. */

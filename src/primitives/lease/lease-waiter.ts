@@ -2,7 +2,7 @@
  * A pending call for a lease: settled once, with a lease, a refusal or an error, and leaves no timer and no listener.
  * A class, because ten thousand of them may wait.
  */
-import type { Timer } from '../../runtime/index.ts'
+import type { Timer } from '../../runtime/clock.ts'
 import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import type { HeldLease } from './types.ts'
 

@@ -4,8 +4,8 @@
 import type { LeaseLostError } from '../../errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { LeaseRequest, LeaseStore } from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/index.ts'
 import type { Outage } from '../../runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 /** A lease that this process holds. It is renewed automatically. */
 export interface HeldLease {

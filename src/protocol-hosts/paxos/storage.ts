@@ -6,7 +6,7 @@
 import { applyRecord, newMember } from '../../protocols/paxos/durable.ts'
 import type { DurableState, Genesis, PaxosWrite } from '../../protocols/paxos/types.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { openLog } from '../wal/index.ts'
+import { openLog } from '../wal/log.ts'
 import { decode, decodeState, encode, encodeState } from './codec.ts'
 
 export interface PaxosStorage {

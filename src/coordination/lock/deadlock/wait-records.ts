@@ -4,7 +4,7 @@
  */
 
 import type { LeaseStore } from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/index.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import { digestOf } from '../key-path.ts'
 
 export interface PublishedWait {

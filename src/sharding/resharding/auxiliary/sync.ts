@@ -3,7 +3,7 @@
  * positions of sequences.
  */
 
-import type { Runtime } from '../../../runtime/index.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
 import { sleep } from '../../../runtime/sleep.ts'
 import { deleteChanges } from '../../database/ownership.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
