@@ -25,14 +25,15 @@ const shopExternals = [
 
 const browserSha256 = {
   name: 'browser-sha256',
-  resolveId: (id: string) => (id.endsWith('/sha256.ts') ? resolve('src/lab/page/sha256.ts') : null),
+  resolveId: (id: string) =>
+    id.endsWith('/sha256.ts') ? resolve('src/tools/lab/page/sha256.ts') : null,
 }
 
 /** The pages and the shop. `scripts/build/transpile.mjs` compiles the library. */
 const config: UserConfig[] = defineConfig([
   {
-    entry: { page: 'src/console/page/page.tsx' },
-    outDir: 'dist/console/page',
+    entry: { page: 'src/tools/console/page/page.tsx' },
+    outDir: 'dist/tools/console/page',
     format: 'esm',
     platform: 'browser',
     target: 'es2022',
@@ -40,13 +41,17 @@ const config: UserConfig[] = defineConfig([
     minify: true,
     deps: { alwaysBundle: [/.*/] },
     copy: [
-      { from: 'src/console/page/**/*.{html,css,svg}', to: 'dist/console/page', flatten: true },
+      {
+        from: 'src/tools/console/page/**/*.{html,css,svg}',
+        to: 'dist/tools/console/page',
+        flatten: true,
+      },
     ],
     logLevel: 'warn',
   },
   {
     // `scripts/build/lab-page.mjs` puts it into the Lab's one file.
-    entry: { page: 'src/lab/page/page.tsx' },
+    entry: { page: 'src/tools/lab/page/page.tsx' },
     outDir: 'build/lab',
     format: 'esm',
     platform: 'browser',

@@ -24,21 +24,21 @@ const simulations = [
   'tests/{compute,coordination,lab,protocols,verification}/**/*.test.ts',
   'tests/{data/cache/interleavings,node/hostile-input,services/rollout/canary-analysis}.test.ts',
   'tests/testing/engine-models/*.test.ts',
-  'tests/jobs/schedules/{deploys,overlap}.test.ts',
+  'tests/features/jobs/schedules/{deploys,overlap}.test.ts',
   'tests/{console,deploys,drivers/{cluster,kafka},jobs/guarantees,protocol-hosts,testing/simulator}/**/*.test.ts',
-  'tests/services/{balancing,dns,hashing,service}/**/*.test.ts',
+  'tests/features/services/{balancing,dns,hashing,service}/**/*.test.ts',
   'tests/{api/compiler-messages,failures/*-callbacks,package/loaded-modules}.test.ts',
 ]
 
 /** The slowest searches and experimental features, for which CI has no time. */
 const onlyInTrials = [
-  'tests/protocols/{paxos/{multi-paxos,single-decree},raft/{mutants,small-scope}}.test.ts',
+  'tests/core/protocols/{paxos/{multi-paxos,single-decree},raft/{mutants,small-scope}}.test.ts',
   'tests/{compute/{learning,workload},verification}/**/*.test.ts',
-  'tests/protocol-hosts/paxos/*.sim.test.ts',
+  'tests/core/protocols/hosts/paxos/*.sim.test.ts',
   'tests/data/{gossip,keyspace,search}/**/*.sim.test.ts',
   'tests/drivers/cluster/mutants.sim.test.ts',
   'tests/examples/shop/planted-bugs.sim.test.ts',
-  'tests/resilience/brown-out.sim.test.ts',
+  'tests/core/resilience/brown-out.sim.test.ts',
   'tests/testing/test-node/crash-test/work-limit.sim.test.ts',
 ]
 

@@ -16,7 +16,7 @@ const { values: args } = parseArgs({
   options: { operations: { type: 'string', default: '1000000' } },
 })
 const many = Number(args.operations)
-const command = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url))
+const command = fileURLToPath(new URL('../dist/tools/cli/main.js', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
 
 /** Rounds of eight clients that all overlap; each round asks and answers for itself. */

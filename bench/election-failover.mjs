@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util'
 import { holdfast } from 'holdfast'
 import { election } from 'holdfast/coordination'
 import { sqlite } from 'holdfast/drivers/sqlite'
-import { drivers } from '../tests/coordination/guarantees/drivers.mjs'
+import { drivers } from '../tests/features/coordination/guarantees/drivers.mjs'
 
 const ttlMs = 3_000
 const elections = 20
@@ -126,7 +126,7 @@ ${[text(764, 50, 'end', 'median after a kill'), ...grid, ...strips].join('\n')}
 }
 
 async function compare() {
-  const { engines } = await import('../tests/coordination/guarantees/engines.mjs')
+  const { engines } = await import('../tests/features/coordination/guarantees/engines.mjs')
   const hasPeer = existsSync(new URL(peer, peers))
   const options = {
     rounds: { type: 'string', default: '2' },

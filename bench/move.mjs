@@ -22,7 +22,7 @@ const { values } = parseArgs({
   },
 })
 const count = Number(values.jobs)
-const cli = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url))
+const cli = fileURLToPath(new URL('../dist/tools/cli/main.js', import.meta.url))
 const reportPeak = `data:text/javascript,process.on('exit', () => console.log('peak', process.resourceUsage().maxRSS))`
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-move-'))
 const servers = []

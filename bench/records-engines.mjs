@@ -6,13 +6,13 @@ import process from 'node:process'
 import { postgresServer, redisServer } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
 import pg from 'pg'
+import { nodeRuntime } from '../dist/api/runtime/nodejs.js'
+import { schemaStatements } from '../dist/core/runtime/migrations/sql-statements.js'
 import { createPostgresConnection } from '../dist/drivers/postgres/client.js'
 import { postgresRecords } from '../dist/drivers/postgres/records.js'
 import { postgresStoreSchema } from '../dist/drivers/postgres/server/schema.js'
 import { createRedisConnection } from '../dist/drivers/redis/client.js'
 import { redisRecords } from '../dist/drivers/redis/records.js'
-import { schemaStatements } from '../dist/runtime/migrations/sql-statements.js'
-import { nodeRuntime } from '../dist/runtime/nodejs/index.js'
 
 const [rounds = 7, roundMs = 300] = process.argv.slice(2).map(Number)
 const { timers } = nodeRuntime()

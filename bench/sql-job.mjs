@@ -13,7 +13,7 @@ import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { duckdbInstance, install } from '../tests/compute/sql-engines/install.mjs'
+import { duckdbInstance, install } from '../tests/features/batch/sql-engines/install.mjs'
 
 const { values } = parseArgs({
   options: {

@@ -19,7 +19,7 @@ import {
   translated,
 } from 'holdfast/verification'
 
-const folder = new URL('../tests/verification/histories/porcupine/', import.meta.url)
+const folder = new URL('../tests/testing/verification/histories/porcupine/', import.meta.url)
 const histories = JSON.parse(gunzipSync(readFileSync(new URL('histories.json.gz', folder))))
 const verdicts = JSON.parse(readFileSync(new URL('verdicts.json', folder)))
 

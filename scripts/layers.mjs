@@ -229,35 +229,35 @@ export const areas = {
 export const importTesting = ['cli', 'lab']
 
 /** Folders that run in a browser, bundled with the packages that they import. */
-export const pageFolders = ['src/console/page/', 'src/lab/page/']
+export const pageFolders = ['src/tools/console/page/', 'src/tools/lab/page/']
 
 /** Folders that may touch the real machine: Node's modules, real time and randomness. */
 export const machineFolders = [
-  'src/runtime/nodejs/',
-  'src/observability/profiling/v8/',
+  'src/core/runtime/nodejs/',
+  'src/core/observability/profiling/v8/',
   'src/testing/simulator/node/',
   'src/testing/engines/',
   'src/testing/test-node/',
   'src/testing/check-branch/',
   'src/drivers/shared/backup/',
   'src/drivers/sqlite/backup/',
-  'src/cli/',
+  'src/tools/cli/',
   'src/adapters/',
-  'src/console/server/',
-  'src/sharding/sql/pool/facades/',
-  'src/compute/duckdb/',
-  'src/compute/spark/',
+  'src/tools/console/server/',
+  'src/features/sharding/sql/pool/facades/',
+  'src/features/batch/duckdb/',
+  'src/features/batch/spark/',
 ]
 /** Single files of the same kind: they meet a test runner, a browser or one module of Node. */
 export const machineFiles = [
-  'src/coordination/lock/token-holder.ts',
-  'src/data/backup/object-format.ts',
-  'src/runtime/lifecycle/async-context.ts',
-  'src/services/access/key-download.ts',
+  'src/features/coordination/lock/token-holder.ts',
+  'src/features/recovery/backup/object-format.ts',
+  'src/core/runtime/lifecycle/async-context.ts',
+  'src/features/services/access/key-download.ts',
   'src/testing/simulation-test.ts',
   'tests/scenarios/seed-budget.sim.ts',
-  'src/log-collector/otlp/sdk-transport.ts',
-  'src/observability/metrics/process-metrics.ts',
+  'src/features/logs/otlp/sdk-transport.ts',
+  'src/core/observability/metrics/process-metrics.ts',
 ]
 /** Drivers of foreign engines may, too; these have only `Runtime`. */
 export const driversInWorlds = ['sqlite', 'cluster', 'shared']
@@ -266,7 +266,7 @@ export const driversInWorlds = ['sqlite', 'cluster', 'shared']
 export const driverBases = { mysql: 'mysql-family', mariadb: 'mysql-family' }
 
 /** Protocols and checkers are pure and synchronous. */
-export const pureFolders = ['src/protocols/', 'src/verification/']
+export const pureFolders = ['src/core/protocols/', 'src/testing/verification/']
 
 /** What Node computes without time, randomness or I/O. Every area may import these names. */
 export const pureNodeImports = {
@@ -276,26 +276,26 @@ export const pureNodeImports = {
 
 /** Packages that a folder depends on. */
 export const packagesOf = {
-  'src/codecs/': /^devalue$/,
+  'src/core/values/codecs/': /^devalue$/,
   'src/drivers/nats/': /^@nats-io\/jetstream$/, // src/drivers/nats/README.md
-  'src/runtime/framing/': /^@bufbuild\/protobuf\/wire$/,
-  'src/runtime/ipv6.ts': /^ipaddr\.js$/,
-  'src/runtime/dns/': /^dns-packet$/,
+  'src/core/runtime/framing/': /^@bufbuild\/protobuf\/wire$/,
+  'src/core/runtime/ipv6.ts': /^ipaddr\.js$/,
+  'src/core/runtime/dns/': /^dns-packet$/,
   'src/drivers/kafka/compression/': /^(fzstd|hysnappy)$/, // src/drivers/kafka/README.md
-  'src/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // Node 20 has no zstd, and misreads Windows-1252
-  'src/messaging/webhook/': /^(standardwebhooks|ipaddr\.js)$/, // docs/internals/design/messaging.md
-  'src/services/api-endpoints/': /^@(connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
-  'src/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
-  'src/sharding/sql/pool/pool.ts': /^(pg|mysql2\/promise)$/, // types only
-  'src/data/cache/': /^lru-cache$/,
-  'src/sharding/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
-  'src/data/search/': /^(porter2$|@orama\/stemmers\/)/, // docs/internals/design/data.md
-  'src/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
-  'src/sharding/merge/': /^kysely$/, // only the types of its nodes
-  'src/services/access/': /^jose$/,
-  'src/compute/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
-  'src/primitives/cron/': /^croner$/,
-  'src/data/sessions/': /^jose$/,
+  'src/core/runtime/reading/': /^(fzstd$|@exodus\/bytes\/)/, // Node 20 has no zstd, and misreads Windows-1252
+  'src/features/messaging/webhook/': /^(standardwebhooks|ipaddr\.js)$/, // docs/internals/design/messaging.md
+  'src/features/services/api-endpoints/': /^@(connectrpc\/connect|bufbuild\/protobuf)\b/, // docs/internals/design/services.md
+  'src/core/observability/profiling/': /^pprof-format$/, // docs/internals/design/observability.md
+  'src/features/sharding/sql/pool/pool.ts': /^(pg|mysql2\/promise)$/, // types only
+  'src/features/caches/': /^lru-cache$/,
+  'src/features/sharding/sql/syntax/': /^(libpg-query|lru-cache)$/, // libpg-query is the user's own, loaded by the first pool
+  'src/features/search/': /^(porter2$|@orama\/stemmers\/)/, // docs/internals/design/data.md
+  'src/features/sharding/query/': /^kysely$/, // the user's own, loaded by the first query
+  'src/features/sharding/merge/': /^kysely$/, // only the types of its nodes
+  'src/features/services/access/': /^jose$/,
+  'src/features/batch/input/': /^(hyparquet|hyparquet-compressors|fzstd)$/, // the user's own, loaded by the first such input
+  'src/core/primitives/cron/': /^croner$/,
+  'src/features/stores/sessions/': /^jose$/,
 }
 
 /** Production files in one folder. */
@@ -308,7 +308,7 @@ export const longFunctions = {
   'tests/scenarios/raft/protocol/transcript.sim.ts': 98,
 }
 
-/** The folder is the import path: `holdfast/coordination` is `src/coordination/index.ts`. */
+/** The folder is the import path: `holdfast/coordination` is `src/api/coordination.ts`. */
 export const entryPoints = [
   '',
   'adapters/express',

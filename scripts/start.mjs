@@ -11,7 +11,7 @@ installDependencies(root)
 process.argv = [...process.argv.slice(0, 2), '--if-stale', '--chunks']
 await import('./build/build.mjs')
 
-const command = join(root, 'dist/cli/main.js')
+const command = join(root, 'dist/tools/cli/main.js')
 const { withEngines } = await import('../build/shop/shared/start-engines.js')
 process.argv = [process.argv[0], command, 'demo', ...(await withEngines(flags))]
 await import(pathToFileURL(command).href)

@@ -1,4 +1,28 @@
-export { dynamicRules } from './dynamic-rules/dynamic-rules.ts'
+export { HoldfastError } from './core/errors/application-errors.ts'
+export type { Outcome, Refusal } from './core/errors/errors.ts'
+export { isHoldfastError, isRefusal, outcomeOf, refuse } from './core/errors/errors.ts'
+export type { Driver, Port, PortDrivers, Stores } from './core/ports/driver.ts'
+export type {
+  BeginOptions,
+  DecidedEnd,
+  Durable,
+  DurableTransaction,
+  DurableView,
+  End,
+  UntilOptions,
+} from './core/ports/durable.ts'
+export type {
+  Events,
+  HoldfastNode,
+  Observed,
+  Page,
+  Part,
+  Running,
+  Waiting,
+} from './core/ports/node.ts'
+export type { Database, Joined, SyncTransaction, Transaction } from './core/ports/transaction.ts'
+export type { Schema, SchemaResult, Versioned } from './core/values/schema.ts'
+export { dynamicRules } from './features/rules/dynamic-rules.ts'
 export type {
   DynamicRules,
   RuleChange,
@@ -10,10 +34,7 @@ export type {
   RuleValues,
   SetRuleOptions,
   UnsetRuleOptions,
-} from './dynamic-rules/types.ts'
-export { HoldfastError } from './errors/application-errors.ts'
-export type { Outcome, Refusal } from './errors.ts'
-export { isHoldfastError, isRefusal, outcomeOf, refuse } from './errors.ts'
+} from './features/rules/types.ts'
 export type {
   HoldfastOptions,
   ReencryptOptions,
@@ -22,24 +43,3 @@ export type {
   Tls,
 } from './node/index.ts'
 export { holdfast, reencrypt } from './node/index.ts'
-export type { Driver, Port, PortDrivers, Stores } from './ports/driver.ts'
-export type {
-  BeginOptions,
-  DecidedEnd,
-  Durable,
-  DurableTransaction,
-  DurableView,
-  End,
-  UntilOptions,
-} from './ports/durable.ts'
-export type {
-  Events,
-  HoldfastNode,
-  Observed,
-  Page,
-  Part,
-  Running,
-  Waiting,
-} from './ports/node.ts'
-export type { Schema, SchemaResult, Versioned } from './ports/schema.ts'
-export type { Database, Joined, SyncTransaction, Transaction } from './ports/transaction.ts'

@@ -1,5 +1,5 @@
 /** Types of `scenario.mjs`, for its test. */
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 
 export function runScenario(
   node: HoldfastNode,

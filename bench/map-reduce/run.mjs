@@ -16,7 +16,7 @@
  *
  * `cpuSeconds` is of all processes together, `peakMB` the resident memory of the largest. The run with kills is a test:
  *
- *   HOLDFAST_VOLUME=1 npm run test:live -- --all tests/compute/map-reduce/kills -t SQLite
+ *   HOLDFAST_VOLUME=1 npm run test:live -- --all tests/features/batch/map-reduce/kills -t SQLite
  */
 import { deepStrictEqual } from 'node:assert'
 import { fork, spawnSync } from 'node:child_process'

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, parse } from 'node:path'
 import process from 'node:process'
 import { gunzipSync } from 'node:zlib'
-import { createBoundedMap, lfu, lru } from '../../dist/data/cache/eviction.js'
+import { createBoundedMap, lfu, lru } from '../../dist/features/caches/eviction.js'
 
 const [folder, entries = '512'] = process.argv.slice(2)
 if (folder === undefined) {

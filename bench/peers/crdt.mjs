@@ -2,7 +2,7 @@
 // replica catches up. An instance has create() → { set(key, value), get(key) } and sync(source, target) → bytes.
 import { lwwMap } from 'holdfast/data'
 import * as Y from 'yjs'
-import { Gossip } from '../../dist/protocols/gossip/gossip.js'
+import { Gossip } from '../../dist/core/protocols/gossip/gossip.js'
 import { bench, check, now, version } from './lib.mjs'
 
 const holdfast = {

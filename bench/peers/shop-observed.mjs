@@ -18,7 +18,7 @@ import { parseArgs } from 'node:util'
 import { statOf } from '../../build/shop/load/processor-usage.js'
 import { startShop } from '../../build/shop/load/shop-process.js'
 import { skus, users } from '../../build/shop/shared/catalog.js'
-import { zipkinServer } from '../../dist/testing/engines/index.js'
+import { zipkinServer } from '../../dist/api/testing/engines.js'
 import { check, root, sleep } from './lib.mjs'
 
 const defaults = { only: 'traces', rounds: '10', lives: '5', orders: '1200', warm: '2000' }

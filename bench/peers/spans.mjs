@@ -5,8 +5,8 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import * as api from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base'
+import { openTelemetry, traceRecorder } from '../../dist/api/observability.js'
 import { holdfast } from '../../dist/index.js'
-import { openTelemetry, traceRecorder } from '../../dist/observability/index.js'
 import { bench, now } from './lib.mjs'
 
 api.trace.setGlobalTracerProvider(new BasicTracerProvider())

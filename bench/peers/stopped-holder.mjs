@@ -10,10 +10,10 @@ import { RedisStore } from '@verrou/core/drivers/redis'
 import { Redis } from 'ioredis'
 import { Mutex } from 'redis-semaphore'
 import Redlock from 'redlock'
-import { lock } from '../../dist/coordination/index.js'
-import { fencedCommands, redis } from '../../dist/drivers/redis/index.js'
+import { lock } from '../../dist/api/coordination.js'
+import { fencedCommands, redis } from '../../dist/api/drivers/redis.js'
+import { redisServer } from '../../dist/api/testing/engines.js'
 import { holdfast } from '../../dist/index.js'
-import { redisServer } from '../../dist/testing/engines/index.js'
 import { version } from './lib.mjs'
 
 const ttlMs = 1_500

@@ -4,11 +4,11 @@
  */
 import pg from 'pg'
 import { createClient } from 'redis'
-import { store } from '../../dist/data/index.js'
-import { postgres } from '../../dist/drivers/postgres/index.js'
-import { redis } from '../../dist/drivers/redis/index.js'
+import { store } from '../../dist/api/data.js'
+import { postgres } from '../../dist/api/drivers/postgres.js'
+import { redis } from '../../dist/api/drivers/redis.js'
+import { postgresServer, redisServer } from '../../dist/api/testing/engines.js'
 import { holdfast } from '../../dist/index.js'
-import { postgresServer, redisServer } from '../../dist/testing/engines/index.js'
 
 const { SECONDS_EACH = 3, CALLERS = 64 } = process.env
 const value = { user: 'ann', cart: ['soap', 'towel'], note: 'x'.repeat(150) }

@@ -1,5 +1,5 @@
 /**
- * Puts the Lab's script and styles into one file, `dist/lab/index.html`, which works from any server and from a disk.
+ * Puts the Lab's script and styles into one file, `dist/tools/lab/index.html`, which works from any server and from a disk.
  * Its Content-Security-Policy allows these two by their hashes, and no request.
  */
 import { createHash } from 'node:crypto'
@@ -9,9 +9,9 @@ import { read, root } from '../sources.mjs'
 
 const sheets = [
   ...['base', 'frame', 'parts', 'lists', 'narrow'].map(
-    (name) => `src/console/page/styles/${name}.css`,
+    (name) => `src/tools/console/page/styles/${name}.css`,
   ),
-  ...['drawing', 'layout'].map((name) => `src/lab/page/styles/${name}.css`),
+  ...['drawing', 'layout'].map((name) => `src/tools/lab/page/styles/${name}.css`),
 ]
 const bundled = ['preact', '@preact/signals', '@noble/hashes']
 
@@ -33,7 +33,7 @@ export function writeLabPage() {
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="${policy}">
 <title>Lab · Holdfast</title>
-<link rel="icon" href="data:image/svg+xml,${encodeURIComponent(read('src/console/page/icon.svg'))}">
+<link rel="icon" href="data:image/svg+xml,${encodeURIComponent(read('src/tools/console/page/icon.svg'))}">
 <style>${style}</style>
 <script type="module">${script}</script>
 <!-- Holdfast is under the Apache License 2.0. This file also contains:\n\n${licences.join('\n')}-->
@@ -41,6 +41,6 @@ export function writeLabPage() {
 <body></body>
 </html>
 `
-  mkdirSync(join(root, 'dist/lab'), { recursive: true })
-  writeFileSync(join(root, 'dist/lab/index.html'), page)
+  mkdirSync(join(root, 'dist/tools/lab'), { recursive: true })
+  writeFileSync(join(root, 'dist/tools/lab/index.html'), page)
 }

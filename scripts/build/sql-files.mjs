@@ -40,7 +40,7 @@ function routinesModule(path, source) {
   return `export const routines = [${routines.join(',\n')}];\n`
 }
 
-/** `src/runtime/migrations/sql-files.d.ts` declares the exports. */
+/** `src/core/runtime/migrations/sql-files.d.ts` declares the exports. */
 export function sqlModule(path, source) {
   if (/(^|\/)routines\/[^/]+$/.test(path)) return routinesModule(path, source)
   const templates = parseSql(path, source).map(templateOf)

@@ -50,7 +50,7 @@ function digestOf(routine, bySourceName) {
   return hash.digest('hex').slice(0, 8)
 }
 
-/** Returns the routines as `Routine` in `src/runtime/migrations/sql-routines.ts` describes them. */
+/** Returns the routines as `Routine` in `src/core/runtime/migrations/sql-routines.ts` describes them. */
 export function nameRoutines(path, statements) {
   const routines = statements.map((statement, index) => parseRoutine(path, statement, index))
   const bySourceName = new Map(routines.map((routine) => [routine.sourceName, routine]))

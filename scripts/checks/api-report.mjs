@@ -67,14 +67,14 @@ function exportLines(folder) {
 const loaded = (folder, file) => import(pathToFileURL(join(folder, 'dist', file)).href)
 
 async function eventLines(folder) {
-  const { eventSections } = await loaded(folder, 'observability/event-catalogue.js')
+  const { eventSections } = await loaded(folder, 'core/observability/event-catalogue.js')
   return Object.values(eventSections).flatMap((events) =>
     Object.keys(events).map((name) => `event ${name}`),
   )
 }
 
 async function commandLines(folder) {
-  const { commands } = await loaded(folder, 'cli/commands.js')
+  const { commands } = await loaded(folder, 'tools/cli/commands.js')
   const linesOf = ({ name, options = {} }) => [
     `command ${name}`,
     ...Object.keys(options).map((option) => `command ${name} --${option}`),

@@ -12,16 +12,16 @@ const opening = '/** A planted fault. */\n'
 const long = (lines) => Array.from({ length: lines }, (_, index) => `  void ${index}`).join('\n')
 
 const plants = [
-  ['check-layers.mjs', 'src/ports/planted.test.ts', opening, 'move it to tests/ports'],
+  ['check-layers.mjs', 'src/core/ports/planted.test.ts', opening, 'move it to tests/core/ports'],
   [
     'check-layers.mjs',
-    'src/ports/planted.ts',
+    'src/core/ports/planted.ts',
     `${opening}import { lock } from '../coordination/lock/held-lock.ts'\nvoid lock\n`,
     'ports may not import coordination',
   ],
   [
     'check-layers.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
     `${opening}import { readFileSync } from 'node:fs'\nvoid readFileSync\n`,
     'node:fs is reached through Runtime',
   ],
@@ -33,7 +33,7 @@ const plants = [
   ],
   [
     'check-layers.mjs',
-    'src/verification/planted.ts',
+    'src/testing/verification/planted.ts',
     `${opening}import { HoldfastError } from '../errors.ts'\nvoid HoldfastError\n`,
     'verification may not import errors',
   ],
@@ -51,7 +51,7 @@ const plants = [
   ],
   [
     'check-layers.mjs',
-    'src/messaging/planted.ts',
+    'src/features/messaging/planted.ts',
     `${opening}import { explore } from '../testing/simulator/exploration/explore.ts'\nvoid explore\n`,
     'tests may import testing/simulator',
   ],
@@ -69,44 +69,49 @@ const plants = [
   ],
   [
     'check-style.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
     `${opening}export const now: number = Date.now()\n`,
     'use runtime.clock',
   ],
   [
     'check-style.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
     `${opening}export const chance: number = Math.random()\n`,
     'use runtime.random',
   ],
   [
     'check-style.mjs',
-    'src/protocols/planted.ts',
+    'src/core/protocols/planted.ts',
     `${opening}export async function wait(): Promise<void> {}\n`,
     'a pure, synchronous function',
   ],
   [
     'check-style.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
     `${opening}export const lost: any = 1\n`,
     'use a type',
   ],
   [
     'check-style.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
     `${opening}export function long(): void {\n${long(80)}\n}\n`,
     'own lines',
   ],
-  ['check-style.mjs', 'src/primitives/planted.ts', `${opening}${long(410)}\n`, 'split by idea'],
   [
     'check-style.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
+    `${opening}${long(410)}\n`,
+    'split by idea',
+  ],
+  [
+    'check-style.mjs',
+    'src/core/primitives/planted.ts',
     'export const bare = 1\n',
     'open the file with its intuition',
   ],
   [
     'check-style.mjs',
-    'src/primitives/planted.ts',
+    'src/core/primitives/planted.ts',
     `${opening}export const point = { ...{ x: 1, y: 2 }, z: 3 }\n`,
     'not a spread literal',
   ],
@@ -118,7 +123,7 @@ const plants = [
   ],
 ]
 
-const fullFolder = 'src/primitives/planted'
+const fullFolder = 'src/core/primitives/planted'
 const faults = [
   ...plants.map(([script, name, content, expected], index) => {
     const file = name.replace('planted', `planted-${index}`)

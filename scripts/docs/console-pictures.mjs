@@ -20,7 +20,7 @@ const tests = [
   'runs-and-forms',
   'history',
   'health',
-].map((name) => `tests/console/${name}`)
+].map((name) => `tests/tools/console/${name}`)
 
 if (only !== 'manual') await readmePictures()
 if (only !== 'readme') {

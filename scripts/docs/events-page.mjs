@@ -11,7 +11,7 @@ import { root } from '../sources.mjs'
 
 /** Node 20 reads no TypeScript. The catalogue imports only its own parts, so it can be taken without a build. */
 async function catalogue() {
-  const sources = join(root, 'src/observability')
+  const sources = join(root, 'src/core/observability')
   const parts = readdirSync(join(sources, 'events')).map((name) => `events/${name}`)
   const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2023 }
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-events-'))
@@ -32,7 +32,7 @@ async function catalogue() {
 
 /** A list item with the fields of each member of the interface `Events`. */
 function listenerEvents() {
-  const path = join(root, 'src/ports/node.ts')
+  const path = join(root, 'src/core/ports/node.ts')
   const { statements } = ts.createSourceFile(
     path,
     readFileSync(path, 'utf8'),
@@ -60,7 +60,7 @@ const sections = Object.entries(eventSections).map(([title, events]) => {
 })
 const page = `# Events
 
-<!-- Written by \`node scripts/docs/events-page.mjs\` from src/observability/event-catalogue.ts. -->
+<!-- Written by \`node scripts/docs/events-page.mjs\` from src/core/observability/event-catalogue.ts. -->
 
 These are the events that a node logs, with their levels and messages.
 Words in *italics* are fields of the event, and a part whose field is missing is left out.

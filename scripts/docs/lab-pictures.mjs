@@ -1,5 +1,5 @@
 /**
- * Takes the pictures of `docs/guides/lab.md` from the built page: `node scripts/docs/lab-pictures.mjs`. It needs Chromium.
+ * Takes the pictures of `docs/guides/tools/lab.md` from the built page: `node scripts/docs/lab-pictures.mjs`. It needs Chromium.
  */
 import { writeFileSync } from 'node:fs'
 import { chromium } from 'playwright-core'
@@ -18,7 +18,7 @@ for (const { name, address, presses = 0, backMs, width = 1_360, height = 926 } o
     reducedMotion: 'reduce',
     viewport: { width, height: 960 },
   })
-  await page.goto(new URL(`../../dist/lab/index.html${address}`, import.meta.url).href)
+  await page.goto(new URL(`../../dist/tools/lab/index.html${address}`, import.meta.url).href)
   await page.waitForSelector('main:not(:has(.preview:empty))')
   for (let press = 0; press < presses; press++)
     await page.dispatchEvent('.tour[aria-busy=false] .go', 'click')

@@ -10,7 +10,7 @@ import {
   status,
   step,
   take,
-} from '../../dist/protocols/raft/index.js'
+} from '../../dist/api/protocols/raft.js'
 
 const diskMs = 4
 const snapshotMs = 45

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 
-const command = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
+const command = fileURLToPath(new URL('../../dist/tools/cli/main.js', import.meta.url))
 const [knossos, elle] = process.argv.slice(2)
 if (knossos === undefined || elle === undefined) {
   throw new Error('usage: compare-histories.mjs KNOSSOS ELLE: the folders of two checkouts')

@@ -47,7 +47,7 @@ export function copyOfTree(root, { head }) {
   } else {
     for (const part of parts) cpSync(join(root, part), join(folder, part), { recursive: true })
   }
-  const simulator = join(folder, 'src/testing/simulator/node/index.ts')
+  const simulator = join(folder, 'src/api/testing/simulator/node.ts')
   const [before, after] = readFileSync(simulator, 'utf8').split(
     `simulateOn } from '../simulate.ts'`,
   )

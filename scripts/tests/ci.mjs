@@ -28,7 +28,7 @@ async function prepare() {
 
 async function runLiveTests(name, files, workers) {
   // `.ci/install` installs MySQL only where there is micromamba. Without the server, its suites are skipped.
-  const { engineAvailable } = await import('../../dist/testing/engines/index.js')
+  const { engineAvailable } = await import('../../dist/api/testing/engines.js')
   await step([
     name,
     [...npmRun('test:live'), '--', `--engines=${baseEngines}`, ...files],

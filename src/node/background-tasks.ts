@@ -2,8 +2,8 @@
  * Tracks background tasks, so that the node closes its ports only after they end. For example, a lock that times out leaves
  * the wait queue in the background. If that were cut short, the lock could be granted to a waiter that is gone.
  */
-import type { Runtime } from '../runtime/runtime.ts'
-import { sleep } from '../runtime/sleep.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { sleep } from '../core/runtime/sleep.ts'
 
 export interface BackgroundTasks {
   /** A runtime that counts the tasks that it spawns. */

@@ -5,11 +5,11 @@
  * Only an async context tells the two apart, and before Node 24 it slows down every promise. So calls are marked only once the
  * gate is closing, and it admits every call until the unmarked ones have ended.
  */
-import { ClosedError } from '../errors.ts'
-import type { Timers } from '../runtime/clock.ts'
-import { type AsyncContext, asyncContext } from '../runtime/lifecycle/async-context.ts'
-import { notifier } from '../runtime/notifier.ts'
-import type { CallGate } from '../runtime/tasks.ts'
+import { ClosedError } from '../core/errors/errors.ts'
+import type { Timers } from '../core/runtime/clock.ts'
+import { type AsyncContext, asyncContext } from '../core/runtime/lifecycle/async-context.ts'
+import { notifier } from '../core/runtime/notifier.ts'
+import type { CallGate } from '../core/runtime/tasks.ts'
 
 export interface NodeCallGate extends CallGate {
   /** The number of calls that are running. */

@@ -9,16 +9,16 @@ import {
   HoldfastError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../errors.ts'
+} from '../core/errors/errors.ts'
 import {
   type CommandRequest,
   type CommandResult,
   commandFailure,
   commandLimits,
-} from '../observability/publications.ts'
-import { requireInteger, requireOptions, requireText } from '../ports/arguments.ts'
-import type { HoldfastNode, Part } from '../ports/node.ts'
-import { checkOptionNames, optionNames } from '../ports/options/option-names.ts'
+} from '../core/observability/publications.ts'
+import { requireInteger, requireOptions, requireText } from '../core/options/arguments.ts'
+import { checkOptionNames, optionNames } from '../core/options/option-names.ts'
+import type { HoldfastNode, Part } from '../core/ports/node.ts'
 
 /** The part of kind `inspectable`, which is registered under the name of its process. */
 export interface CommandTransport extends Part {

@@ -2,14 +2,14 @@
  * Event emitter of a node, typed by the names and fields of its events.
  */
 
-import { errorFields } from '../errors/describe-error.ts'
-import { closestWord } from '../errors/suggestion.ts'
-import { describeEvent } from '../observability/event-catalogue.ts'
-import type { Observer } from '../observability/observer.ts'
-import { requireFunction, requireText } from '../ports/arguments.ts'
-import { emittedEvents } from '../ports/options/emitted-events.ts'
-import { type MisuseContext, reportMisuse } from '../ports/options/misuse.ts'
-import { guardedCall } from '../runtime/lifecycle/guarded-call.ts'
+import { errorFields } from '../core/errors/describe-error.ts'
+import { closestWord } from '../core/errors/suggestion.ts'
+import { describeEvent } from '../core/observability/event-catalogue.ts'
+import type { Observer } from '../core/observability/observer.ts'
+import { requireFunction, requireText } from '../core/options/arguments.ts'
+import { emittedEvents } from '../core/options/emitted-events.ts'
+import { type MisuseContext, reportMisuse } from '../core/options/misuse.ts'
+import { guardedCall } from '../core/runtime/lifecycle/guarded-call.ts'
 
 export interface NodeEvents<EventMap> {
   on<Name extends keyof EventMap>(name: Name, listener: (event: EventMap[Name]) => void): () => void

@@ -1,4 +1,4 @@
-export type { Tls } from '../runtime/tls/credentials.ts'
+export type { Tls } from '../core/runtime/tls/credentials.ts'
 export { reencrypt } from './encryption/rotation/reencrypt.ts'
 export type {
   ReencryptOptions,

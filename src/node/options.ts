@@ -2,16 +2,16 @@
  * The options of `holdfast()`, checked before anything is opened.
  */
 
-import { InvalidArgumentError } from '../errors.ts'
-import type { Observer } from '../observability/observer.ts'
-import { requireBoolean, requireRuntime, requireText } from '../ports/arguments.ts'
-import type { Driver, Port, PortDrivers } from '../ports/driver.ts'
-import type { StopOptions } from '../ports/node.ts'
-import type { MisuseContext } from '../ports/options/misuse.ts'
-import { checkOptionNames, type OptionNames, optionNames } from '../ports/options/option-names.ts'
-import { requireSecrets } from '../primitives/encryption/keyring.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { type MutualTls, requireLoopback, requireTls } from '../runtime/tls/credentials.ts'
+import { InvalidArgumentError } from '../core/errors/errors.ts'
+import type { Observer } from '../core/observability/observer.ts'
+import { requireBoolean, requireRuntime, requireText } from '../core/options/arguments.ts'
+import type { MisuseContext } from '../core/options/misuse.ts'
+import { checkOptionNames, type OptionNames, optionNames } from '../core/options/option-names.ts'
+import type { Driver, Port, PortDrivers } from '../core/ports/driver.ts'
+import type { StopOptions } from '../core/ports/node.ts'
+import { requireSecrets } from '../core/primitives/encryption/keyring.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { type MutualTls, requireLoopback, requireTls } from '../core/runtime/tls/credentials.ts'
 
 export interface HoldfastOptions extends PortDrivers {
   /**

@@ -3,12 +3,12 @@
  * starts and stops with the node.
  */
 
-import { ClosedError, InvalidArgumentError, LimitExceededError } from '../errors.ts'
-import { requireFunction, requireOptions, requireText } from '../ports/arguments.ts'
-import type { Part } from '../ports/node.ts'
-import type { Timers } from '../runtime/clock.ts'
-import { withoutContext } from '../runtime/lifecycle/continuation.ts'
-import { openOnce } from '../runtime/lifecycle/open-once.ts'
+import { ClosedError, InvalidArgumentError, LimitExceededError } from '../core/errors/errors.ts'
+import { requireFunction, requireOptions, requireText } from '../core/options/arguments.ts'
+import type { Part } from '../core/ports/node.ts'
+import type { Timers } from '../core/runtime/clock.ts'
+import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
+import { openOnce } from '../core/runtime/lifecycle/open-once.ts'
 import { firstDifference } from './same-options.ts'
 import {
   createReplacements,

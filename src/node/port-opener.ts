@@ -3,21 +3,21 @@
  * serves.
  */
 
-import { errorFields, errorMessage } from '../errors/describe-error.ts'
+import { errorFields, errorMessage } from '../core/errors/describe-error.ts'
 import {
   CapabilityMissingError,
   ClosedError,
   ConfigurationError,
   outcomeOf,
   UnavailableError,
-} from '../errors.ts'
-import { silentObserver } from '../observability/observer.ts'
-import { requireText } from '../ports/arguments.ts'
-import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../ports/driver.ts'
-import { reportMisuse } from '../ports/options/misuse.ts'
-import { withoutContext } from '../runtime/lifecycle/continuation.ts'
-import { openOnce } from '../runtime/lifecycle/open-once.ts'
-import { isLoopback } from '../runtime/tls/credentials.ts'
+} from '../core/errors/errors.ts'
+import { silentObserver } from '../core/observability/observer.ts'
+import { requireText } from '../core/options/arguments.ts'
+import { reportMisuse } from '../core/options/misuse.ts'
+import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../core/ports/driver.ts'
+import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
+import { openOnce } from '../core/runtime/lifecycle/open-once.ts'
+import { isLoopback } from '../core/runtime/tls/credentials.ts'
 import type { WrapStore } from './encryption/stores.ts'
 import { createNameClaims, type NameClaims } from './name-claims/name-claims.ts'
 

@@ -1,13 +1,13 @@
 /**
  * The order of a node's graceful shutdown: whatever running code may still need stops after that code has ended.
  */
-import { errorFields } from '../errors/describe-error.ts'
-import { DeadlineExceededError } from '../errors.ts'
-import type { Observer } from '../observability/observer.ts'
-import type { Part } from '../ports/node.ts'
-import type { PoolHolds } from '../ports/options/pool-holds.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { scheduleTimeout } from '../runtime/sleep.ts'
+import { errorFields } from '../core/errors/describe-error.ts'
+import { DeadlineExceededError } from '../core/errors/errors.ts'
+import type { Observer } from '../core/observability/observer.ts'
+import type { PoolHolds } from '../core/options/pool-holds.ts'
+import type { Part } from '../core/ports/node.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { scheduleTimeout } from '../core/runtime/sleep.ts'
 import type { BackgroundTasks } from './background-tasks.ts'
 import type { NodeCallGate } from './call-gate.ts'
 import type { PartRegistry, Role } from './parts.ts'

@@ -1,9 +1,10 @@
 /**
  * A test fixture: a SQLite driver whose queue store is changed on purpose.
  */
+
+import type { Driver } from '../core/ports/driver.ts'
+import type { QueueStore } from '../core/ports/queue-store.ts'
 import { sqlite } from '../drivers/sqlite/driver.ts'
-import type { Driver } from '../ports/driver.ts'
-import type { QueueStore } from '../ports/queue-store.ts'
 
 /** For `holdfast({ queues: changedQueues('/test.db', (store) => …) })`. */
 export function changedQueues(

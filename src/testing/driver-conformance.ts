@@ -3,11 +3,11 @@
  * pass it, and you can run it on your own.
  */
 
-import { silentObserver } from '../observability/observer.ts'
-import type { Driver, Port, Stores } from '../ports/driver.ts'
-import { nodeRuntime } from '../runtime/nodejs/node-runtime.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { sleep } from '../runtime/sleep.ts'
+import { silentObserver } from '../core/observability/observer.ts'
+import type { Driver, Port, Stores } from '../core/ports/driver.ts'
+import { nodeRuntime } from '../core/runtime/nodejs/node-runtime.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { sleep } from '../core/runtime/sleep.ts'
 import { cacheStoreCases } from './conformance/cache/cache.conformance.ts'
 import { type ConformanceCase as ContractCase, formatTitle } from './conformance/conformance.ts'
 import { databaseCases } from './conformance/database/database.conformance.ts'

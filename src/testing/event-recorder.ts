@@ -1,7 +1,7 @@
 /**
  * A test fixture: an observer that records events.
  */
-import type { Fields, Observer } from '../observability/observer.ts'
+import type { Fields, Observer } from '../core/observability/observer.ts'
 
 export interface RecordedEvent extends Fields {
   readonly name: string

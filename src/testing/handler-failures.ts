@@ -3,10 +3,10 @@
  * report. A failed assertion fails the run, and so does a handler that keeps failing without faults and never succeeds,
  * or that gives up any message or job with a programming error.
  */
-import { levelOf } from '../observability/event-catalogue.ts'
-import type { Fields, Observer } from '../observability/observer.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { sleep } from '../runtime/sleep.ts'
+import { levelOf } from '../core/observability/event-catalogue.ts'
+import type { Fields, Observer } from '../core/observability/observer.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { sleep } from '../core/runtime/sleep.ts'
 import type { RunState } from './simulator/run-state.ts'
 
 interface HandlerState {

@@ -2,9 +2,9 @@
  * Guards against programs that would pass a simulation although they are broken: a handler that always throws, a promise
  * that nobody awaits, a node that is never started, and programs that do nothing.
  */
-import type { Observer } from '../observability/observer.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { sleep } from '../runtime/sleep.ts'
+import type { Observer } from '../core/observability/observer.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { sleep } from '../core/runtime/sleep.ts'
 import { watchHandlers } from './handler-failures.ts'
 import { waitForPendingWork } from './simulator/machines/pending-work.ts'
 import { getRunState } from './simulator/scenario-world.ts'

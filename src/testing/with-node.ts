@@ -2,10 +2,10 @@
  * A test fixture: a node in virtual time, on one SQLite file of its machine, stopped when the body is done.
  */
 
+import type { HoldfastNode } from '../core/ports/node.ts'
 import { sqlite } from '../drivers/sqlite/driver.ts'
 import { holdfast } from '../node/holdfast.ts'
 import type { HoldfastOptions } from '../node/index.ts'
-import type { HoldfastNode } from '../ports/node.ts'
 import type { World } from './simulator/world.ts'
 import { inVirtualTime } from './world.ts'
 

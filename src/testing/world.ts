@@ -2,10 +2,10 @@
  * The public `World`, which extends the simulator's with a shared store and processes that have a node.
  */
 
+import type { HoldfastNode, Part } from '../core/ports/node.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
 import { holdfast } from '../node/holdfast.ts'
 import type { HoldfastOptions } from '../node/index.ts'
-import type { HoldfastNode, Part } from '../ports/node.ts'
-import type { Runtime } from '../runtime/runtime.ts'
 import {
   type EmbeddedEngine,
   type EmbeddedEngineOptions,

@@ -15,8 +15,12 @@ import { nodeRuntime } from 'holdfast/runtime/nodejs'
 import { idempotency } from 'holdfast/transactions'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../src/errors.ts'
-import { outline, traceId, traceparent } from '../observability/tracing/fixture.ts'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../src/core/errors/errors.ts'
+import { outline, traceId, traceparent } from '../core/observability/tracing/fixture.ts'
 import { aborted, type Call, frameworks, type Login, latch, patiently } from './frameworks.ts'
 
 describe.each(Object.entries(frameworks))('%s', (_name, start) => {

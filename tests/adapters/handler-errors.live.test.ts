@@ -11,7 +11,7 @@ import { client, procedure, serve, service } from 'holdfast/services'
 import { idempotency } from 'holdfast/transactions'
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { front, sendRequest } from '../services/gateway/fixture.ts'
+import { front, sendRequest } from '../features/services/gateway/fixture.ts'
 import { type Call, decorate, frameworks, type Login } from './frameworks.ts'
 
 const schema = z.object({ cents: z.number() })

@@ -3,11 +3,11 @@ import { getRequestListener } from '@hono/node-server'
 import express from 'express'
 import { Hono } from 'hono'
 import { describe, expect, it } from 'vitest'
-import * as forExpress from '../../src/adapters/express/index.ts'
-import * as forHono from '../../src/adapters/hono/index.ts'
-import { procedure, serve, service } from '../../src/services/index.ts'
-import { idempotency } from '../../src/transactions/index.ts'
-import { backend, front, sendRequest } from '../services/gateway/fixture.ts'
+import * as forExpress from '../../src/api/express.ts'
+import * as forHono from '../../src/api/hono.ts'
+import { procedure, serve, service } from '../../src/api/services.ts'
+import { idempotency } from '../../src/api/transactions.ts'
+import { backend, front, sendRequest } from '../features/services/gateway/fixture.ts'
 
 type Headers = Record<string, string>
 

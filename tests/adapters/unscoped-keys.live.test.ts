@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Hono } from 'hono'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { idempotent } from '../../src/adapters/hono/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { idempotent } from '../../src/api/hono.ts'
+import { idempotency } from '../../src/api/transactions.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { holdfast } from '../../src/node/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import { idempotency } from '../../src/transactions/index.ts'
 
 const retainMs = 60_000
 const sha = (text: string): string => createHash('sha256').update(text).digest('hex')

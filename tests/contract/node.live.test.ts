@@ -1,9 +1,9 @@
 /** Rule 3 for the node itself: its start in a busy process, and its stop on a silent server. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { counter, lock } from '../../src/coordination/index.ts'
+import { counter, lock } from '../../src/api/coordination.ts'
+import { cutter, engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { holdfast } from '../../src/index.ts'
-import { cutter, engineSuiteWith } from '../../src/testing/engines/index.ts'
 import { drivers, serverNames, serverUrl, stopServers } from './harness/servers.ts'
 
 afterAll(stopServers)

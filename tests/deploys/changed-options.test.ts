@@ -9,7 +9,7 @@ import { inbox, outbox, queue, topic } from 'holdfast/messaging'
 import { fixedWindow, slidingWindow, tokenBucket } from 'holdfast/resilience'
 import { idempotency, saga, tcc } from 'holdfast/transactions'
 import { describe, expect } from 'vitest'
-import { hang, test } from '../jobs/guarantees/virtual-time.ts'
+import { hang, test } from '../features/jobs/guarantees/virtual-time.ts'
 import { userDatabase } from '../scenarios/user-database.sim.ts'
 
 const dayMs = 86_400_000

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
 import { parse as parseYaml } from 'yaml'
-import { commands } from '../../src/cli/commands.ts'
+import { commands } from '../../src/tools/cli/commands.ts'
 import { filesBelow, pages, read, root, samples } from './samples.ts'
 
 const prose = (page: string): string => read(page).replace(/^```[\s\S]*?^```$/gm, '')

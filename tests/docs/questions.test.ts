@@ -4,9 +4,9 @@
  */
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { findExamples } from '../../src/cli/example/catalogue.ts'
-import { labPages } from '../../src/cli/lab/command-line.ts'
-import { experiments } from '../../src/lab/experiments/catalogue.ts'
+import { findExamples } from '../../src/tools/cli/example/catalogue.ts'
+import { labPages } from '../../src/tools/cli/lab/command-line.ts'
+import { experiments } from '../../src/tools/lab/experiments/catalogue.ts'
 import { questionsOf } from './questions.ts'
 import { read, root } from './samples.ts'
 

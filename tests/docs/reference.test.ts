@@ -9,8 +9,8 @@ import { programOf, readApi, undescribed } from '../../scripts/docs/reference/ap
 import { prometheusName, recordedMetrics } from '../../scripts/docs/reference/metrics.mjs'
 import { homesOf } from '../../scripts/docs/reference/pages.mjs'
 import { fillTables } from '../../scripts/docs/reference/tables.mjs'
-import { prometheus } from '../../src/observability/metrics/prometheus.ts'
-import { textRegistry } from '../../src/observability/metrics/text-registry.ts'
+import { prometheus } from '../../src/core/observability/metrics/prometheus.ts'
+import { textRegistry } from '../../src/core/observability/metrics/text-registry.ts'
 import { filesBelow, read } from './samples.ts'
 
 const source = `

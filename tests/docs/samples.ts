@@ -18,7 +18,7 @@ import { fileURLToPath } from 'node:url'
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 
 export interface Sample {
-  /** `docs/guides/lock.md:18`. */
+  /** `docs/guides/coordination/lock.md:18`. */
   readonly place: string
   readonly language: string
   readonly code: string

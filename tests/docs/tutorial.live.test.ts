@@ -15,7 +15,7 @@ import {
   type EngineServer,
   engineSuiteWith,
   postgresServer,
-} from '../../src/testing/engines/index.ts'
+} from '../../src/api/testing/engines.ts'
 import { read, root } from './samples.ts'
 
 const page = read('docs/tutorial.md')
@@ -203,7 +203,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'the tutorial', () =
     await run('dist/waiting.js')
     const [, line] = /npx holdfast (move .*)/.exec(page)
     const words = line.replace('"$DATABASE_URL"', server.url).split(' ')
-    const summary = await run(join(root, 'dist/cli/main.js'), ...words)
+    const summary = await run(join(root, 'dist/tools/cli/main.js'), ...words)
     expect(summary.stdout).toContain('1 name, 2 jobs and runs')
 
     const options = { cwd: folder, env: { ...process.env, DATABASE_URL: server.url } }

@@ -1,11 +1,11 @@
 /** Background work of drivers that reports its failure and its recovery, in virtual time. */
 import { expect, it } from 'vitest'
-import { cluster, clusterMember } from '../../src/drivers/cluster/index.ts'
+import { cluster, clusterMember } from '../../src/api/drivers/cluster.ts'
+import { UnavailableError } from '../../src/core/errors/errors.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { postgresRecords } from '../../src/drivers/postgres/records.ts'
 import { checkLiveness } from '../../src/drivers/shared/connection/liveness.ts'
 import { driverOutages } from '../../src/drivers/shared/connection/outages.ts'
-import { UnavailableError } from '../../src/errors.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 function reporting(body) {

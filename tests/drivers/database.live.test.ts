@@ -6,18 +6,18 @@ import mysql from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { renderTablesSql } from '../../src/cli/tables/tables.ts'
-import { mariadb } from '../../src/drivers/mariadb/driver.ts'
-import { mysql as mysqlDriver } from '../../src/drivers/mysql/index.ts'
-import { postgres } from '../../src/drivers/postgres/driver.ts'
-import type { Driver } from '../../src/ports/driver.ts'
+import { mysql as mysqlDriver } from '../../src/api/drivers/mysql.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
   postgresServer,
-} from '../../src/testing/engines/index.ts'
+} from '../../src/api/testing/engines.ts'
+import type { Driver } from '../../src/core/ports/driver.ts'
+import { mariadb } from '../../src/drivers/mariadb/driver.ts'
+import { postgres } from '../../src/drivers/postgres/driver.ts'
+import { renderTablesSql } from '../../src/tools/cli/tables/tables.ts'
 import { conforms } from '../scenarios/conforms.sim.ts'
 
 const engineSuite = engineSuiteWith(describe)

@@ -8,7 +8,7 @@ import { expect } from 'vitest'
 export const project = fileURLToPath(new URL('../../', import.meta.url))
 
 export function doctor(args, env = {}) {
-  const values = [join(project, 'dist/cli/main.js'), 'doctor', ...args]
+  const values = [join(project, 'dist/tools/cli/main.js'), 'doctor', ...args]
   return new Promise((resolve) => {
     execFile(
       process.execPath,

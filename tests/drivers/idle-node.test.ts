@@ -1,10 +1,10 @@
 /** What a node with nothing to do asks its engine, while another node is busy with other names. */
 import { expect, it } from 'vitest'
+import { queue } from '../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../src/api/runtime.ts'
+import { saga } from '../../src/api/transactions.ts'
 import type { HoldfastNode } from '../../src/index.ts'
-import { queue } from '../../src/messaging/index.ts'
-import { type Runtime, sleep } from '../../src/runtime/index.ts'
 import { withNode } from '../../src/testing/with-node.ts'
-import { saga } from '../../src/transactions/index.ts'
 
 function counting(runtime: Runtime, requested: () => void): Runtime {
   const open: Runtime['sql']['open'] = async (options) => {

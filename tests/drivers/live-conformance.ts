@@ -7,13 +7,7 @@ import pg from 'pg'
 import postgres from 'postgres'
 import { createClient } from 'redis'
 import { afterAll, afterEach, beforeAll, describe, it } from 'vitest'
-import type { PostgresClient } from '../../src/drivers/postgres/client.ts'
-import type { RedisClient } from '../../src/drivers/redis/client.ts'
-import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
-import type { Runtime } from '../../src/runtime/runtime.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
-import { type ConformanceCase, formatTitle } from '../../src/testing/conformance/conformance.ts'
-import type { NetworkContext } from '../../src/testing/conformance/network-fixture.ts'
+import { nodeRuntime } from '../../src/api/runtime/nodejs.ts'
 import {
   type Cutter,
   cutter,
@@ -29,7 +23,13 @@ import {
   redisServer,
   s3Server,
   zookeeperServer,
-} from '../../src/testing/engines/index.ts'
+} from '../../src/api/testing/engines.ts'
+import type { Runtime } from '../../src/core/runtime/runtime.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
+import type { PostgresClient } from '../../src/drivers/postgres/client.ts'
+import type { RedisClient } from '../../src/drivers/redis/client.ts'
+import { type ConformanceCase, formatTitle } from '../../src/testing/conformance/conformance.ts'
+import type { NetworkContext } from '../../src/testing/conformance/network-fixture.ts'
 
 export interface LiveClient<Client> {
   readonly client: Client

@@ -1,7 +1,7 @@
 /** A test fixture: an engine that lost its last writes has given a partition out again, under the same epoch. */
 import { once } from 'node:events'
 import { expect } from 'vitest'
-import type { LogStore, Partition } from '../../src/ports/log-store.ts'
+import type { LogStore, Partition } from '../../src/core/ports/log-store.ts'
 
 /** @param giveAway names another owner of partition 0 of the group `readers`, and leaves its epoch. */
 export async function losesPartition(

@@ -1,8 +1,8 @@
 /** Opens drivers on real servers for one test, and keeps what their background work reports. */
 import { expect, onTestFinished } from 'vitest'
-import { silentObserver } from '../../src/observability/observer.ts'
-import type { Driver, DriverStores } from '../../src/ports/driver.ts'
-import type { Runtime } from '../../src/runtime/runtime.ts'
+import { silentObserver } from '../../src/core/observability/observer.ts'
+import type { Driver, DriverStores } from '../../src/core/ports/driver.ts'
+import type { Runtime } from '../../src/core/runtime/runtime.ts'
 
 type Port = 'leases' | 'registry' | 'records' | 'cache'
 

@@ -2,11 +2,11 @@
 import { createConnection } from 'mysql2/promise'
 import { Client } from 'pg'
 import { describe, expect, it } from 'vitest'
-import { mariadb } from '../../src/drivers/mariadb/index.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
+import { mariadb } from '../../src/api/drivers/mariadb.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { queue } from '../../src/api/messaging.ts'
+import { engineSuiteWith, mariadbServer, postgresServer } from '../../src/api/testing/engines.ts'
 import { holdfast } from '../../src/index.ts'
-import { queue } from '../../src/messaging/index.ts'
-import { engineSuiteWith, mariadbServer, postgresServer } from '../../src/testing/engines/index.ts'
 import { eventRecorder } from '../../src/testing/event-recorder.ts'
 
 const engineSuite = engineSuiteWith(describe)

@@ -1,9 +1,9 @@
 /**
  * A test fixture: what `node.start()` says when its engine is set up in a way that cannot work.
  */
-import { lock } from '../../src/coordination/index.ts'
+import { lock } from '../../src/api/coordination.ts'
+import type { Driver } from '../../src/core/ports/driver.ts'
 import { holdfast } from '../../src/index.ts'
-import type { Driver } from '../../src/ports/driver.ts'
 
 /** @returns the error, or `started`. */
 export async function startWith(leases: Driver<'leases'>, namespace = 'shop'): Promise<unknown> {

@@ -1,13 +1,14 @@
 /**
  * Registry cases for real networks, which can deliver a request long after it was sent, and part many processes at once.
  */
+
+import type { Cutter } from '../../src/api/testing/engines.ts'
 import { checkEqual } from '../../src/testing/conformance/assertions.ts'
 import { eventually } from '../../src/testing/conformance/network-fixture.ts'
 import {
   openSession,
   type RegistryCase,
 } from '../../src/testing/conformance/registry/registry-fixture.ts'
-import type { Cutter } from '../../src/testing/engines/index.ts'
 
 const lateHeartbeat: RegistryCase = {
   name: 'a sign of life that arrives after the end does not bring the session back',

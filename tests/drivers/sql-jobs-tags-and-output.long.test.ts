@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { silentObserver } from '../../src/observability/index.ts'
-import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
-import { loadSqlite } from '../../src/runtime/nodejs/sqlite/sqlite-library.ts'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { silentObserver } from '../../src/api/observability.ts'
+import { nodeRuntime } from '../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
+import { loadSqlite } from '../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { newStore, project } from '../golden/stores.mjs'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }

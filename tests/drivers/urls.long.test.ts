@@ -6,10 +6,10 @@ import { pathToFileURL } from 'node:url'
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { lock } from '../../src/coordination/index.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
+import { lock } from '../../src/api/coordination.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { engineSuiteWith, postgresServer, redisServer } from '../../src/api/testing/engines.ts'
 import { holdfast } from '../../src/index.ts'
-import { engineSuiteWith, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
 import { password, runScript, startScript, urlCases, withLogin } from './url-cases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { engineSuiteWith, s3Server } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith, s3Server } from '../../src/api/testing/engines.ts'
 import { expectedLines, linesOf } from './expected-output.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -1,7 +1,7 @@
 /** The examples of three services. The checkout prints the same on every database. */
 import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { expectedLines, linesOf } from './expected-output.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

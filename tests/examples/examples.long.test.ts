@@ -17,7 +17,7 @@ import {
   redisServer,
   valkeyServer,
   zookeeperServer,
-} from '../../src/testing/engines/index.ts'
+} from '../../src/api/testing/engines.ts'
 import { type InstalledPackage, installedPackage, root } from '../package/installed-package.ts'
 import { examplesWithOutput, expectedLines, linesOf } from './expected-output.ts'
 

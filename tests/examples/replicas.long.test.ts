@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 
 for (const [name, engine, printed] of [
   ['replication', 'postgres', 'a standby took over from a\norders: 2\n'],

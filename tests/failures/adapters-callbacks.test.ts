@@ -3,10 +3,10 @@ import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { errorReply, isHttpError } from '../../src/adapters/core/problems.ts'
-import { health, idempotent, limited } from '../../src/adapters/express/index.ts'
+import { health, idempotent, limited } from '../../src/api/express.ts'
+import { limiter, tokenBucket } from '../../src/api/resilience.ts'
+import { idempotency } from '../../src/api/transactions.ts'
 import { holdfast } from '../../src/node/index.ts'
-import { limiter, tokenBucket } from '../../src/resilience/index.ts'
-import { idempotency } from '../../src/transactions/index.ts'
 import { oddValues } from './odd-values.ts'
 
 function exchange(method: string, url: string) {

@@ -2,14 +2,14 @@
  * What a callback returns is never mistaken for success, and a value is taken when it is passed.
  */
 import { describe, expect, it } from 'vitest'
-import { schedule } from '../../src/compute/index.ts'
-import { cache, searchIndex, sessions } from '../../src/data/index.ts'
+import { schedule } from '../../src/api/compute.ts'
+import { cache, searchIndex, sessions } from '../../src/api/data.ts'
+import { queue, topic } from '../../src/api/messaging.ts'
+import { client, procedure, serve, service } from '../../src/api/services.ts'
+import { byValue, idempotency, saga, tcc } from '../../src/api/transactions.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { refuse } from '../../src/index.ts'
-import { queue, topic } from '../../src/messaging/index.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
-import { client, procedure, serve, service } from '../../src/services/index.ts'
 import { withNode } from '../../src/testing/with-node.ts'
-import { byValue, idempotency, saga, tcc } from '../../src/transactions/index.ts'
 
 const wait = (node, ms) => sleep(node.runtime.timers, ms)
 const ignore = () => {}

@@ -11,7 +11,7 @@ import {
   training,
   tumbling,
   workload,
-} from '../../src/compute/index.ts'
+} from '../../src/api/compute.ts'
 import {
   aggregate,
   byHash,
@@ -23,10 +23,10 @@ import {
   sessions,
   shards,
   store,
-} from '../../src/data/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { topic } from '../../src/messaging/index.ts'
-import { alert } from '../../src/observability/index.ts'
+} from '../../src/api/data.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { topic } from '../../src/api/messaging.ts'
+import { alert } from '../../src/api/observability.ts'
 import { userDatabase } from '../scenarios/user-database.sim.ts'
 import { oddValueTests } from './odd-values.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { lossless } from '../../src/codecs/index.ts'
+import { lossless } from '../../src/api/codecs.ts'
 import {
   aggregation,
   count,
@@ -11,7 +11,7 @@ import {
   schedule,
   tumbling,
   workload,
-} from '../../src/compute/index.ts'
+} from '../../src/api/compute.ts'
 import {
   aggregate,
   auditLog,
@@ -21,10 +21,10 @@ import {
   lru,
   searchIndex,
   sessions,
-} from '../../src/data/index.ts'
-import { topic } from '../../src/messaging/index.ts'
-import { alert } from '../../src/observability/index.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
+} from '../../src/api/data.ts'
+import { topic } from '../../src/api/messaging.ts'
+import { alert } from '../../src/api/observability.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { eventRecorder } from '../../src/testing/event-recorder.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 

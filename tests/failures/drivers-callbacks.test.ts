@@ -1,6 +1,6 @@
-import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
-import { raftHost } from '../../src/protocol-hosts/raft/index.ts'
-import { loadTls } from '../../src/runtime/tls/credentials.ts'
+import { rabbitmq } from '../../src/api/drivers/rabbitmq.ts'
+import { raftHost } from '../../src/api/protocol-hosts/raft.ts'
+import { loadTls } from '../../src/core/runtime/tls/credentials.ts'
 import { oddValueTests } from './odd-values.ts'
 
 const nothing = new Uint8Array()

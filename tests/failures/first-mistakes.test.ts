@@ -6,7 +6,7 @@ import { queue, topic } from 'holdfast/messaging'
 import { client, procedure, service, upstream } from 'holdfast/services'
 import { branch, saga, tcc } from 'holdfast/transactions'
 import { expect } from 'vitest'
-import { test } from '../jobs/guarantees/virtual-time.ts'
+import { test } from '../features/jobs/guarantees/virtual-time.ts'
 
 const run = () => 1
 

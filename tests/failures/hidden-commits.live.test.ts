@@ -3,19 +3,19 @@ import { DatabaseSync } from '@photostructure/sqlite'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { mariadb } from '../../src/drivers/mariadb/index.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { holdfast, refuse } from '../../src/index.ts'
-import { workflow } from '../../src/jobs/index.ts'
+import { mariadb } from '../../src/api/drivers/mariadb.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { workflow } from '../../src/api/jobs.ts'
 import {
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
   postgresServer,
-} from '../../src/testing/engines/index.ts'
-import { participant, threePhaseCommit, twoPhaseCommit } from '../../src/transactions/index.ts'
-import { participantTables } from '../../src/transactions/participant/marker-table.ts'
+} from '../../src/api/testing/engines.ts'
+import { participant, threePhaseCommit, twoPhaseCommit } from '../../src/api/transactions.ts'
+import { participantTables } from '../../src/features/transactions/participant/marker-table.ts'
+import { holdfast, refuse } from '../../src/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const unknown = { outcome: 'unknown', message: expect.stringContaining('ended during the work') }

@@ -1,9 +1,9 @@
 /** A batch that goes in pages keeps its checks, order and outcome. `small-heap.live.test.ts` checks its memory. */
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { job } from '../../src/jobs/index.ts'
-import { queue, topic } from '../../src/messaging/index.ts'
-import { client, procedure, serve, service } from '../../src/services/index.ts'
+import { job } from '../../src/api/jobs.ts'
+import { queue, topic } from '../../src/api/messaging.ts'
+import { client, procedure, serve, service } from '../../src/api/services.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)

@@ -1,6 +1,6 @@
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../src/errors.ts'
-import { outbox, queue, topic, transactionalMessage, webhook } from '../../src/messaging/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { outbox, queue, topic, transactionalMessage, webhook } from '../../src/api/messaging.ts'
+import { refuse } from '../../src/core/errors/errors.ts'
 import { userDatabase } from '../scenarios/user-database.sim.ts'
 import { oddValueTests } from './odd-values.ts'
 

@@ -4,20 +4,16 @@ import { promisify } from 'node:util'
 import { DatabaseSync } from '@photostructure/sqlite'
 import 'express-session'
 import { expect, it } from 'vitest'
-import {
-  expressSessionStore,
-  fastifySessionStore,
-  keyvStore,
-} from '../../src/adapters/stores/index.ts'
-import { lock } from '../../src/coordination/index.ts'
-import { aggregate, cache, dht, keyspace, searchIndex, store } from '../../src/data/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../src/errors.ts'
-import { job, workflow } from '../../src/jobs/index.ts'
-import { queue } from '../../src/messaging/index.ts'
-import { limiter, tokenBucket } from '../../src/resilience/index.ts'
+import { lock } from '../../src/api/coordination.ts'
+import { aggregate, cache, dht, keyspace, searchIndex, store } from '../../src/api/data.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { job, workflow } from '../../src/api/jobs.ts'
+import { queue } from '../../src/api/messaging.ts'
+import { limiter, tokenBucket } from '../../src/api/resilience.ts'
+import { expressSessionStore, fastifySessionStore, keyvStore } from '../../src/api/stores.ts'
+import { idempotency, participant, saga, tcc } from '../../src/api/transactions.ts'
+import { refuse } from '../../src/core/errors/errors.ts'
 import { withNode } from '../../src/testing/with-node.ts'
-import { idempotency, participant, saga, tcc } from '../../src/transactions/index.ts'
 
 const nothing = () => {}
 const longReason = `declined \0\ud83d${'😀'.repeat(400_000)}`

@@ -3,10 +3,10 @@
  * each callback of a table. An unhandled rejection or a failed background task fails the simulated run.
  */
 import { describe, expect, it } from 'vitest'
-import { isHoldfastError } from '../../src/errors.ts'
-import { levelOf } from '../../src/observability/event-catalogue.ts'
-import { eventSentence } from '../../src/observability/event-sentence.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
+import { isHoldfastError } from '../../src/core/errors/errors.ts'
+import { levelOf } from '../../src/core/observability/event-catalogue.ts'
+import { eventSentence } from '../../src/core/observability/event-sentence.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { type NodeFixture, withNode } from '../../src/testing/with-node.ts'
 
 const password = 'hunter2-hunter2'

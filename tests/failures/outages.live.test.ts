@@ -5,16 +5,16 @@
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import { redis } from '../../src/drivers/redis/index.ts'
-import { holdfast } from '../../src/index.ts'
-import { describeEvent, levelOf } from '../../src/observability/event-catalogue.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { redis } from '../../src/api/drivers/redis.ts'
 import {
   cutter,
   engineSuiteWith,
   postgresServer,
   redisServer,
-} from '../../src/testing/engines/index.ts'
+} from '../../src/api/testing/engines.ts'
+import { describeEvent, levelOf } from '../../src/core/observability/event-catalogue.ts'
+import { holdfast } from '../../src/index.ts'
 import type { BackgroundRow } from './background-row.ts'
 
 const rows: [string, BackgroundRow][] = Object.values(

@@ -3,13 +3,13 @@
  */
 import { DatabaseSync } from '@photostructure/sqlite'
 import { describe, expect, it } from 'vitest'
-import { aggregate, byHash, projection, shards } from '../../src/data/index.ts'
+import { aggregate, byHash, projection, shards } from '../../src/api/data.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { participant, transaction } from '../../src/api/transactions.ts'
+import { isRefusal, refuse } from '../../src/core/errors/errors.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { pooledDatabase } from '../../src/drivers/shared/transactions/pooled-database.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { isRefusal, refuse } from '../../src/errors.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
 import { withNode } from '../../src/testing/with-node.ts'
-import { participant, transaction } from '../../src/transactions/index.ts'
 
 const insert = (tx) => void tx.prepare("INSERT INTO orders VALUES ('ann')").run()
 

@@ -3,13 +3,13 @@
  */
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { checkResponse } from '../../src/errors/http-response.ts'
-import { refuse } from '../../src/errors.ts'
-import { job, workflow } from '../../src/jobs/index.ts'
-import { queue } from '../../src/messaging/index.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
+import { job, workflow } from '../../src/api/jobs.ts'
+import { queue } from '../../src/api/messaging.ts'
+import { saga, tcc } from '../../src/api/transactions.ts'
+import { refuse } from '../../src/core/errors/errors.ts'
+import { checkResponse } from '../../src/core/errors/http-response.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { withNode } from '../../src/testing/with-node.ts'
-import { saga, tcc } from '../../src/transactions/index.ts'
 
 const version = 1
 const nothing = () => {}

@@ -7,7 +7,7 @@ import {
   raft,
   semaphore,
   stateMachine,
-} from '../../src/coordination/index.ts'
+} from '../../src/api/coordination.ts'
 import {
   bulkhead,
   circuitBreaker,
@@ -15,7 +15,7 @@ import {
   policy,
   retry,
   timeout,
-} from '../../src/resilience/index.ts'
+} from '../../src/api/resilience.ts'
 import {
   client,
   discovery,
@@ -25,7 +25,7 @@ import {
   service,
   streamOf,
   upstream,
-} from '../../src/services/index.ts'
+} from '../../src/api/services.ts'
 import { oddValueTests } from './odd-values.ts'
 
 const ttl = { ttlMs: 5_000 }

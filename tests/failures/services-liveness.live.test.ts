@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause, setImmediate } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { election, lock } from '../../src/coordination/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { election, lock } from '../../src/api/coordination.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { client, procedure, serve, service, streamOf } from '../../src/api/services.ts'
 import { type HoldfastNode, holdfast } from '../../src/index.ts'
-import { client, procedure, serve, service, streamOf } from '../../src/services/index.ts'
 
 const user = new AsyncLocalStorage<string>()
 const numbers = Array.from({ length: 8 }, (_, index) => index)

@@ -4,10 +4,10 @@
 import zlib from 'node:zlib'
 import * as msgpackr from 'msgpackr'
 import { describe, expect, it } from 'vitest'
-import { lossless } from '../../src/codecs/index.ts'
-import * as coordination from '../../src/coordination/index.ts'
-import * as resilience from '../../src/resilience/index.ts'
-import * as services from '../../src/services/index.ts'
+import { lossless } from '../../src/api/codecs.ts'
+import * as coordination from '../../src/api/coordination.ts'
+import * as resilience from '../../src/api/resilience.ts'
+import * as services from '../../src/api/services.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const { client, procedure, serve, service } = services

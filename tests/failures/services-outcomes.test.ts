@@ -10,15 +10,15 @@ import {
   lock,
   readWriteLock,
   semaphore,
-} from '../../src/coordination/index.ts'
-import * as internal from '../../src/errors.ts'
+} from '../../src/api/coordination.ts'
+import { InvalidArgumentError, UnavailableError } from '../../src/api/ports.ts'
+import { circuitBreaker, hedge, policy, retry, timeout } from '../../src/api/resilience.ts'
+import { client, procedure, serve, service, streamOf } from '../../src/api/services.ts'
+import * as internal from '../../src/core/errors/errors.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
+import { toEndpointProblem } from '../../src/features/services/api-endpoints/exposed-procedure.ts'
+import { decodeError, encodeError } from '../../src/features/services/rpc/error-codec.ts'
 import { HoldfastError, refuse } from '../../src/index.ts'
-import { InvalidArgumentError, UnavailableError } from '../../src/ports/index.ts'
-import { circuitBreaker, hedge, policy, retry, timeout } from '../../src/resilience/index.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
-import { toEndpointProblem } from '../../src/services/api-endpoints/exposed-procedure.ts'
-import { client, procedure, serve, service, streamOf } from '../../src/services/index.ts'
-import { decodeError, encodeError } from '../../src/services/rpc/error-codec.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const bank = service('bank', {

@@ -1,7 +1,6 @@
 import { DatabaseSync } from '@photostructure/sqlite'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../src/errors.ts'
-import { topic } from '../../src/messaging/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { topic } from '../../src/api/messaging.ts'
 import {
   byValue,
   choreography,
@@ -13,7 +12,8 @@ import {
   transaction,
   transactionalStore,
   twoPhaseCommit,
-} from '../../src/transactions/index.ts'
+} from '../../src/api/transactions.ts'
+import { refuse } from '../../src/core/errors/errors.ts'
 import { oddValueTests } from './odd-values.ts'
 
 const run = () => {}

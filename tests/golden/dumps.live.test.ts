@@ -1,6 +1,6 @@
 /** Stores that a release wrote on a server, with work in flight, open whole in today's build. */
 import { describe, test } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { opens } from './opens.mjs'
 import { releases } from './stores.mjs'
 

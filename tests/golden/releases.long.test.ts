@@ -1,6 +1,6 @@
 /** A release's own build writes to a live server and crashes; today's build reads everything back. */
 import { describe, expect, test } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { expectedOf } from './expected.mjs'
 import { isAtLeast } from './program/kinds.mjs'
 import { builtRelease, newStore, project, releases, runProgram, writeStore } from './stores.mjs'

@@ -124,7 +124,7 @@ export async function runProgram(build, mode, store, request = {}) {
  */
 export async function writeStore(build, store, release, webhookPort, options) {
   if (['sqlite', 'postgres', 'mariadb', 'mysql'].includes(store.engine)) {
-    const command = [join(build, 'dist/cli/main.js'), 'tables', store.engine]
+    const command = [join(build, 'dist/tools/cli/main.js'), 'tables', store.engine]
     await runSql(store, appTables + execFileSync(process.execPath, command, { encoding: 'utf8' }))
   }
   const facts = await runProgram(build, 'write', store, { release, webhookPort, options })

@@ -1,6 +1,6 @@
 /** Rehearses the dumps of the next release: today's build writes them to a temporary folder, and reads them back. */
 import { describe, type TestContext, test } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { dumpedEngines, loadDump, saveDump } from './dumps.mjs'
 import { expectedOf } from './expected.mjs'
 import { newStore, project, runProgram, writeStore } from './stores.mjs'

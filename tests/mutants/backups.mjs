@@ -4,7 +4,7 @@ const mutant = (id, file, from, to, breaks) => ({ id, scenario: 'backups', file,
 export const backups = [
   mutant(
     'backup-forgets-failed-upload',
-    'src/data/backup/log-shipper.ts',
+    'src/features/recovery/backup/log-shipper.ts',
     'pending ??= await follower.read()',
     'pending = await follower.read(); await follower.confirm(pending.position)',
     'the server reuses log that the archive never got',
@@ -18,7 +18,7 @@ export const backups = [
   ),
   mutant(
     'backup-never-frees-log',
-    'src/data/backup/log-shipper.ts',
+    'src/features/recovery/backup/log-shipper.ts',
     'await follower.confirm(position)',
     '',
     'the log fills the disk of the server',

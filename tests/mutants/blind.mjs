@@ -16,7 +16,7 @@ export const blind = [
   mutant(
     'front-jumps-over-busy-item',
     'position',
-    'src/primitives/checkpoint/low-watermark.ts',
+    'src/core/primitives/checkpoint/low-watermark.ts',
     'if (!finished) break',
     'if (!finished) continue',
     'the bookmark passes an item whose effect is not durable yet',
@@ -24,7 +24,7 @@ export const blind = [
   mutant(
     'owner-ignores-epoch',
     'decision',
-    'src/primitives/decision/decision-ownership.ts',
+    'src/core/primitives/decision/decision-ownership.ts',
     'if (latest.epoch !== this.epoch || latest.owner === undefined) {',
     'if (latest.owner === undefined) {',
     'an owner that was taken over goes on writing, on top of the new owner',
@@ -40,7 +40,7 @@ export const blind = [
   mutant(
     'undo-leaves-no-tombstone',
     'saga',
-    'src/transactions/participant/batch-transition.ts',
+    'src/features/transactions/participant/batch-transition.ts',
     "const work = transition.action === 'work' ? statements : []",
     "if (transition.action !== 'work') return { kind: 'changed', before }\nconst work = statements",
     'what was undone before it came is applied when it comes late',
@@ -48,7 +48,7 @@ export const blind = [
   mutant(
     'drain-disowns-accepted-calls',
     'rollingRestart',
-    'src/services/rpc/server/server-session.ts',
+    'src/features/services/rpc/server/server-session.ts',
     'connection.send(frameKind.goaway, lastAccepted, new Uint8Array(0))',
     'connection.send(frameKind.goaway, 0, new Uint8Array(0))',
     'a server that drains tells callers that it took none of the calls it works on',

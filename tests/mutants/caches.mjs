@@ -4,7 +4,7 @@ const mutant = (id, file, from, to, breaks) => ({ id, scenario: 'cache', file, f
 export const caches = [
   mutant(
     'fill-without-right',
-    'src/data/cache/loads/fills.ts',
+    'src/features/caches/loads/fills.ts',
     'store.fill(lease, text, retainMs)',
     'store.put(name, lease.key, text, retainMs).then(() => true)',
     'a load from before a change puts the old value back',
@@ -18,7 +18,7 @@ export const caches = [
   ),
   mutant(
     'journal-forgets-newer-value',
-    'src/data/cache/write-behind.ts',
+    'src/features/caches/write-behind.ts',
     'newer.version, dueInMs: saveEveryMs',
     'newer.version, expiresInMs: 0',
     'a value that is set during a save is never saved',

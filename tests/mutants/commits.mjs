@@ -2,7 +2,7 @@
 const mutant = (id, scenario, file, from, to, breaks) => ({
   id,
   scenario,
-  file: `src/transactions/${file}`,
+  file: `src/features/transactions/${file}`,
   from,
   to,
   breaks,

@@ -155,7 +155,7 @@ export const drivers = [
   mutant(
     'ack-before-effect',
     'queue',
-    'src/messaging/queue/in-flight.ts',
+    'src/features/messaging/queue/in-flight.ts',
     'void work(call).then((result) => {',
     'void work(call)\n    void Promise.resolve().then((result) => {',
     'a message is acknowledged before its handler has ended',
@@ -163,7 +163,7 @@ export const drivers = [
   mutant(
     'failure-acknowledged',
     'queue',
-    'src/messaging/queue/failure.ts',
+    'src/features/messaging/queue/failure.ts',
     "return { outcome: 'retry', delayMs: retryMs }",
     "return { outcome: 'done' }",
     'a message whose handler threw is acknowledged',
@@ -171,7 +171,7 @@ export const drivers = [
   mutant(
     'dead-at-second-attempt',
     'queue',
-    'src/messaging/queue/failure.ts',
+    'src/features/messaging/queue/failure.ts',
     'attempt >= attemptsMax || isPermanent(error)',
     'attempt >= 2 || isPermanent(error)',
     'a message is given up long before its attempts are used up',
@@ -179,7 +179,7 @@ export const drivers = [
   mutant(
     'delivery-ends-in-silence',
     'queue',
-    'src/messaging/queue/in-flight.ts',
+    'src/features/messaging/queue/in-flight.ts',
     '!== undefined) call.abort(reason)',
     '!== undefined) void reason',
     'a handler is not told that its message has gone to another',

@@ -38,7 +38,7 @@ export const eventSourcing = [
 ].map(([id, file, from, to, breaks]) => ({
   id,
   scenario: 'event-sourcing',
-  file: `src/data/event-sourcing/${file}`,
+  file: `src/features/events/event-sourcing/${file}`,
   from,
   to,
   breaks,

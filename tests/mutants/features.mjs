@@ -1,11 +1,11 @@
 /** Bugs in transactions, services and resilience. */
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
-const rpc = 'src/services/rpc'
-const registration = 'src/primitives/registration'
-const outbox = 'src/messaging/outbox'
-const halfMessage = 'src/messaging/transactional-message'
-const saga = 'src/transactions/saga'
-const composed = 'src/messaging/composed'
+const rpc = 'src/features/services/rpc'
+const registration = 'src/core/primitives/registration'
+const outbox = 'src/features/messaging/outbox'
+const halfMessage = 'src/features/messaging/transactional-message'
+const saga = 'src/features/transactions/saga'
+const composed = 'src/features/messaging/composed'
 
 /** Both lines: the second, without the first, would go round for ever. */
 const storesIntent = `await ownership.save(() => (isOvertaken() ? state : intent), handledRequestIds)
@@ -63,7 +63,7 @@ export const features = [
   mutant(
     'inbox-always-first',
     'outbox',
-    'src/messaging/inbox/inbox.ts',
+    'src/features/messaging/inbox/inbox.ts',
     'return (yield { text, values }).rows.length === 1',
     '{ yield { text, values }; return true }',
     'the inbox says that everything comes for the first time',
@@ -95,7 +95,7 @@ export const features = [
   mutant(
     'webhook-error-is-success',
     'webhook',
-    'src/messaging/webhook/schedule.ts',
+    'src/features/messaging/webhook/schedule.ts',
     'status < 300',
     'status < 600',
     'any answer of the receiver counts as delivered',
@@ -135,7 +135,7 @@ export const features = [
   mutant(
     'watchdog-never-due',
     'choreography',
-    'src/transactions/choreography/watchdog.ts',
+    'src/features/transactions/choreography/watchdog.ts',
     'ownership.giveUp({ state, answered: handledRequestIds, dueInMs })',
     'ownership.giveUp({ state, answered: handledRequestIds })',
     'a choreography that is stuck raises no alarm',
@@ -143,7 +143,7 @@ export const features = [
   mutant(
     'overdue-handled-early',
     'choreography',
-    'src/transactions/choreography/watchdog.ts',
+    'src/features/transactions/choreography/watchdog.ts',
     "ending.kind === 'done'",
     'true',
     'a failed call of overdue is not repeated',
@@ -192,7 +192,7 @@ export const features = [
   mutant(
     'saga-told-ended-early',
     'saga',
-    'src/primitives/decision/decision-ownership.ts',
+    'src/core/primitives/decision/decision-ownership.ts',
     "const decided = await this.#decide('settled', outcome, state, writeOptions)\n",
     "if (typeof outcome === 'function') outcome = outcome()\n    this.#decide('settled', outcome, state, writeOptions).catch(() => {})\n    this.#document = { ...this.#document, status: 'settled', outcome, state }\n    const decided = { outcome, won: true }\n",
     'the end of a saga is told while it is being stored',
@@ -232,7 +232,7 @@ export const features = [
   mutant(
     'renewal-outlives-execution',
     'saga',
-    'src/primitives/decision/decision-runner.ts',
+    'src/core/primitives/decision/decision-runner.ts',
     '    timeouts.remove(ownership)\n',
     '',
     'an executor that gave up on its store holds the saga for a day, doing nothing',
@@ -280,7 +280,7 @@ export const features = [
   mutant(
     'note-outside-transaction',
     'saga',
-    'src/transactions/participant/batch-transition.ts',
+    'src/features/transactions/participant/batch-transition.ts',
     'const outcome = await database.run({ statements: batch })',
     'const note = await database.run({ statements: batch.slice(0, 1) })\n    const isAlone = note.refusedAt !== undefined || work.length === 0\n    const rest = isAlone ? note : await database.run({ statements: work })\n    const outcome = rest === note || rest.refusedAt === undefined ? rest : { ...rest, refusedAt: rest.refusedAt + 1 }',
     'the note that deduplicates is written outside the transaction of the effect',
@@ -288,7 +288,7 @@ export const features = [
   mutant(
     'message-sent-again-stored-again',
     'queue',
-    'src/messaging/queue/message-options.ts',
+    'src/features/messaging/queue/message-options.ts',
     "if (options.id !== undefined) stored.once = options.coalesce ? 'while-waiting' : 'remembered'",
     "if (options.coalesce) stored.once = 'while-waiting'",
     'a message whose answer was lost is stored a second time when it is sent again',
@@ -296,7 +296,7 @@ export const features = [
   mutant(
     'message-told-sent-early',
     'queue',
-    'src/messaging/queue/sender.ts',
+    'src/features/messaging/queue/sender.ts',
     'await publish(ready?.then(() => toSend) ?? toSend)',
     `void publish(toSend).catch(() => {})`,
     'a message is told to be sent while it is being stored',
@@ -304,7 +304,7 @@ export const features = [
   mutant(
     'retry-of-non-idempotent',
     'badDay',
-    'src/resilience/retry-rule.ts',
+    'src/core/resilience/retry-rule.ts',
     "(outcome === 'unknown' && idempotent)",
     "outcome === 'unknown'",
     'a call that may have happened is sent again though it is not idempotent',
@@ -320,7 +320,7 @@ export const features = [
   mutant(
     'last-attempt-speaks-for-all',
     'badDay',
-    'src/resilience/retry-rule.ts',
+    'src/core/resilience/retry-rule.ts',
     "outcomes.includes('unknown')",
     "outcomes.at(-1) === 'unknown'",
     'a refused last attempt hides that an earlier one may have happened',
@@ -384,7 +384,7 @@ export const features = [
   mutant(
     'mass-expiry-believed',
     'discovery',
-    'src/services/discovery/catalog.ts',
+    'src/features/services/discovery/catalog.ts',
     'isProtected = held.length > 0 && (isProtected || tooFew)',
     'isProtected = false',
     'when all instances vanish at once, the list is emptied',
@@ -416,7 +416,7 @@ export const features = [
   mutant(
     'budget-never-empty',
     'brownOut',
-    'src/resilience/retry-budget.ts',
+    'src/core/resilience/retry-budget.ts',
     'if (balance() < 1) return false',
     'if (balance() < Number.NEGATIVE_INFINITY) return false',
     'retries are allowed while the purse is empty',
@@ -424,7 +424,7 @@ export const features = [
   mutant(
     'budget-fills-too-fast',
     'brownOut',
-    'src/resilience/retry-budget.ts',
+    'src/core/resilience/retry-budget.ts',
     '* minPerSecond) / 1_000)',
     '* minPerSecond) / 10)',
     'the purse fills a hundred times too fast',
@@ -432,7 +432,7 @@ export const features = [
   mutant(
     'limit-doubt-is-yes',
     'sharedLimit',
-    'src/resilience/limiter/limiter.ts',
+    'src/core/resilience/limiter/limiter.ts',
     "if (typeof result === 'object') {",
     "if (typeof result !== 'object') return toAllowance([], true, false)\n  if (typeof result === 'object') {",
     'what the store did not answer counts as allowed',
@@ -440,7 +440,7 @@ export const features = [
   mutant(
     'schedule-forgets-open-runs',
     'schedule',
-    'src/compute/schedule/schedule-record.ts',
+    'src/features/jobs/schedule/schedule-record.ts',
     'open: [...open, run],',
     'open: [],',
     'a run whose process dies is not run again',
@@ -448,7 +448,7 @@ export const features = [
   mutant(
     'schedule-repeats-what-ended',
     'schedule',
-    'src/compute/schedule/schedule-record.ts',
+    'src/features/jobs/schedule/schedule-record.ts',
     'if (run === undefined) return undefined\n',
     'if (run === undefined) return { dueMs, slot: 0, attempt: 1 }\n',
     'a run that ended between the look and the lease runs again',
@@ -456,7 +456,7 @@ export const features = [
   mutant(
     'breaker-hears-old-results',
     'breaker',
-    'src/resilience/circuit-breaker/circuit-breaker.ts',
+    'src/core/resilience/circuit-breaker/circuit-breaker.ts',
     "if (state.kind === 'open') return\n    if (state.kind === 'closed' ?",
     "state = this.#state\n    if (state.kind === 'open') return\n    if (state.kind === 'closed' ?",
     'a result from before the circuit opened counts after it',

@@ -1,5 +1,5 @@
 /** Bugs in what the reverse proxy sends again, and in what it then says. */
-const machine = 'src/services/retries/retry-machine.ts'
+const machine = 'src/features/services/retries/retry-machine.ts'
 const mutant = (id, from, to, breaks, file = machine) => ({
   id,
   scenario: 'proxy',
@@ -27,6 +27,6 @@ export const proxying = [
     'appliedCount(this.state) > 0 ?',
     'appliedCount(this.state) > 1 ?',
     'a request that an endpoint has got is reported as not applied',
-    'src/services/gateway/reverse-proxy.ts',
+    'src/features/services/gateway/reverse-proxy.ts',
   ),
 ]

@@ -52,7 +52,7 @@ export const hashTable = [
 ].map(([id, file, from, to, breaks]) => ({
   id,
   scenario: 'kademlia',
-  file: `src/protocols/kademlia/${file}`,
+  file: `src/core/protocols/kademlia/${file}`,
   from,
   to,
   breaks,

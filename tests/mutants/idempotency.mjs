@@ -1,7 +1,7 @@
 /** Bugs in what must happen once: idempotency keys, and ids that never come twice. */
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
-const keys = 'src/transactions/idempotency'
-const ids = 'src/coordination/ids'
+const keys = 'src/features/transactions/idempotency'
+const ids = 'src/features/coordination/ids'
 
 export const once = [
   mutant(

@@ -1,7 +1,7 @@
 /** Mutants of the transactional store: the isolation checker must find each. */
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 
-const store = 'src/transactions/transactional-store'
+const store = 'src/features/transactions/transactional-store'
 
 export const concurrencyControl = [
   mutant(

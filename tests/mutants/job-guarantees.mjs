@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'jobGuarantees',
-  file: `src/jobs/${file}.ts`,
+  file: `src/features/jobs/${file}.ts`,
   from,
   to,
   breaks,

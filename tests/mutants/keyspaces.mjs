@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks, scenario = 'keyspaceRuns') => ({
   id: `keyspace-${id}`,
   scenario,
-  file: `src/protocols/keyspace/${file}.ts`,
+  file: `src/core/protocols/keyspace/${file}.ts`,
   from,
   to,
   breaks,

@@ -1,6 +1,6 @@
 /** Mutations of leases, locks and elections. */
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
-const held = 'src/primitives/lease/held-lease.ts'
+const held = 'src/core/primitives/lease/held-lease.ts'
 
 export const leases = [
   mutant(
@@ -47,7 +47,7 @@ export const leases = [
   mutant(
     'release-passes-nothing-on',
     'lock',
-    'src/primitives/lease/wait-queue.ts',
+    'src/core/primitives/lease/wait-queue.ts',
     'if (this.waiters.length === 0 || this.attempt !== undefined) {',
     'if (this.waiters.length >= 0) {',
     'who waits in the process of the holder is forgotten at the release',
@@ -55,7 +55,7 @@ export const leases = [
   mutant(
     'lock-stop-forgets-in-flight',
     'node',
-    'src/primitives/lease/lease-holder.ts',
+    'src/core/primitives/lease/lease-holder.ts',
     'await Promise.allSettled(context.releases)',
     'await Promise.allSettled([])',
     'a lock that is released while its node stops is left taken',
@@ -63,7 +63,7 @@ export const leases = [
   mutant(
     'fence-lets-old-tokens-pass',
     'lock',
-    'src/coordination/lock/fence.ts',
+    'src/features/coordination/lock/fence.ts',
     'WHERE fence.token <= excluded.token`',
     'WHERE fence.token <= excluded.token OR TRUE`',
     'the resource accepts a token smaller than one it has seen',
@@ -71,7 +71,7 @@ export const leases = [
   mutant(
     'lock-freed-by-inner-entry',
     'lock',
-    'src/coordination/lock/held.ts',
+    'src/features/coordination/lock/held.ts',
     'if (shared.entries === 0) return shared.lease.release()',
     'if (shared.entries >= 0) return shared.lease.release()',
     'leaving an inner entry frees the lock under the outer one',
@@ -79,7 +79,7 @@ export const leases = [
   mutant(
     'locks-in-order-named',
     'lock',
-    'src/coordination/lock/keyed-leases.ts',
+    'src/features/coordination/lock/keyed-leases.ts',
     'Array.from(new Set(keys)).sort()',
     'Array.from(new Set(keys))',
     'several locks are taken in the order in which they were named',
@@ -87,7 +87,7 @@ export const leases = [
   mutant(
     'leader-looks-at-its-signal-only',
     'leading',
-    'src/coordination/election/candidate.ts',
+    'src/features/coordination/election/candidate.ts',
     'isHeld: () => !signal.aborted && held.isHeld(),',
     'isHeld: () => !signal.aborted,',
     'a leader that was stopped believes that it leads until its timer fires',
@@ -95,7 +95,7 @@ export const leases = [
   mutant(
     'permit-looks-at-its-signal-only',
     'sharing',
-    'src/coordination/lock/permit.ts',
+    'src/features/coordination/lock/permit.ts',
     'readonly isHeld = (): boolean => this.lease.isHeld()',
     'readonly isHeld = (): boolean => !this.lease.signal.aborted',
     'a permit is believed in until a timer fires, though another has it',

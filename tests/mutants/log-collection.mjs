@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'logCollection',
-  file: `src/log-collector/${file}`,
+  file: `src/features/logs/${file}`,
   from,
   to,
   breaks,

@@ -3,7 +3,7 @@
 const mutant = (id, scenario, file, from, to, breaks) => ({ id, scenario, file, from, to, breaks })
 const sqlite = 'src/drivers/sqlite/logs'
 const shared = 'src/drivers/shared/logs'
-const topic = 'src/messaging/topic'
+const topic = 'src/features/messaging/topic'
 
 export const logs = [
   mutant(

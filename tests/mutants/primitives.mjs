@@ -5,7 +5,7 @@ export const kernels = [
   mutant(
     'decision-overwrites-tombstone',
     'decision',
-    'src/primitives/decision/decision.ts',
+    'src/core/primitives/decision/decision.ts',
     "if (before !== undefined && before.status !== 'open') {",
     "if (before !== undefined && before.status === 'resolved') {",
     'a late decision overwrites the one that has fallen',
@@ -13,7 +13,7 @@ export const kernels = [
   mutant(
     'decision-own-write-taken-for-rival',
     'decision',
-    'src/primitives/decision/conditional-write.ts',
+    'src/core/primitives/decision/conditional-write.ts',
     'const isOurs = stored.stamp === document.stamp',
     'const isOurs = stored.stamp !== document.stamp',
     'after an answer was lost, the write of a rival is taken for our own',
@@ -21,7 +21,7 @@ export const kernels = [
   mutant(
     'decision-request-dropped',
     'decision',
-    'src/primitives/decision/decision-ownership.ts',
+    'src/core/primitives/decision/decision-ownership.ts',
     'this.#document = { ...this.#document, requests: latest.requests }\n',
     '\n',
     'a request that came from outside during a save is overwritten by it',
@@ -29,7 +29,7 @@ export const kernels = [
   mutant(
     'decision-outcome-changes-later',
     'decision',
-    'src/primitives/decision/decision-ownership.ts',
+    'src/core/primitives/decision/decision-ownership.ts',
     "const first = from.status === 'open' ? proposed : from.outcome",
     'const first = proposed',
     'the outcome changes while the work that follows from it is done',
@@ -45,7 +45,7 @@ export const kernels = [
   mutant(
     'takeover-keeps-epoch',
     'decision',
-    'src/primitives/decision/decision-runner.ts',
+    'src/core/primitives/decision/decision-runner.ts',
     'epoch: document.epoch + 1,',
     'epoch: document.epoch,',
     'who takes over has the epoch of the last owner, and both go on writing',
@@ -53,7 +53,7 @@ export const kernels = [
   mutant(
     'bookmark-moves-for-old-owner',
     'position',
-    'src/primitives/checkpoint/checkpoint.ts',
+    'src/core/primitives/checkpoint/checkpoint.ts',
     'if (current.generation !== generation) return false\n        adopt(current)',
     'adopt(current)',
     'the bookmark moves for an owner that was taken over',
@@ -61,7 +61,7 @@ export const kernels = [
   mutant(
     'bookmark-before-effect',
     'position',
-    'src/primitives/checkpoint/low-watermark.ts',
+    'src/core/primitives/checkpoint/low-watermark.ts',
     'window.set(item, false)\n',
     'window.set(item, true)\n',
     'an item counts as done when it is begun',
@@ -69,7 +69,7 @@ export const kernels = [
   mutant(
     'bookmark-unread-before-claim',
     'position',
-    'src/primitives/checkpoint/checkpoint.ts',
+    'src/core/primitives/checkpoint/checkpoint.ts',
     'const next = { ...latest, generation: latest.generation + 1n, owner }',
     'const next = { ...latest, generation: latest.generation, owner }',
     'a claim begins no new generation',

@@ -3,7 +3,7 @@ export const rollouts = [
   {
     id: 'rollback-keeps-the-canary',
     scenario: 'rollout',
-    file: 'src/services/rollout/traffic-split.ts',
+    file: 'src/features/services/rollout/traffic-split.ts',
     from: 'isCommitted ? canary?.release : split.present',
     to: 'canary?.release',
     breaks: 'a release that was rolled back gets all users',
@@ -11,7 +11,7 @@ export const rollouts = [
   {
     id: 'end-told-before-the-split',
     scenario: 'rollout',
-    file: 'src/services/rollout/rollout-part.ts',
+    file: 'src/features/services/rollout/rollout-part.ts',
     from: "found?.status === 'resolved'",
     to: 'false',
     breaks: 'a rollout is reported as rolled back while its release still has users',

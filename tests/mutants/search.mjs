@@ -2,7 +2,7 @@
 const mutant = (id, scenario, file, from, to, breaks) => ({
   id,
   scenario,
-  file: `src/data/search/${file}`,
+  file: `src/features/search/${file}`,
   from,
   to,
   breaks,

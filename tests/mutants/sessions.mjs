@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'logins',
-  file: `src/data/sessions/${file}`,
+  file: `src/features/stores/sessions/${file}`,
   from,
   to,
   breaks,

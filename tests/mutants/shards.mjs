@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'resharding',
-  file: `src/sharding/${file}`,
+  file: `src/features/sharding/${file}`,
   from,
   to,
   breaks,

@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'cuts',
-  file: `src/protocols/chandy-lamport/${file}.ts`,
+  file: `src/core/protocols/chandy-lamport/${file}.ts`,
   from,
   to,
   breaks,

@@ -8,7 +8,7 @@ const mutant = (id, scenario, file, from, to, breaks) => ({
   scenario,
   from,
   to,
-  file: `src/verification/${file}`,
+  file: `src/testing/verification/${file}`,
   breaks: `judge: ${breaks}`,
 })
 

@@ -55,7 +55,7 @@ export const windows = [
 ].map(([id, file, from, to, breaks, scenario = 'windows']) => ({
   id,
   scenario,
-  file: `src/compute/windows/${file}`,
+  file: `src/features/windows/${file}`,
   from,
   to,
   breaks,

@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'workflow',
-  file: `src/jobs/workflow/${file}.ts`,
+  file: `src/features/jobs/workflow/${file}.ts`,
   from,
   to,
   breaks,

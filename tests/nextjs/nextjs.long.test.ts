@@ -1,5 +1,5 @@
 /**
- * The application of `docs/guides/nextjs.md`, in real Next.js with the packed package. Next.js is installed on demand.
+ * The application of `docs/guides/adapters/nextjs.md`, in real Next.js with the packed package. Next.js is installed on demand.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

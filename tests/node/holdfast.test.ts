@@ -1,10 +1,10 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { describe, expect, it, vi } from 'vitest'
-import { lock } from '../../src/coordination/index.ts'
+import { lock } from '../../src/api/coordination.ts'
+import { sleep } from '../../src/api/runtime.ts'
+import type { Driver, DriverContext } from '../../src/core/ports/driver.ts'
+import type { Part } from '../../src/core/ports/node.ts'
 import { holdfast } from '../../src/node/holdfast.ts'
-import type { Driver, DriverContext } from '../../src/ports/driver.ts'
-import type { Part } from '../../src/ports/node.ts'
-import { sleep } from '../../src/runtime/index.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const part = (log: string[], name: string, more: Partial<Part> = {}): Part => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
 import { eventRecorder } from '../../src/testing/event-recorder.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 

@@ -1,6 +1,6 @@
 /** Whole nodes under every fault; and without the fence. */
 import { expect, it } from 'vitest'
-import { expectClean, simulate } from '../../src/testing/index.ts'
+import { expectClean, simulate } from '../../src/api/testing.ts'
 import { nodeScenario } from '../scenarios/node/node.sim.ts'
 import { seedBudget } from '../scenarios/seed-budget.sim.ts'
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { limitCall } from '../../src/runtime/lifecycle/calls/call-limit.ts'
-import { trackCalls } from '../../src/runtime/lifecycle/calls/running-calls.ts'
-import { createLifecycle } from '../../src/runtime/lifecycle/lifecycle.ts'
-import { sleep } from '../../src/runtime/sleep.ts'
+import { limitCall } from '../../src/core/runtime/lifecycle/calls/call-limit.ts'
+import { trackCalls } from '../../src/core/runtime/lifecycle/calls/running-calls.ts'
+import { createLifecycle } from '../../src/core/runtime/lifecycle/lifecycle.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 import { eventRecorder } from '../../src/testing/event-recorder.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
 import { holdfast } from '../../src/node/index.ts'
 
 it('a write after the stop is refused as closed', async () => {

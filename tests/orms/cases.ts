@@ -4,13 +4,11 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { fence, gaplessSequence, lock } from '../../src/coordination/index.ts'
-import { aggregate, auditLog, projection } from '../../src/data/index.ts'
-import { isRefusal } from '../../src/errors.ts'
-import { holdfast, refuse } from '../../src/index.ts'
-import { inbox, outbox, queue } from '../../src/messaging/index.ts'
-import { migrate } from '../../src/migrations/index.ts'
-import { join } from '../../src/primitives/index.ts'
+import { fence, gaplessSequence, lock } from '../../src/api/coordination.ts'
+import { aggregate, auditLog, projection } from '../../src/api/data.ts'
+import { inbox, outbox, queue } from '../../src/api/messaging.ts'
+import { migrate } from '../../src/api/migrations.ts'
+import { join } from '../../src/api/primitives.ts'
 import {
   branch,
   compareAndSet,
@@ -18,7 +16,9 @@ import {
   ormDatabase,
   participant,
   transaction,
-} from '../../src/transactions/index.ts'
+} from '../../src/api/transactions.ts'
+import { isRefusal } from '../../src/core/errors/errors.ts'
+import { holdfast, refuse } from '../../src/index.ts'
 import { installOrms } from './install.mjs'
 import { itemsTable, orms } from './orms.mjs'
 

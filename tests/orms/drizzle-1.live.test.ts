@@ -1,6 +1,6 @@
 /** Jobs and workflows in the transactions of Drizzle 1.0, whose classes have other names than those of 0.x. */
 import { describe } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { clients } from './clients.mjs'
 import { jobCases } from './job-cases.ts'
 import { places } from './places.ts'

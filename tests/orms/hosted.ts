@@ -4,9 +4,9 @@
  */
 import pg from 'pg'
 import { expect } from 'vitest'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import { migrate } from '../../src/migrations/index.ts'
-import { pgbouncer, postgresProfile } from '../../src/testing/engines/index.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { migrate } from '../../src/api/migrations.ts'
+import { pgbouncer, postgresProfile } from '../../src/api/testing/engines.ts'
 
 async function query(url, text) {
   const client = new pg.Client(url)

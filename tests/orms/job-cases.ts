@@ -4,10 +4,10 @@
 import { randomUUID } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { job, workflow } from '../../src/api/jobs.ts'
+import { ormDatabase } from '../../src/api/transactions.ts'
 import { holdfast, refuse } from '../../src/index.ts'
-import { job, workflow } from '../../src/jobs/index.ts'
-import { ormDatabase } from '../../src/transactions/index.ts'
 import { installOrms } from './install.mjs'
 import { itemsTable, orms, requireIn } from './orms.mjs'
 

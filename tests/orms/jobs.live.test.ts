@@ -3,7 +3,7 @@
  * and releases, on every database.
  */
 import { describe } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { kyselys } from './clients.mjs'
 import { jobCases } from './job-cases.ts'
 import { orms } from './orms.mjs'

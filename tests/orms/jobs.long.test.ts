@@ -2,7 +2,7 @@
  * Jobs and workflows in the transactions of every client and ORM that runs on Node 20, in two releases, on every database.
  */
 import { beforeAll, describe } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { clients } from './clients.mjs'
 import { installSet } from './install.mjs'
 import { jobCases, synchronousCases } from './job-cases.ts'

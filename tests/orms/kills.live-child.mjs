@@ -4,10 +4,10 @@
  */
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { mysql } from '../../dist/drivers/mysql/index.js'
-import { postgres } from '../../dist/drivers/postgres/index.js'
+import { mysql } from '../../dist/api/drivers/mysql.js'
+import { postgres } from '../../dist/api/drivers/postgres.js'
+import { inbox, outbox, queue } from '../../dist/api/messaging.js'
 import { holdfast } from '../../dist/index.js'
-import { inbox, outbox, queue } from '../../dist/messaging/index.js'
 import { orms } from './orms.mjs'
 
 const { orm: name, dialect, url, schema, first, count } = JSON.parse(process.argv[2])

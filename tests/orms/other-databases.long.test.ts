@@ -2,7 +2,7 @@
  * The transactions of every ORM on MariaDB, MySQL and SQLite.
  */
 import { describe } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { ormCases } from './cases.ts'
 import { orms } from './orms.mjs'
 import { places } from './places.ts'

@@ -4,11 +4,11 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { mariadb } from '../../src/drivers/mariadb/index.ts'
-import { mysql } from '../../src/drivers/mysql/index.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { mariadbServer, mysqlServer, postgresServer } from '../../src/testing/engines/index.ts'
+import { mariadb } from '../../src/api/drivers/mariadb.ts'
+import { mysql } from '../../src/api/drivers/mysql.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { mariadbServer, mysqlServer, postgresServer } from '../../src/api/testing/engines.ts'
 
 const onServer = (start, driver) => async () => {
   const server = await start()

@@ -2,7 +2,7 @@
  * The transactions of every ORM on a hosted Postgres. The other databases are in `other-databases.long.test.ts`.
  */
 import { describe } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { ormCases } from './cases.ts'
 import { queryBuilders } from './clients.mjs'
 import { hostedPostgres } from './hosted.ts'

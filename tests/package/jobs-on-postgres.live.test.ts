@@ -4,7 +4,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { engineSuiteWith, postgresServer } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith, postgresServer } from '../../src/api/testing/engines.ts'
 import { installedPackage, modulesIn } from './installed-package.ts'
 import { loadRecorder, pinned } from './toolchains.ts'
 

@@ -134,7 +134,7 @@ describe('what the build copies into the chunks', () => {
     const words =
       'nationalities häusern continuellement hablando kitaplarımız taloissa книгами ανθρώπων المكتبات लड़कियों மரங்கள் գրքերի'
     expectSameOutput(
-      'data/search/text/stemmers.js',
+      'features/search/text/stemmers.js',
       `for (const stem of Object.values(loaded.stemmers)) console.log('${words}'.split(' ').map((word) => stem(word)))`,
     )
   })
@@ -149,7 +149,7 @@ describe('what the build copies into the chunks', () => {
     }))
     const tree = JSON.stringify({ kind: 'cpu', startedAtMs: 1, durationMs: 2, frames })
     expectSameOutput(
-      'observability/profiling/pprof.js',
+      'core/observability/profiling/pprof.js',
       `console.log((await loaded.pprofOf(${tree})).join())`,
     )
   })

@@ -3,21 +3,15 @@
  * their places.
  */
 
-import { dashboard, inspectable } from '../../src/console/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../src/errors.ts'
+import { dashboard, inspectable } from '../../src/api/console.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { logger, openTelemetry, span, tellAll, traceRecorder } from '../../src/api/observability.ts'
+import { policy, retry, timeout } from '../../src/api/resilience.ts'
+import { bearerTokens } from '../../src/api/services.ts'
+import * as transactions from '../../src/api/transactions.ts'
+import { refuse } from '../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { holdfast } from '../../src/node/index.ts'
-import {
-  logger,
-  openTelemetry,
-  span,
-  tellAll,
-  traceRecorder,
-} from '../../src/observability/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import { policy, retry, timeout } from '../../src/resilience/index.ts'
-import { bearerTokens } from '../../src/services/index.ts'
-import * as transactions from '../../src/transactions/index.ts'
 import {
   absent,
   any,

@@ -1,8 +1,8 @@
 /**
  * The table of jobs, workflows and schedules, for `public-api.ts`.
  */
-import { allJobs, job, schedules, workflow } from '../../src/jobs/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { allJobs, job, schedules, workflow } from '../../src/api/jobs.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, text } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
 

@@ -1,11 +1,11 @@
 /**
  * The table of backups, for `public-api.ts`. Legal calls need real files, so the live tests make them.
  */
-import { afterRestore, backup } from '../../src/data/index.ts'
-import { files } from '../../src/drivers/files/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
+import { afterRestore, backup } from '../../src/api/data.ts'
+import { files } from '../../src/api/drivers/files.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { reencrypt } from '../../src/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
 import { notYet, only, optional, options, signal, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

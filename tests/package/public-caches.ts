@@ -1,8 +1,8 @@
 /**
  * The table of caches, for `public-api.ts`.
  */
-import { cache, lfu, lru, tableChanges } from '../../src/data/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { cache, lfu, lru, tableChanges } from '../../src/api/data.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, notYet, only, optional, options, signal, text, waiting } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
 

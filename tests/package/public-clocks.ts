@@ -6,8 +6,8 @@ import {
   hybridClock,
   lamportClock,
   vectorClock,
-} from '../../src/coordination/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+} from '../../src/api/coordination.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { only, optional, options, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -2,8 +2,7 @@
  * The table of TCC, two-phase and three-phase commit, for `public-api.ts`.
  */
 
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
 import {
   type Atomic,
   branch as defineBranch,
@@ -11,7 +10,8 @@ import {
   tcc,
   threePhaseCommit,
   twoPhaseCommit,
-} from '../../src/transactions/index.ts'
+} from '../../src/api/transactions.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { BankModel } from '../scenarios/commit/bank-model.sim.ts'
 import { any, notYet, only, optional, options, reason, text } from './places.ts'
 import { type Call, type Made, name, named, row } from './public-api.ts'

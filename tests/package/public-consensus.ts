@@ -1,8 +1,8 @@
 /**
  * The table of consensus groups, for `public-api.ts`.
  */
-import { consensus, paxos, raft, stateMachine } from '../../src/coordination/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { consensus, paxos, raft, stateMachine } from '../../src/api/coordination.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, signal, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

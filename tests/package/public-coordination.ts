@@ -1,8 +1,8 @@
 /**
  * The table of locks, semaphores, elections, barriers and members, for `public-api.ts`.
  */
-import * as coordination from '../../src/coordination/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import * as coordination from '../../src/api/coordination.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { notYet, only, optional, options, signal, text, waiting } from './places.ts'
 import { type Call, type Made, name, row, work } from './public-api.ts'
 import { ofConsensus } from './public-consensus.ts'

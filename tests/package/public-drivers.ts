@@ -1,12 +1,12 @@
 /**
  * The table of drivers, for `public-api.ts`.
  */
-import * as clusterDriver from '../../src/drivers/cluster/index.ts'
-import * as etcdDriver from '../../src/drivers/etcd/index.ts'
-import { kafka } from '../../src/drivers/kafka/index.ts'
-import { sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
-import * as zookeeperDriver from '../../src/drivers/zookeeper/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import * as clusterDriver from '../../src/api/drivers/cluster.ts'
+import * as etcdDriver from '../../src/api/drivers/etcd.ts'
+import { kafka } from '../../src/api/drivers/kafka.ts'
+import { sqliteDatabase } from '../../src/api/drivers/sqlite.ts'
+import * as zookeeperDriver from '../../src/api/drivers/zookeeper.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import {
   absent,
   any,

@@ -1,11 +1,11 @@
 /**
  * The table of aggregates and projections, for `public-api.ts`.
  */
-import { aggregate, projection } from '../../src/data/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { topic } from '../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
+import { aggregate, projection } from '../../src/api/data.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { topic } from '../../src/api/messaging.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
+import type { SyncSqlite } from '../../src/core/runtime/sqlite/sqlite.ts'
 import { any, only, optional, options, signal, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

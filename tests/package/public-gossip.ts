@@ -1,7 +1,7 @@
 /** The table of gossip, CRDTs and failure detectors, for `public-api.ts`. */
-import { phiAccrual, swim } from '../../src/coordination/index.ts'
-import { gossip, lwwMap, orSet, pnCounter } from '../../src/data/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { phiAccrual, swim } from '../../src/api/coordination.ts'
+import { gossip, lwwMap, orSet, pnCounter } from '../../src/api/data.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The table of the distributed hash table's calls, for `public-api.ts`.
  */
-import { dht } from '../../src/data/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { dht } from '../../src/api/data.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -7,8 +7,8 @@ import {
   gaplessSequence,
   sequence,
   snowflake,
-} from '../../src/coordination/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+} from '../../src/api/coordination.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, everything, only, optional, options, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -1,11 +1,11 @@
 /**
  * The table of isolation, its countermeasures in sagas, and choreography, for `public-api.ts`.
  */
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { topic } from '../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
-import * as transactions from '../../src/transactions/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { topic } from '../../src/api/messaging.ts'
+import * as transactions from '../../src/api/transactions.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
+import type { SyncSqlite } from '../../src/core/runtime/sqlite/sqlite.ts'
 import { any, notYet, only, optional, options, reason, signal, text, waiting } from './places.ts'
 import { type Made, name, named, row, work } from './public-api.ts'
 import type { Connection } from './public-joined.ts'

@@ -13,8 +13,8 @@ import {
   spark,
   sqlJob,
   training,
-} from '../../src/compute/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+} from '../../src/api/compute.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { notYet, only, optional, options, type Place, reason, signal, text } from './places.ts'
 import { atOnce, type Made, name, row } from './public-api.ts'
 

@@ -2,16 +2,16 @@
  * The table of what joins the user's own transaction, and of drivers that take the user's client, for `public-api.ts`.
  */
 
-import { auditLog, auditLogTables } from '../../src/data/index.ts'
-import { mariadb } from '../../src/drivers/mariadb/index.ts'
-import { memcached } from '../../src/drivers/memcached/index.ts'
-import { mysql } from '../../src/drivers/mysql/index.ts'
-import { nats } from '../../src/drivers/nats/index.ts'
-import { logicalDecoding, postgres } from '../../src/drivers/postgres/index.ts'
-import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
-import { fencedCommands, redis, redlock } from '../../src/drivers/redis/index.ts'
-import { fencedObject, s3 } from '../../src/drivers/s3/index.ts'
-import { sqliteDatabase } from '../../src/drivers/sqlite/index.ts'
+import { auditLog, auditLogTables } from '../../src/api/data.ts'
+import { mariadb } from '../../src/api/drivers/mariadb.ts'
+import { memcached } from '../../src/api/drivers/memcached.ts'
+import { mysql } from '../../src/api/drivers/mysql.ts'
+import { nats } from '../../src/api/drivers/nats.ts'
+import { logicalDecoding, postgres } from '../../src/api/drivers/postgres.ts'
+import { rabbitmq } from '../../src/api/drivers/rabbitmq.ts'
+import { fencedCommands, redis, redlock } from '../../src/api/drivers/redis.ts'
+import { fencedObject, s3 } from '../../src/api/drivers/s3.ts'
+import { sqliteDatabase } from '../../src/api/drivers/sqlite.ts'
 import {
   inbox,
   inboxTables,
@@ -19,10 +19,10 @@ import {
   outboxTables,
   queue,
   sqlTransaction,
-} from '../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncTransaction } from '../../src/ports/transaction.ts'
-import { compareAndSet, ormDatabase, participant } from '../../src/transactions/index.ts'
+} from '../../src/api/messaging.ts'
+import { compareAndSet, ormDatabase, participant } from '../../src/api/transactions.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
+import type { SyncTransaction } from '../../src/core/ports/transaction.ts'
 import { absent, any, clientTls, only, optional, options, text } from './places.ts'
 import { letters, type Made, name, row } from './public-api.ts'
 import { ofEventSourcing } from './public-event-sourcing.ts'

@@ -1,8 +1,8 @@
 /**
  * The table of `store`, for `public-api.ts`.
  */
-import { store } from '../../src/data/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { store } from '../../src/api/data.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, signal, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The table of keyspaces, for `public-api.ts`.
  */
-import { keyspace, replicated } from '../../src/data/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { keyspace, replicated } from '../../src/api/data.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, notYet, only, optional, options, signal, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -1,11 +1,12 @@
 /**
  * The table of limiters, of the rules of policies, and of schedules, for `public-api.ts`.
  */
-import * as stores from '../../src/adapters/stores/index.ts'
-import { schedule } from '../../src/compute/index.ts'
+
+import { schedule } from '../../src/api/compute.ts'
+import * as resilience from '../../src/api/resilience.ts'
+import * as stores from '../../src/api/stores.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { dynamicRules } from '../../src/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import * as resilience from '../../src/resilience/index.ts'
 import { only, optional, options, type Place, signal, text } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
 

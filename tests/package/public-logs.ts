@@ -1,8 +1,8 @@
 /**
  * The table of log collection, for `public-api.ts`.
  */
-import { logs } from '../../src/observability/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { logs } from '../../src/api/observability.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { only, optional, options, signal, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -10,8 +10,8 @@ import {
   metric,
   profile,
   prometheus,
-} from '../../src/observability/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+} from '../../src/api/observability.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { notYet, only, optional, options, signal, text } from './places.ts'
 import { type Made, name, named, row, work } from './public-api.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The migration functions, for the table in `public-api.ts`.
  */
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import { migrate, migrationSql, pendingMigrations } from '../../src/migrations/index.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { migrate, migrationSql, pendingMigrations } from '../../src/api/migrations.ts'
 import { notYet, only, options, type Place } from './places.ts'
 import { type Call, row } from './public-api.ts'
 

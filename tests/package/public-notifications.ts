@@ -1,8 +1,8 @@
 /**
  * The table of transactional messages and webhooks, for `public-api.ts`.
  */
-import { queue, transactionalMessage, verifyWebhook, webhook } from '../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { queue, transactionalMessage, verifyWebhook, webhook } from '../../src/api/messaging.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, text } from './places.ts'
 import { letters, type Made, name, row, work } from './public-api.ts'
 

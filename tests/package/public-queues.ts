@@ -1,8 +1,8 @@
 /**
  * The table of queues, for `public-api.ts`.
  */
-import { queue } from '../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { queue } from '../../src/api/messaging.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { any, only, optional, options, signal, text } from './places.ts'
 import { letters, type Made, name, row, work } from './public-api.ts'
 

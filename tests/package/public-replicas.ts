@@ -1,9 +1,9 @@
 /**
  * The table of replication and read-write splitting, for `public-api.ts`. Their servers are out of reach.
  */
-import { readWriteSplit, replication } from '../../src/data/index.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { readWriteSplit, replication } from '../../src/api/data.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { notYet, only, optional, options, signal } from './places.ts'
 import { type Made, name, row, work } from './public-api.ts'
 

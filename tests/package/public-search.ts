@@ -3,10 +3,10 @@
  */
 import { Client } from '@opensearch-project/opensearch'
 import { z } from 'zod'
-import { searchEngines, searchIndex } from '../../src/data/index.ts'
-import { opensearch } from '../../src/drivers/opensearch/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import { searchEngines, searchIndex } from '../../src/api/data.ts'
+import { opensearch } from '../../src/api/drivers/opensearch.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { only, optional, options, signal, text } from './places.ts'
 import { type Made, name, row } from './public-api.ts'
 

@@ -3,8 +3,8 @@
  */
 import zlib from 'node:zlib'
 import * as msgpackr from 'msgpackr'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import * as services from '../../src/services/index.ts'
+import * as services from '../../src/api/services.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import {
   any,
   notYet,

@@ -1,11 +1,11 @@
 /**
  * The table of shards, for `public-api.ts`.
  */
-import * as data from '../../src/data/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import type { SyncSqlite } from '../../src/runtime/sqlite/sqlite.ts'
-import { loadBuilder } from '../../src/sharding/query/builder.ts'
+import * as data from '../../src/api/data.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
+import type { SyncSqlite } from '../../src/core/runtime/sqlite/sqlite.ts'
+import { loadBuilder } from '../../src/features/sharding/query/builder.ts'
 import { userDatabase } from '../scenarios/user-database.sim.ts'
 import { notYet, only, optional, options, reason, signal, text, waiting } from './places.ts'
 import { type Made, name, row } from './public-api.ts'

@@ -15,9 +15,9 @@ import {
   sum,
   top,
   tumbling,
-} from '../../src/compute/index.ts'
-import { topic } from '../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+} from '../../src/api/compute.ts'
+import { topic } from '../../src/api/messaging.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { only, optional, options } from './places.ts'
 import { atOnce, type Made, name, row } from './public-api.ts'
 

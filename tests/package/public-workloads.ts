@@ -1,8 +1,8 @@
 /**
  * The table of workloads, agents, autoscalers and supervisors, for `public-api.ts`.
  */
-import * as compute from '../../src/compute/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
+import * as compute from '../../src/api/compute.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
 import { only, optional, options, text } from './places.ts'
 import { type Made, name, named, row, work } from './public-api.ts'
 

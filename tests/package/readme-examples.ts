@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { expect } from 'vitest'
-import { postgresServer } from '../../src/testing/engines/index.ts'
+import { postgresServer } from '../../src/api/testing/engines.ts'
 import { read, samples, shown } from '../docs/samples.ts'
 import { type Project, userEnvironment } from './installed-package.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { compile } from '../api/compile.ts'
 import { installedPackage } from './installed-package.ts'
 import { expectReadmeExamples, packagesOfExamples, programsOf } from './readme-examples.ts'

@@ -3,7 +3,7 @@
  * case red.
  */
 import { expect, it } from 'vitest'
-import type { Driver, Port, Stores } from '../../src/ports/driver.ts'
+import type { Driver, Port, Stores } from '../../src/core/ports/driver.ts'
 import { CheckFailed } from '../../src/testing/conformance/assertions.ts'
 import { conformance, type DriverUnderTest } from '../../src/testing/driver-conformance.ts'
 

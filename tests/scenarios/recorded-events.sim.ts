@@ -1,7 +1,11 @@
 /**
  * A test fixture: an observer that keeps the events of nodes.
  */
-import { type Fields, type Observer, silentObserver } from '../../src/observability/observer.ts'
+import {
+  type Fields,
+  type Observer,
+  silentObserver,
+} from '../../src/core/observability/observer.ts'
 
 export function recordedEvents(): { readonly observe: Observer[]; of(name: string): Fields[] } {
   const events: { readonly name: string; readonly fields: Fields }[] = []

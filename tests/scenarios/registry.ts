@@ -3,8 +3,8 @@
  * of its test suite, with the faults each must survive.
  */
 
-import type { NamedScenario } from '../../src/cli/simulate/load-scenario.ts'
 import type { FaultKind } from '../../src/testing/simulator/faults/fault-kind.ts'
+import type { NamedScenario } from '../../src/tools/cli/simulate/load-scenario.ts'
 import { cacheScenario } from './cache/cache.sim.ts'
 import { clusterFaults, clusterScenario } from './cluster/cluster.sim.ts'
 import { commitScenario } from './commit/commit.sim.ts'

@@ -1,8 +1,9 @@
 /**
  * How scenarios handle the failures that injected faults cause. Any other error fails the run.
  */
-import { HoldfastError } from '../../src/errors.ts'
-import { type Runtime, sleep } from '../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../src/api/runtime.ts'
+import { HoldfastError } from '../../src/core/errors/errors.ts'
 
 const isTransient = (error: unknown): boolean =>
   error instanceof HoldfastError && error.outcome !== 'invalid'

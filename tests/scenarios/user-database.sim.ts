@@ -2,7 +2,7 @@
  * A test fixture: the user's own SQLite database in memory, on one synchronous connection.
  */
 import { DatabaseSync } from '@photostructure/sqlite'
-import type { SyncTransaction } from '../../src/ports/transaction.ts'
+import type { SyncTransaction } from '../../src/core/ports/transaction.ts'
 
 export interface UserDatabase extends SyncTransaction {
   exec(text: string): void

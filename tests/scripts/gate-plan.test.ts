@@ -19,24 +19,27 @@ const partOf = (name: string, names: string[], concurrency = 1) => ({
 const namesIn = (parts) => parts.flatMap(({ steps }) => steps.map(({ name }) => name))
 
 describe('the inputs of a test', () => {
-  const test = 'tests/coordination/a.long.test.ts'
+  const test = 'tests/features/coordination/a.long.test.ts'
   const always = [
     'package-lock.json',
     'scripts/build/build.mjs',
-    'src/coordination/lock.ts',
+    'src/features/coordination/lock.ts',
     'src/drivers/a.sql',
-    'tests/coordination/fixture.json',
+    'tests/features/coordination/fixture.json',
   ]
-  const jobs = ['src/jobs/index.ts', 'src/jobs/job.ts']
+  const jobs = ['src/api/jobs.ts', 'src/features/jobs/job.ts']
   const product = [...jobs, 'examples/a.mjs']
   const pages = ['docs/a.md', 'README.md']
-  const others = ['tests/coordination/b.test.ts', 'tests/jobs/child.mjs']
+  const others = ['tests/features/coordination/b.test.ts', 'tests/features/jobs/child.mjs']
   const paths = [...always, ...product, ...pages, ...others, 'scripts/long-tests/times.json']
 
   it.each([
     ["/** See 'docs/a.md'. */", []],
     ["import 'holdfast/jobs'", jobs],
-    ["new URL('../jobs/child.mjs', import.meta.url)", [...jobs, 'tests/jobs/child.mjs']],
+    [
+      "new URL('../features/jobs/child.mjs', import.meta.url)",
+      [...jobs, 'tests/features/jobs/child.mjs'],
+    ],
     ["import 'node:child_process'", product],
     ['await import(name)', product],
     ["read('docs/a.md')", ['docs/a.md']],
@@ -46,8 +49,8 @@ describe('the inputs of a test', () => {
   ])('with %s', (text, added) => {
     const tree = treeOf({
       ...Object.fromEntries(paths.map((path) => [path, ''])),
-      'src/jobs/index.ts': "export { job } from './job.ts'",
-      'tests/jobs/child.mjs': "import 'holdfast/jobs'",
+      'src/api/jobs.ts': "export { job } from './job.ts'",
+      'tests/features/jobs/child.mjs': "import 'holdfast/jobs'",
       [test]: text,
     })
     const isInput = referenceGraph(tree).inputsOf([test])
@@ -59,16 +62,16 @@ describe('rarer engines', () => {
   const tree = treeOf({
     'src/drivers/kafka/driver.ts': "import '../shared/log.ts'",
     'src/drivers/shared/log.ts': "import '../../ports/log-store.ts'",
-    'src/ports/log-store.ts': '',
+    'src/core/ports/log-store.ts': '',
   })
 
   it.each([
     ['src/drivers/kafka/deleted.ts', ['kafka']],
     ['src/drivers/shared/log.ts', ['kafka']],
-    ['src/ports/log-store.ts', ['kafka']],
+    ['src/core/ports/log-store.ts', ['kafka']],
     ['src/drivers/redis/leases.ts', ['redis8', 'valkey', 'redisson']],
     ['src/drivers/kafka/README.md', []],
-    ['src/ports/rate-store.ts', []],
+    ['src/core/ports/rate-store.ts', []],
   ])('that a change to %s makes due: %j', (path, due) => {
     expect(dueEngines(tree, referenceGraph(tree), [path])).toEqual([
       'redis',
@@ -89,10 +92,10 @@ describe('the gate', () => {
   const texts = {
     'tests/a/plain.long.test.ts': '',
     'tests/a/large.long.test.ts': 'env.HOLDFAST_VOLUME',
-    'tests/move/jobs/million.long.test.ts': '',
+    'tests/tools/move/jobs/million.long.test.ts': '',
     'tests/drivers/kafka/a.long.test.ts': '',
     'tests/a/same.live.test.ts': "suite('redis'); suite('kafka')",
-    'tests/jobs/same.live.test.ts': "suite('mysql')",
+    'tests/features/jobs/same.live.test.ts': "suite('mysql')",
     'tests/a/more.live.test.ts': "suite('mysql')",
     'tests/a/sized.live.test.ts': 'isFull ? 10 : 1',
   }

@@ -11,7 +11,7 @@ import { reporterFlags, resume } from '../../scripts/long-tests/resumable/resume
 import { search } from '../../scripts/long-tests/resumable/search.mjs'
 import { summarize } from '../../scripts/long-tests/resumable/summary.mjs'
 import { npx } from '../../scripts/steps.mjs'
-import { engineSuiteWith } from '../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 
 let checkout: string
 const write = (name: string, text: string) => writeFileSync(join(checkout, name), text)
@@ -170,7 +170,7 @@ engineSuiteWith(describe)(['redis', 'postgres'], 'a file that CI runs in part', 
   it('runs only the suites that CI skips, and reports an omitted engine', async () => {
     write(
       'suites.test.js',
-      `import { engineSuiteWith } from ${JSON.stringify(resolve('src/testing/engines/index.ts'))}
+      `import { engineSuiteWith } from ${JSON.stringify(resolve('src/api/testing/engines.ts'))}
     const suite = engineSuiteWith(describe)
     it('has no engine', () => expect.unreachable())
     suite('redis', 'outer', () => {

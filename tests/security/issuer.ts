@@ -2,7 +2,7 @@
  * A test fixture: an issuer of tokens, and a service whose handlers answer with the name of their caller.
  */
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
-import { type Call, procedure, service } from '../../src/services/index.ts'
+import { type Call, procedure, service } from '../../src/api/services.ts'
 
 const { privateKey, publicKey } = await generateKeyPair('ES256')
 export const jwk = await exportJWK(publicKey)

@@ -2,11 +2,11 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { redis } from '../../src/drivers/redis/index.ts'
+import { redis } from '../../src/api/drivers/redis.ts'
+import { job, schedules, workflow } from '../../src/api/jobs.ts'
+import { queue } from '../../src/api/messaging.ts'
+import { engineSuiteWith, redisServer } from '../../src/api/testing/engines.ts'
 import { type HoldfastNode, holdfast, type RotationReport, reencrypt } from '../../src/index.ts'
-import { job, schedules, workflow } from '../../src/jobs/index.ts'
-import { queue } from '../../src/messaging/index.ts'
-import { engineSuiteWith, redisServer } from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
 import { type OwnDatabase, ownMariadb, ownPostgres, ownSqlite } from './databases.ts'
 
@@ -70,7 +70,15 @@ async function read(engines: object): Promise<void> {
 
 async function command(store: string, ...words: string[]): Promise<RotationReport> {
   const env = { HOLDFAST_SECRETS: `${newer},${older}` }
-  const all = ['dist/cli/main.js', 'reencrypt', '--namespace', 'shop', '--store', store, '--json']
+  const all = [
+    'dist/tools/cli/main.js',
+    'reencrypt',
+    '--namespace',
+    'shop',
+    '--store',
+    store,
+    '--json',
+  ]
   return JSON.parse(
     (await promisify(execFile)(process.execPath, [...all, ...words], { env })).stdout,
   )

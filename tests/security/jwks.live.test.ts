@@ -1,10 +1,10 @@
 /** Tokens that are verified against the key set of an issuer on loopback. */
 import type { ServerResponse } from 'node:http'
 import { expect, it, vi } from 'vitest'
-import { errorText } from '../../src/errors/describe-error.ts'
+import { client, type JwksOptions, jwks, serve } from '../../src/api/services.ts'
+import { errorText } from '../../src/core/errors/describe-error.ts'
 import { holdfast } from '../../src/index.ts'
-import { client, type JwksOptions, jwks, serve } from '../../src/services/index.ts'
-import { front, sendRequest } from '../services/gateway/fixture.ts'
+import { front, sendRequest } from '../features/services/gateway/fixture.ts'
 import { ownSqlite } from './databases.ts'
 import { identityProvider, signingKey } from './identity-provider.ts'
 import { bank, handlers } from './issuer.ts'

@@ -2,11 +2,11 @@
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
-import { auditLog } from '../../src/data/audit-log/audit-log.ts'
-import { postgres } from '../../src/drivers/postgres/index.ts'
-import { redis } from '../../src/drivers/redis/index.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { redis } from '../../src/api/drivers/redis.ts'
+import { engineSuiteWith, postgresServer, redisServer } from '../../src/api/testing/engines.ts'
+import { auditLog } from '../../src/features/events/audit-log/audit-log.ts'
 import { holdfast } from '../../src/index.ts'
-import { engineSuiteWith, postgresServer, redisServer } from '../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const nodeOf = (namespace: string, engines: object) =>

@@ -1,12 +1,12 @@
 /** Namespaces whose stored names can be equal, on real engines. */
 import { describe, expect, it } from 'vitest'
-import { openMessageSource } from '../../src/console/work/messages/source.ts'
-import { gaplessSequence } from '../../src/coordination/index.ts'
-import { redis } from '../../src/drivers/redis/index.ts'
+import { gaplessSequence } from '../../src/api/coordination.ts'
+import { redis } from '../../src/api/drivers/redis.ts'
+import { queue, topic } from '../../src/api/messaging.ts'
+import { engineSuiteWith, redisServer } from '../../src/api/testing/engines.ts'
+import { idempotency } from '../../src/api/transactions.ts'
 import { holdfast, reencrypt } from '../../src/index.ts'
-import { queue, topic } from '../../src/messaging/index.ts'
-import { engineSuiteWith, redisServer } from '../../src/testing/engines/index.ts'
-import { idempotency } from '../../src/transactions/index.ts'
+import { openMessageSource } from '../../src/tools/console/work/messages/source.ts'
 import { type OwnDatabase, ownMariadb, ownPostgres, ownSqlite } from './databases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -5,29 +5,29 @@
 import { serialize } from 'node:v8'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { decodeCommand, encodeCommand } from '../../src/drivers/cluster/state-machine/command.ts'
-import { isHoldfastError } from '../../src/errors.ts'
-import { readTraceparent } from '../../src/observability/traceparent.ts'
-import { readTracestate } from '../../src/observability/tracing/propagation.ts'
-import { decode, encode } from '../../src/protocol-hosts/paxos/codec.ts'
+import { isHoldfastError } from '../../src/core/errors/errors.ts'
+import { readTraceparent } from '../../src/core/observability/traceparent.ts'
+import { readTracestate } from '../../src/core/observability/tracing/propagation.ts'
+import { decode, encode } from '../../src/core/protocols/hosts/paxos/codec.ts'
 import {
   decodeMessages,
   encodeMessages,
-} from '../../src/protocol-hosts/raft/transport/message-codec.ts'
-import * as raft from '../../src/protocol-hosts/raft/transport/wire-format.ts'
+} from '../../src/core/protocols/hosts/raft/transport/message-codec.ts'
+import * as raft from '../../src/core/protocols/hosts/raft/transport/wire-format.ts'
 import {
   createMessageSplitter,
   frameMessage,
   readMessage,
   writeMessage,
-} from '../../src/runtime/dns/message.ts'
-import { frameReader } from '../../src/runtime/framing/frame-reader.ts'
-import { parseAbsoluteTarget } from '../../src/runtime/http/request-target.ts'
-import { pathOf } from '../../src/services/gateway/route-table.ts'
-import { claimedUser } from '../../src/services/http/caller.ts'
-import { forwardedAddress } from '../../src/services/http/client-address.ts'
-import { cookieValue } from '../../src/services/http/cookies.ts'
-import { decodeError } from '../../src/services/rpc/error-codec.ts'
+} from '../../src/core/runtime/dns/message.ts'
+import { frameReader } from '../../src/core/runtime/framing/frame-reader.ts'
+import { parseAbsoluteTarget } from '../../src/core/runtime/http/request-target.ts'
+import { decodeCommand, encodeCommand } from '../../src/drivers/cluster/state-machine/command.ts'
+import { pathOf } from '../../src/features/services/gateway/route-table.ts'
+import { claimedUser } from '../../src/features/services/http/caller.ts'
+import { forwardedAddress } from '../../src/features/services/http/client-address.ts'
+import { cookieValue } from '../../src/features/services/http/cookies.ts'
+import { decodeError } from '../../src/features/services/rpc/error-codec.ts'
 import { damagedCopies, fuzzRuns } from './fuzzing.ts'
 
 const runs = fuzzRuns(50)

@@ -3,13 +3,13 @@
  * process throws where nobody catches, or never ends. `HOLDFAST_FUZZ=100` runs a hundred times as many seeds.
  */
 import { expect, it } from 'vitest'
-import { distributedSnapshot, membership, phiAccrual, swim } from '../../src/coordination/index.ts'
-import { cache, dht, gossip, keyspace, orSet } from '../../src/data/index.ts'
-import type { HoldfastNode } from '../../src/ports/node.ts'
-import { paxosClient } from '../../src/protocol-hosts/paxos/client.ts'
-import { paxosHost } from '../../src/protocol-hosts/paxos/host.ts'
-import type { Runtime } from '../../src/runtime/runtime.ts'
-import { settledWithin, sleep } from '../../src/runtime/sleep.ts'
+import { distributedSnapshot, membership, phiAccrual, swim } from '../../src/api/coordination.ts'
+import { cache, dht, gossip, keyspace, orSet } from '../../src/api/data.ts'
+import type { HoldfastNode } from '../../src/core/ports/node.ts'
+import { paxosClient } from '../../src/core/protocols/hosts/paxos/client.ts'
+import { paxosHost } from '../../src/core/protocols/hosts/paxos/host.ts'
+import type { Runtime } from '../../src/core/runtime/runtime.ts'
+import { settledWithin, sleep } from '../../src/core/runtime/sleep.ts'
 import { inVirtualTime } from '../../src/testing/world.ts'
 import { damagedJson } from './fuzzing.ts'
 

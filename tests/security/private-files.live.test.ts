@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { nodeDisk } from '../../src/runtime/nodejs/disk.ts'
+import { nodeDisk } from '../../src/core/runtime/nodejs/disk.ts'
 
 function scratch() {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-modes-'))
@@ -29,7 +29,7 @@ function modesOfProgram(cwd: string): Record<string, string> {
   const program = `
     import { readdirSync, statSync } from 'node:fs'
     import { holdfast } from '${resolve('dist/index.js')}'
-    import { job } from '${resolve('dist/jobs/index.js')}'
+    import { job } from '${resolve('dist/api/jobs.js')}'
     process.umask(0o022)
     const node = holdfast({ namespace: 'shop' })
     await job(node, 'mail').begin({})

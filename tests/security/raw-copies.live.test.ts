@@ -8,16 +8,16 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
-import { configuration } from '../../src/coordination/index.ts'
-import { auditLog } from '../../src/data/index.ts'
-import { rabbitmq } from '../../src/drivers/rabbitmq/index.ts'
-import { redis } from '../../src/drivers/redis/index.ts'
+import { configuration } from '../../src/api/coordination.ts'
+import { auditLog } from '../../src/api/data.ts'
+import { rabbitmq } from '../../src/api/drivers/rabbitmq.ts'
+import { redis } from '../../src/api/drivers/redis.ts'
+import { outbox, queue, topic } from '../../src/api/messaging.ts'
+import { engineSuiteWith, rabbitmqServer, redisServer } from '../../src/api/testing/engines.ts'
+import { idempotency, participant, saga } from '../../src/api/transactions.ts'
+import type { Driver } from '../../src/core/ports/driver.ts'
 import { type HoldfastNode, holdfast, refuse } from '../../src/index.ts'
-import { outbox, queue, topic } from '../../src/messaging/index.ts'
-import type { Driver } from '../../src/ports/driver.ts'
-import { engineSuiteWith, rabbitmqServer, redisServer } from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
-import { idempotency, participant, saga } from '../../src/transactions/index.ts'
 import { type OwnDatabase, ownMariadb, ownPostgres, ownSqlite } from './databases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -166,7 +166,7 @@ it('SC-5: after "holdfast reencrypt" a node needs only the new secret', async ()
   const before = holdfast({ namespace: 'shop', secrets: [older], ...own.engines })
   await settingsOf(before).update(() => ({ iban: 'DE02' }))
   await before.stop()
-  const words = ['dist/cli/main.js', 'reencrypt', '--namespace', 'shop', '--file', own.file]
+  const words = ['dist/tools/cli/main.js', 'reencrypt', '--namespace', 'shop', '--file', own.file]
   const env = { ...process.env, HOLDFAST_SECRETS: `${newer},${older}` }
   expect(String(execFileSync(process.execPath, words, { env }))).toMatch(
     /^records written again: 1\n/,

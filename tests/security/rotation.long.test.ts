@@ -3,10 +3,14 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { configuration } from '../../src/coordination/index.ts'
-import { aggregate, auditLog } from '../../src/data/index.ts'
-import { nats } from '../../src/drivers/nats/index.ts'
-import { redis } from '../../src/drivers/redis/index.ts'
+import { configuration } from '../../src/api/coordination.ts'
+import { aggregate, auditLog } from '../../src/api/data.ts'
+import { nats } from '../../src/api/drivers/nats.ts'
+import { redis } from '../../src/api/drivers/redis.ts'
+import { job, workflow } from '../../src/api/jobs.ts'
+import { outbox, queue, topic } from '../../src/api/messaging.ts'
+import { engineSuiteWith, natsServer, redisServer } from '../../src/api/testing/engines.ts'
+import { idempotency, participant, twoPhaseCommit } from '../../src/api/transactions.ts'
 import {
   type HoldfastNode,
   holdfast,
@@ -14,11 +18,7 @@ import {
   reencrypt,
   refuse,
 } from '../../src/index.ts'
-import { job, workflow } from '../../src/jobs/index.ts'
-import { outbox, queue, topic } from '../../src/messaging/index.ts'
-import { engineSuiteWith, natsServer, redisServer } from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
-import { idempotency, participant, twoPhaseCommit } from '../../src/transactions/index.ts'
 import { type OwnDatabase, ownMariadb, ownPostgres, ownSqlite } from './databases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -221,7 +221,7 @@ describe('on SQLite', () => {
     await early.stop()
     function command(...words: string[]) {
       const env = { ...process.env, HOLDFAST_SECRETS: `${newer},${older}` }
-      const all = ['dist/cli/main.js', 'reencrypt', '--namespace', 'shop', ...words]
+      const all = ['dist/tools/cli/main.js', 'reencrypt', '--namespace', 'shop', ...words]
       const { status, stdout } = spawnSync(process.execPath, all, { env, encoding: 'utf8' })
       return { status, said: words.includes('--json') ? JSON.parse(stdout) : stdout }
     }
@@ -232,7 +232,7 @@ describe('on SQLite', () => {
     const engine = join(dirname(own.file), 'engine.mjs')
     writeFileSync(
       engine,
-      `import { sqlite } from ${JSON.stringify(resolve('dist/drivers/sqlite/index.js'))}
+      `import { sqlite } from ${JSON.stringify(resolve('dist/api/drivers/sqlite.js'))}
       export const otherwise = sqlite(${JSON.stringify(own.file)})
       export const databases = [sqlite(${JSON.stringify(join(dirname(own.file), 'own.db'))})]`,
     )

@@ -1,10 +1,14 @@
 /** The SQL parser on generated statements, whole and damaged. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { HoldfastError } from '../../src/errors.ts'
-import { loadLexer, loadParser, parseStatement } from '../../src/sharding/sql/syntax/parser.ts'
-import { render } from '../../src/sharding/sql/syntax/render.ts'
-import { descendants, everyDescendant } from '../../src/sharding/sql/syntax/walk.ts'
+import { HoldfastError } from '../../src/core/errors/errors.ts'
+import {
+  loadLexer,
+  loadParser,
+  parseStatement,
+} from '../../src/features/sharding/sql/syntax/parser.ts'
+import { render } from '../../src/features/sharding/sql/syntax/render.ts'
+import { descendants, everyDescendant } from '../../src/features/sharding/sql/syntax/walk.ts'
 import { fuzzRuns } from './fuzzing.ts'
 
 const oneOf = (list: string) => fc.constantFrom(...list.split(' ¦ '))

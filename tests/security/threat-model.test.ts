@@ -4,13 +4,13 @@ import { expect, it } from 'vitest'
 /** The tests for each attack in the threat model, as a file and a part of the title. */
 const testsByAttack: Record<string, [file: string, title: string][]> = {
   'call a service': [
-    ['tests/runtime/nodejs/tls/tls.live.test.ts', 'a client of another authority'],
+    ['tests/core/runtime/nodejs/tls/tls.live.test.ts', 'a client of another authority'],
   ],
   'pose as a service': [
-    ['tests/runtime/nodejs/tls/tls.live.test.ts', 'a server of another authority or name'],
+    ['tests/core/runtime/nodejs/tls/tls.live.test.ts', 'a server of another authority or name'],
   ],
   'reach a node without TLS': [
-    ['tests/services/access/access-control.test.ts', 'other machines need tls'],
+    ['tests/features/services/access/access-control.test.ts', 'other machines need tls'],
   ],
   'use or join a cluster': [['tests/drivers/cluster/credentials.test.ts', 'others nothing']],
   'forge a certificate': [
@@ -26,21 +26,23 @@ const testsByAttack: Record<string, [file: string, title: string][]> = {
     ['tests/security/network.live.test.ts', 'from port 0'],
   ],
   'call what it should not': [
-    ['tests/services/access/access-control.test.ts', 'only those on the list'],
+    ['tests/features/services/access/access-control.test.ts', 'only those on the list'],
   ],
   'connect at all': [
-    ['tests/cli/policy/policy.live.test.ts', 'a pod accepts the callers of its services'],
+    ['tests/tools/cli/policy/policy.live.test.ts', 'a pod accepts the callers of its services'],
   ],
   'fetch the response of another caller': [
-    ['tests/services/access/access-control.test.ts', 'the id of another caller'],
+    ['tests/features/services/access/access-control.test.ts', 'the id of another caller'],
   ],
   'outlast its certificate': [
     ['tests/security/tokens.live.test.ts', 'a connection ends with its certificate'],
   ],
   'probe undetected': [
-    ['tests/services/access/access-control.test.ts', 'ten refusals of one caller'],
+    ['tests/features/services/access/access-control.test.ts', 'ten refusals of one caller'],
   ],
-  'crash a server': [['tests/services/rpc/malformed-input.test.ts', 'whatever bytes follow']],
+  'crash a server': [
+    ['tests/features/services/rpc/malformed-input.test.ts', 'whatever bytes follow'],
+  ],
   'forge a token': [
     ['tests/security/tokens.live.test.ts', 'a token is refused that'],
     ['tests/security/tokens.live.test.ts', 'no damaged token'],
@@ -56,9 +58,9 @@ const testsByAttack: Record<string, [file: string, title: string][]> = {
     ['tests/adapters/adapters.live.test.ts', 'a logout ends it'],
   ],
   'smuggle a request': [
-    ['tests/services/gateway/hostile.live.test.ts', 'can be read in two ways'],
-    ['tests/services/gateway/hostile.live.test.ts', 'mutated requests'],
-    ['tests/services/gateway/protocol-endpoints.live.test.ts', 'mutated inputs'],
+    ['tests/features/services/gateway/hostile.live.test.ts', 'can be read in two ways'],
+    ['tests/features/services/gateway/hostile.live.test.ts', 'mutated requests'],
+    ['tests/features/services/gateway/protocol-endpoints.live.test.ts', 'mutated inputs'],
   ],
   'avoid the limit of a route': [
     ['tests/security/gateway.live.test.ts', 'no other spelling of a path'],
@@ -70,8 +72,8 @@ const testsByAttack: Record<string, [file: string, title: string][]> = {
     ['tests/adapters/adapters.live.test.ts', 'cannot write with the cookie'],
   ],
   'operate the console': [
-    ['tests/console/security.live.test.ts', 'a form of another site'],
-    ['tests/console/security.live.test.ts', 'stands in no frame'],
+    ['tests/tools/console/security.live.test.ts', 'a form of another site'],
+    ['tests/tools/console/security.live.test.ts', 'stands in no frame'],
   ],
   'read values': [['tests/security/raw-copies.live.test.ts', 'a raw copy shows no plain value']],
   'change a value, or move it to another key or namespace': [
@@ -79,11 +81,11 @@ const testsByAttack: Record<string, [file: string, title: string][]> = {
   ],
   'plant a message': [['tests/node/encryption/encryption.test.ts', 'reaches no handler']],
   'make an agent run a command of their own': [
-    ['tests/compute/workload/workload.test.ts', 'nothing from a forged plan'],
+    ['tests/features/workloads/workload/workload.test.ts', 'nothing from a forged plan'],
   ],
   'rewrite history': [
-    ['tests/data/audit-log/audit-log.live.test.ts', 'also after later entries'],
-    ['tests/data/audit-log/audit-log.live.test.ts', 'a checkpoint shows'],
+    ['tests/features/events/audit-log/audit-log.live.test.ts', 'also after later entries'],
+    ['tests/features/events/audit-log/audit-log.live.test.ts', 'a checkpoint shows'],
   ],
   'learn a secret': [['tests/node/encryption/encryption.test.ts', 'nor an error shows a secret']],
   'read a payload, result or header': [

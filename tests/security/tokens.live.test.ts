@@ -1,10 +1,10 @@
 /** Identities from tokens and certificates, on real connections. */
 import { exportJWK, generateKeyPair, UnsecuredJWT } from 'jose'
 import { expect, it } from 'vitest'
+import { nodeRuntime } from '../../src/api/runtime/nodejs.ts'
+import { bearerTokens, client, serve } from '../../src/api/services.ts'
+import { certificateAuthority } from '../../src/api/testing/engines.ts'
 import { holdfast } from '../../src/index.ts'
-import { nodeRuntime } from '../../src/runtime/nodejs/index.ts'
-import { bearerTokens, client, serve } from '../../src/services/index.ts'
-import { certificateAuthority } from '../../src/testing/engines/index.ts'
 import { until } from '../../src/testing/engines/until.ts'
 import { ownSqlite } from './databases.ts'
 import { damagedCopies } from './fuzzing.ts'

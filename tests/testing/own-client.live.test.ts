@@ -1,8 +1,8 @@
 /** The conformance cases on a driver whose network client is its own, which the suite cannot disconnect. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { postgres } from '../../src/drivers/postgres/index.ts'
+import { postgres } from '../../src/api/drivers/postgres.ts'
+import { engineSuiteWith, postgresServer } from '../../src/api/testing/engines.ts'
 import { conformance } from '../../src/testing/driver-conformance.ts'
-import { engineSuiteWith, postgresServer } from '../../src/testing/engines/index.ts'
 
 engineSuiteWith(describe)('postgres', 'conformance with pg', () => {
   let server: Awaited<ReturnType<typeof postgresServer>>

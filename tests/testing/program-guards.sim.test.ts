@@ -2,12 +2,12 @@
 
 import assert from 'node:assert'
 import { expect, it } from 'vitest'
-import { schedule } from '../../src/compute/index.ts'
-import { refuse, UnavailableError } from '../../src/errors.ts'
-import { job, workflow } from '../../src/jobs/index.ts'
-import { queue, topic } from '../../src/messaging/index.ts'
-import { sleep } from '../../src/runtime/index.ts'
-import { expectClean, type Scenario, simulate, type World } from '../../src/testing/index.ts'
+import { schedule } from '../../src/api/compute.ts'
+import { job, workflow } from '../../src/api/jobs.ts'
+import { queue, topic } from '../../src/api/messaging.ts'
+import { sleep } from '../../src/api/runtime.ts'
+import { expectClean, type Scenario, simulate, type World } from '../../src/api/testing.ts'
+import { refuse, UnavailableError } from '../../src/core/errors/errors.ts'
 
 async function run(scenario: Scenario) {
   return simulate({}, (world) => {

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { env } from 'node:process'
 import { afterEach, describe, expect, it } from 'vitest'
-import { sleep } from '../../src/runtime/sleep.ts'
 import {
   type Scenario,
   type SimulationTestOptions,
   simulationTestWith,
-} from '../../src/testing/index.ts'
+} from '../../src/api/testing.ts'
+import { sleep } from '../../src/core/runtime/sleep.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'simulation-test-'))
 const variables = ['HOLDFAST_SEED', 'HOLDFAST_SEEDS', 'HOLDFAST_FIRST_SEED'] as const

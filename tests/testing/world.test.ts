@@ -1,10 +1,10 @@
 /** Programs with a node, in a world. */
 import { describe, expect, it } from 'vitest'
-import { lock } from '../../src/coordination/index.ts'
-import { sqlite } from '../../src/drivers/sqlite/index.ts'
-import type { HoldfastNode, Part } from '../../src/ports/node.ts'
-import { sleep } from '../../src/runtime/index.ts'
-import { expectClean, simulate } from '../../src/testing/index.ts'
+import { lock } from '../../src/api/coordination.ts'
+import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { sleep } from '../../src/api/runtime.ts'
+import { expectClean, simulate } from '../../src/api/testing.ts'
+import type { HoldfastNode, Part } from '../../src/core/ports/node.ts'
 
 /** A feature that runs by itself, and counts how often. */
 function ticker(node: HoldfastNode, ticked: () => void): Part {

@@ -26,7 +26,7 @@ export interface ShopOptions {
 
 export async function startShop(options: ShopOptions): Promise<ShopProcess> {
   const { dataFolder, port, environment = {}, instances, flags: more = [], log } = options
-  const cli = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
+  const cli = fileURLToPath(new URL('../../../dist/tools/cli/main.js', import.meta.url))
   const plan = fileURLToPath(new URL('../plan.js', import.meta.url))
   const flags = ['--port', String(port), '--data', dataFolder, ...more]
   if (instances !== undefined) flags.push('--instances', instances)

@@ -18,28 +18,28 @@ import {
 } from './layout.mjs'
 
 /** It shares nothing with other code of its thread, so it becomes one file; see `start-worker.ts`. */
-const sqliteProgram = 'runtime/nodejs/sqlite/thread/sqlite-worker.js'
+const sqliteProgram = 'core/runtime/nodejs/sqlite/thread/sqlite-worker.js'
 
 /** Modules that the same ones of these entry points import share a chunk. Rolldown splits the rest. */
 const commonEntries = {
-  compute: 'compute/index.js',
-  coordination: 'coordination/index.js',
-  data: 'data/index.js',
-  jobs: 'jobs/index.js',
-  messaging: 'messaging/index.js',
-  services: 'services/index.js',
-  transactions: 'transactions/index.js',
-  postgres: 'drivers/postgres/index.js',
-  redis: 'drivers/redis/index.js',
-  sqlite: 'drivers/sqlite/index.js',
+  compute: 'api/compute.js',
+  coordination: 'api/coordination.js',
+  data: 'api/data.js',
+  jobs: 'api/jobs.js',
+  messaging: 'api/messaging.js',
+  services: 'api/services.js',
+  transactions: 'api/transactions.js',
+  postgres: 'api/drivers/postgres.js',
+  redis: 'api/drivers/redis.js',
+  sqlite: 'api/drivers/sqlite.js',
   stores: 'drivers/sqlite/file-stores.js',
-  thread: 'runtime/nodejs/sqlite/sql-engine.js',
+  thread: 'core/runtime/nodejs/sqlite/sql-engine.js',
 }
 /** What `holdfast/jobs` loads lazily. Unlisted, each would load the whole chunk of every feature whose helpers it uses. */
 const lazyEntriesOfJobs = {
-  outbox: 'jobs/core/outbox/sender.js',
-  schedules: 'jobs/schedules/runner.js',
-  workflows: 'jobs/workflow/worker/runner.js',
+  outbox: 'features/jobs/core/outbox/sender.js',
+  schedules: 'features/jobs/schedules/runner.js',
+  workflows: 'features/jobs/workflow/worker/runner.js',
 }
 /**
  * These entry points use a few modules of the common ones. Those modules get chunks of their own, so that a checksum or a
@@ -222,7 +222,7 @@ export function writeChunks(dist, files) {
   ])
   for (const path of [...programs, scenarioRegistry]) {
     const target = posix.relative(posix.dirname(`/${path}`), `/esm/${chunkName(path)}.js`)
-    const shebang = path === 'cli/main.js' ? '#!/usr/bin/env node\n' : ''
+    const shebang = path === 'tools/cli/main.js' ? '#!/usr/bin/env node\n' : ''
     replaceFile(join(dist, path), `${shebang}export * from "${target}";\n`)
   }
 }

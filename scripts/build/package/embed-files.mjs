@@ -9,9 +9,9 @@ import { licences } from '../licences.mjs'
 import { replaceFile } from './layout.mjs'
 
 const workers = [
-  'runtime/nodejs/sqlite/thread/sqlite-worker.js',
-  'runtime/nodejs/threads/thread-program.js',
-  'runtime/nodejs/threads/handler-program.js',
+  'core/runtime/nodejs/sqlite/thread/sqlite-worker.js',
+  'core/runtime/nodejs/threads/thread-program.js',
+  'core/runtime/nodejs/threads/handler-program.js',
 ]
 
 async function scriptOf(input) {
@@ -30,7 +30,7 @@ function writeModule(path, name, entries) {
   replaceFile(path, `export const ${name} = ${text};\n`)
 }
 
-/** See `src/runtime/dns/packet-codec.ts`. */
+/** See `src/core/runtime/dns/packet-codec.ts`. */
 async function embedDnsPacket(dist) {
   const globalBuffer = {
     name: 'global-buffer',
@@ -50,13 +50,13 @@ async function embedDnsPacket(dist) {
 export async function embedFiles(dist) {
   await embedDnsPacket(dist)
   writeModule(
-    join(dist, 'runtime/nodejs/package-files/embedded-workers.js'),
+    join(dist, 'core/runtime/nodejs/package-files/embedded-workers.js'),
     'embeddedWorkers',
     await Promise.all(workers.map(async (path) => [path, await scriptOf(join(dist, path))])),
   )
   const page = join(dist, 'console/page')
   writeModule(
-    join(dist, 'console/server/embedded-page.js'),
+    join(dist, 'tools/console/server/embedded-page.js'),
     'embeddedPage',
     readdirSync(page).map((name) => [name, readFileSync(join(page, name), 'utf8')]),
   )

@@ -22,13 +22,13 @@ export const entryFiles = entries.map(({ file }) => file)
  * package lacks the single modules that they import.
  */
 export const programs = [
-  'cli/main.js',
-  'cli/simulate/seed-worker.js',
-  'cli/spark-task/main.js',
+  'tools/cli/main.js',
+  'tools/cli/simulate/seed-worker.js',
+  'tools/cli/spark-task/main.js',
   'drivers/sqlite/backup/reader-main.js',
-  'runtime/nodejs/processes/watchdog-main.js',
-  'runtime/nodejs/threads/handler-program.js',
-  'runtime/nodejs/threads/thread-program.js',
+  'core/runtime/nodejs/processes/watchdog-main.js',
+  'core/runtime/nodejs/threads/handler-program.js',
+  'core/runtime/nodejs/threads/thread-program.js',
 ]
 
 /** Not shipped, but it must use the same copy of the library as the command that loads it. */

@@ -51,7 +51,7 @@ export function recordedMetrics(program, folder) {
 
   function visit(path, node) {
     if (ts.isCallExpression(node)) {
-      const receiver = path.startsWith('src/observability/metrics/')
+      const receiver = path.startsWith('src/core/observability/metrics/')
         ? /^(count|measure)$/
         : /(?:[oO]bserver|\bmetrics)\??\.(count|measure)$/
       const [, method] = receiver.exec(node.expression.getText()) ?? []
@@ -80,7 +80,7 @@ function load(path) {
 }
 
 async function scrapedSections() {
-  const { gaugeSections } = await load('src/observability/metrics/gauge-catalogue.ts')
+  const { gaugeSections } = await load('src/core/observability/metrics/gauge-catalogue.ts')
   const gauges = Object.values(gaugeSections).flatMap(({ label = [], aggregator, gauges }) =>
     gauges.map(({ name, help, of }) => {
       const states = Array.isArray(of)
@@ -94,7 +94,7 @@ async function scrapedSections() {
       }
     }),
   )
-  const ofProcess = read('src/observability/metrics/process-metrics.ts').matchAll(
+  const ofProcess = read('src/core/observability/metrics/process-metrics.ts').matchAll(
     /name: '(\w+)',\s+type: '(\w+)',\s+help: '(.*)'/g,
   )
   const ofMember = read('src/drivers/cluster/monitor/member-metrics.ts').matchAll(

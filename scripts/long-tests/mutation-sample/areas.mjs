@@ -3,7 +3,7 @@
  */
 export const areas = {
   jobs: {
-    sources: ['src/jobs'],
+    sources: ['src/features/jobs'],
     size: 300,
     engines: 'redis,postgres',
     /** By Vitest project. The largest simulations are left out, because they take most of the time. */
@@ -15,7 +15,11 @@ export const areas = {
     },
   },
   pool: {
-    sources: ['src/sharding/routing', 'src/sharding/merge', 'src/sharding/pool'],
+    sources: [
+      'src/features/sharding/routing',
+      'src/features/sharding/merge',
+      'src/features/sharding/pool',
+    ],
     size: 60,
     engines: 'postgres,mysql',
     /** A mutant that leaves a lock makes a test wait, in each of the runs that look for it. */

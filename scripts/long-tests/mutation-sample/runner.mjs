@@ -7,7 +7,7 @@ import { join, relative } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { createVitest } from 'vitest/node'
-import { serverSettings } from '../../../tests/sharding/pool/server-settings.mjs'
+import { serverSettings } from '../../../tests/features/sharding/pool/server-settings.mjs'
 
 const config = `import config from './vitest.config.ts'
 config.test.globalSetup = []
@@ -73,7 +73,7 @@ export async function startRunner(copy, { engines, waitMsMax = Infinity }) {
 
   /** Spares each run of the pool's tests the start of a server. Other suites would be skipped on a server that they cannot kill. */
   async function startServers() {
-    const built = await import(pathToFileURL(join(copy, 'dist/testing/engines/index.js')))
+    const built = await import(pathToFileURL(join(copy, 'dist/api/testing/engines.js')))
     for (const engine of engines.split(',')) {
       servers.push(await built[`${engine}Server`]({ settings: serverSettings[engine] }))
       serverUrls[`HOLDFAST_TEST_${engine.toUpperCase()}`] = servers.at(-1).url

@@ -5,11 +5,11 @@
  *   HOLDFAST_CI_ENGINES       suites that need any other get a mark in their title, by which the gate selects them
  */
 import { env } from 'node:process'
-import { engineSuiteWith as original } from '../../../src/testing/engines/index.ts'
+import { engineSuiteWith as original } from '../../../src/api/testing/engines.ts'
 import { notInCi, omissionOf } from './suite-titles.mjs'
 
 // biome-ignore lint/performance/noReExportAll: this module stands in for the whole entry point
-export * from '../../../src/testing/engines/index.ts'
+export * from '../../../src/api/testing/engines.ts'
 
 const omitted = env.HOLDFAST_OMITTED_ENGINES.split(',')
 const inCi = env.HOLDFAST_CI_ENGINES?.split(',')

@@ -39,7 +39,7 @@ const companions = { etcd: ['zookeeper'], zookeeper: ['etcd'], flink: ['kafka'] 
 const commonEngines = [...baseEngines, ...extraEngines]
 export const allEngines = [...commonEngines, ...Object.keys(rarerEngines)]
 
-/** The rest of `src/ports`, such as the checks of arguments, is the same on CI's engines. */
+/** The rest of `src/core/ports`, such as the checks of arguments, is the same on CI's engines. */
 const isPort = (path) => /^src\/ports\/.*(-store|registry|sql-database|transfer)\.ts$/.test(path)
 
 /** A driver's code includes the shared code of drivers that it uses, and the ports that either imports. */

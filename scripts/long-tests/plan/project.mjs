@@ -33,7 +33,7 @@ export function listTests() {
 export async function readProject({ hasAllEngines }) {
   dropExtraCertificates()
   if (!existsSync(join(root, 'dist/.built'))) runNode('scripts/build/build.mjs', '--if-stale')
-  const { engineAvailable } = await import('../../../dist/testing/engines/index.js')
+  const { engineAvailable } = await import('../../../dist/api/testing/engines.js')
   const { releases } = await import('../../../tests/golden/stores.mjs')
   const [release, commit] = Object.entries(releases).at(-1)
   const tree = readTree(root)

@@ -101,7 +101,7 @@ export const randomSteps = (project, seed) =>
     ...Object.entries(seedsOf).map(([name, count]) => ({
       name: `simulate ${name}`,
       command: node(
-        'dist/cli/main.js',
+        'dist/tools/cli/main.js',
         'simulate',
         name,
         '--seeds',

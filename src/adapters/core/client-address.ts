@@ -1,10 +1,10 @@
 /**
  * The client address of a request in any framework.
  */
-import { ConfigurationError } from '../../errors.ts'
-import { requireInteger, requireObject, requireOptions } from '../../ports/arguments.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
-import { forwardedAddress } from '../../services/http/client-address.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireInteger, requireObject, requireOptions } from '../../core/options/arguments.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import { forwardedAddress } from '../../features/services/http/client-address.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface ClientAddressOptions {

@@ -3,10 +3,10 @@
  * response that has started in time, such as a download, may take as long as it needs.
  */
 
-import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
-import { requireInteger, requireObject } from '../../ports/arguments.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
-import { problemOf } from '../../services/http/problem.ts'
+import { DeadlineExceededError, OutcomeUnknownError } from '../../core/errors/errors.ts'
+import { requireInteger, requireObject } from '../../core/options/arguments.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import { problemOf } from '../../features/services/http/problem.ts'
 import { addSignal, jsonReply, raceTimeout, type Step } from './exchange.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 

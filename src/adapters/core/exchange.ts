@@ -2,8 +2,8 @@
  * The HTTP exchange as middleware sees it in any framework. Each middleware is written once, as a step over this interface,
  * and each adapter implements the interface for its framework.
  */
-import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
-import type { Problem } from '../../services/http/problem.ts'
+import { anySignal } from '../../core/runtime/lifecycle/shared-signal.ts'
+import type { Problem } from '../../features/services/http/problem.ts'
 import type { Peer } from './client-address.ts'
 import type { RequestSession } from './request-session.ts'
 

@@ -4,11 +4,11 @@
  * replicas out of service at once.
  */
 
-import { requireFunction, requireNode, requireOptions } from '../../ports/arguments.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { requireFunction, requireNode, requireOptions } from '../../core/options/arguments.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { trackCalls } from '../../core/runtime/lifecycle/calls/running-calls.ts'
+import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 import { jsonReply, raceTimeout, type Step } from './exchange.ts'
 
 export interface HealthOptions {

@@ -5,18 +5,18 @@
  * After a server error or a crash, the handler runs again with the same `requestId`.
  */
 
-import { isHoldfastError, OutcomeUnknownError } from '../../errors.ts'
+import { isHoldfastError, OutcomeUnknownError } from '../../core/errors/errors.ts'
 import {
   requireFunction,
   requireInteger,
   requireOptions,
   requireText,
-} from '../../ports/arguments.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
-import type { Codec } from '../../ports/values/codec.ts'
-import { depthMax } from '../../ports/values/nesting.ts'
-import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
-import { problem } from '../../services/http/problem.ts'
+} from '../../core/options/arguments.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import { anySignal } from '../../core/runtime/lifecycle/shared-signal.ts'
+import type { Codec } from '../../core/values/codec.ts'
+import { depthMax } from '../../core/values/nesting.ts'
+import { problem } from '../../features/services/http/problem.ts'
 import {
   type FindUnscoped,
   findUnscoped,
@@ -25,7 +25,7 @@ import {
   type IdempotentRunOptions,
   misuseContext,
   requestScope,
-} from '../../transactions/idempotency/idempotency.ts'
+} from '../../features/transactions/idempotency/idempotency.ts'
 import {
   addSignal,
   bodyBytesMax,

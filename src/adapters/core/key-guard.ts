@@ -2,9 +2,9 @@
  * Recognises a retry whose caller has changed, as when another request has created or ended the session. Each request also
  * claims an id that no caller is part of. Only another known user may then run the same request with the same key.
  */
-import { OutcomeUnknownError } from '../../errors.ts'
-import { randomUuid } from '../../services/http/caller.ts'
-import { hasId, type Idempotency } from '../../transactions/idempotency/idempotency.ts'
+import { OutcomeUnknownError } from '../../core/errors/errors.ts'
+import { randomUuid } from '../../features/services/http/caller.ts'
+import { hasId, type Idempotency } from '../../features/transactions/idempotency/idempotency.ts'
 import type { Reply } from './exchange.ts'
 import { isReused, type KeyUser, storedId } from './key-scope.ts'
 

@@ -3,9 +3,9 @@
  * another scope does not get the stored response.
  */
 import { createHash } from 'node:crypto'
-import { isHoldfastError } from '../../errors.ts'
-import { claimedUser, identifyCaller, randomUuid } from '../../services/http/caller.ts'
-import { parseIpAddress } from '../../services/http/client-address.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
+import { claimedUser, identifyCaller, randomUuid } from '../../features/services/http/caller.ts'
+import { parseIpAddress } from '../../features/services/http/client-address.ts'
 import type { Peer } from './client-address.ts'
 import type { Exchange } from './exchange.ts'
 

@@ -1,11 +1,11 @@
 /**
  * Rate limiting of requests: takes one from the limit of the request's key, and says in headers what is left.
  */
-import { requireFunction } from '../../ports/arguments.ts'
-import type { Limiter } from '../../resilience/limiter/limiter.ts'
-import { rateLimitHeaders } from '../../resilience/limiter/rate-headers.ts'
-import { networkOf, parseIpAddress } from '../../services/http/client-address.ts'
-import { problem } from '../../services/http/problem.ts'
+import { requireFunction } from '../../core/options/arguments.ts'
+import type { Limiter } from '../../core/resilience/limiter/limiter.ts'
+import { rateLimitHeaders } from '../../core/resilience/limiter/rate-headers.ts'
+import { networkOf, parseIpAddress } from '../../features/services/http/client-address.ts'
+import { problem } from '../../features/services/http/problem.ts'
 import {
   type ClientAddressOptions,
   type Peer,

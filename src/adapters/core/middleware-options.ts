@@ -2,8 +2,8 @@
  * Unknown options of middleware. Where it has no node to report to, they become warnings of the process.
  */
 import process from 'node:process'
-import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkOptionNames, type OptionNames } from '../../ports/options/option-names.ts'
+import type { MisuseContext } from '../../core/options/misuse.ts'
+import { checkOptionNames, type OptionNames } from '../../core/options/option-names.ts'
 
 const processWarnings: MisuseContext = {
   observer: {

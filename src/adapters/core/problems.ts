@@ -4,11 +4,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { isApplicationError } from '../../errors/application-errors.ts'
-import { isHoldfastError, isRefusal } from '../../errors.ts'
-import { mismatchOf } from '../../ports/schema.ts'
-import { isNestingError, isTooDeep } from '../../ports/values/nesting.ts'
-import { type Problem, problem, problemOf } from '../../services/http/problem.ts'
+import { isApplicationError } from '../../core/errors/application-errors.ts'
+import { isHoldfastError, isRefusal } from '../../core/errors/errors.ts'
+import { isNestingError, isTooDeep } from '../../core/values/nesting.ts'
+import { mismatchOf } from '../../core/values/schema.ts'
+import { type Problem, problem, problemOf } from '../../features/services/http/problem.ts'
 import { type ExchangeState, jsonReply, type Reply, safeMethods } from './exchange.ts'
 
 interface FailedRequest {

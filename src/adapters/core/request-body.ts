@@ -3,8 +3,8 @@
  */
 
 import { IncomingMessage } from 'node:http'
-import { CancelledError } from '../../errors.ts'
-import { isTooDeep } from '../../ports/values/nesting.ts'
+import { CancelledError } from '../../core/errors/errors.ts'
+import { isTooDeep } from '../../core/values/nesting.ts'
 import { bodyBytesMax, type Exchange } from './exchange.ts'
 
 interface BodyRequest extends Pick<IncomingMessage, 'headers'> {

@@ -1,7 +1,7 @@
 /**
  * The session of a request, as handlers see it.
  */
-import type { HoldfastError } from '../../errors.ts'
+import type { HoldfastError } from '../../core/errors/errors.ts'
 
 /**
  * The session of one request. Its changes take effect in the order of the calls. Once the response has begun, `create` and

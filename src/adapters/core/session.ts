@@ -3,24 +3,28 @@
  * when the handler asks for it. Nothing is saved at the end of a request, so a slow one overwrites nothing.
  */
 
-import type { Session, Sessions } from '../../data/sessions/sessions.ts'
-import { repeatRenewal } from '../../data/sessions/types.ts'
 import {
   CancelledError,
   HoldfastError,
   InvalidArgumentError,
   isHoldfastError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 import {
   requireBoolean,
   requireFunction,
   requireOneOf,
   requireOptions,
   shownValue,
-} from '../../ports/arguments.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
-import { forbiddenOrigin, isForged, requireOrigins } from '../../services/access/cross-site.ts'
-import { cookieValue } from '../../services/http/cookies.ts'
+} from '../../core/options/arguments.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import {
+  forbiddenOrigin,
+  isForged,
+  requireOrigins,
+} from '../../features/services/access/cross-site.ts'
+import { cookieValue } from '../../features/services/http/cookies.ts'
+import type { Session, Sessions } from '../../features/stores/sessions/sessions.ts'
+import { repeatRenewal } from '../../features/stores/sessions/types.ts'
 import { jsonReply, type Step } from './exchange.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 import type { RequestSession } from './request-session.ts'

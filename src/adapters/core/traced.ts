@@ -2,9 +2,9 @@
  * The server span of a request over `node:http`. It cannot be a step, because the handler must be called inside the span to
  * inherit its context.
  */
-import { httpServerSpan } from '../../observability/tracing/conventions.ts'
-import { requireNode } from '../../ports/arguments.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
+import { httpServerSpan } from '../../core/observability/tracing/conventions.ts'
+import { requireNode } from '../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
 import { type NodeRequest, type NodeResponse, waitForClose } from './node-exchange.ts'
 
 interface RoutedRequest extends NodeRequest {

@@ -3,12 +3,12 @@
  */
 
 import type { ErrorRequestHandler, Request, RequestHandler } from 'express'
-import type { Sessions } from '../../data/sessions/sessions.ts'
-import { errorReport } from '../../errors/describe-error.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import type { Codec } from '../../ports/values/codec.ts'
-import type { Limiter } from '../../resilience/limiter/limiter.ts'
-import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
+import { errorReport } from '../../core/errors/describe-error.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import type { Limiter } from '../../core/resilience/limiter/limiter.ts'
+import type { Codec } from '../../core/values/codec.ts'
+import type { Sessions } from '../../features/stores/sessions/sessions.ts'
+import type { Idempotency } from '../../features/transactions/idempotency/idempotency.ts'
 import { nodePeer } from '../core/client-address.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
 import type { ExchangeState, RequestValues } from '../core/exchange.ts'

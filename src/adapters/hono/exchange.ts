@@ -3,11 +3,11 @@
  */
 
 import type { Context, MiddlewareHandler, Next } from 'hono'
-import { isHoldfastError } from '../../errors.ts'
-import type { ServedRequest } from '../../observability/tracing/conventions.ts'
-import { isNestingError } from '../../ports/values/nesting.ts'
-import { readBody, requestChunks } from '../../runtime/http/bounded-body.ts'
-import { processWide } from '../../runtime/modules/process-wide.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
+import type { ServedRequest } from '../../core/observability/tracing/conventions.ts'
+import { readBody, requestChunks } from '../../core/runtime/http/bounded-body.ts'
+import { processWide } from '../../core/runtime/modules/process-wide.ts'
+import { isNestingError } from '../../core/values/nesting.ts'
 import type { Peer } from '../core/client-address.ts'
 import {
   bodyBytesMax,

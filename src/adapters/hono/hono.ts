@@ -3,13 +3,13 @@
  */
 
 import type { Context, MiddlewareHandler } from 'hono'
-import type { Sessions } from '../../data/sessions/sessions.ts'
-import { httpServerSpan } from '../../observability/tracing/conventions.ts'
-import { requireFunction, requireNode } from '../../ports/arguments.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import type { Codec } from '../../ports/values/codec.ts'
-import type { Limiter } from '../../resilience/limiter/limiter.ts'
-import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
+import { httpServerSpan } from '../../core/observability/tracing/conventions.ts'
+import { requireFunction, requireNode } from '../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import type { Limiter } from '../../core/resilience/limiter/limiter.ts'
+import type { Codec } from '../../core/values/codec.ts'
+import type { Sessions } from '../../features/stores/sessions/sessions.ts'
+import type { Idempotency } from '../../features/transactions/idempotency/idempotency.ts'
 import {
   type ClientAddressOptions,
   requireAddressOptions,

@@ -1,8 +1,8 @@
 /**
  * The workers and listeners of one application, and their drain.
  */
-import type { HoldfastNode, Running } from '../../ports/node.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
+import type { HoldfastNode, Running } from '../../core/ports/node.ts'
+import { settledWithin } from '../../core/runtime/sleep.ts'
 import type { Features } from './features.ts'
 
 export interface ApplicationPlan {

@@ -2,15 +2,15 @@
  * Queues, jobs and workflows as providers. They are defined on the node of each application, so applications share nothing.
  */
 import type { DynamicModule, FactoryProvider, Provider } from '@nestjs/common'
-import { ConfigurationError } from '../../errors.ts'
-import { job } from '../../jobs/job/job.ts'
-import type { Job, JobOptions } from '../../jobs/job/types.ts'
-import type { ScheduleEntry, SchedulesOptions } from '../../jobs/schedules/types.ts'
-import type { WorkflowOptions } from '../../jobs/workflow/types.ts'
-import { workflow } from '../../jobs/workflow/workflow.ts'
-import { type Queue, type QueueOptions, queue } from '../../messaging/queue/queue.ts'
-import { requireFunction, requireObject } from '../../ports/arguments.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireFunction, requireObject } from '../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { job } from '../../features/jobs/job/job.ts'
+import type { Job, JobOptions } from '../../features/jobs/job/types.ts'
+import type { ScheduleEntry, SchedulesOptions } from '../../features/jobs/schedules/types.ts'
+import type { WorkflowOptions } from '../../features/jobs/workflow/types.ts'
+import { workflow } from '../../features/jobs/workflow/workflow.ts'
+import { type Queue, type QueueOptions, queue } from '../../features/messaging/queue/queue.ts'
 import { type FeatureKind, getWorkflowToken, tokenOf } from './tokens.ts'
 
 /** A name, or a name with the options of the feature. */

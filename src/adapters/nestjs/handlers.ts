@@ -1,8 +1,8 @@
 /**
  * Makes a function the handler of the queue, job or workflow that is registered under a name.
  */
-import { ConfigurationError } from '../../errors.ts'
-import type { Running } from '../../ports/node.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import type { Running } from '../../core/ports/node.ts'
 import type { Application } from './application.ts'
 import type { Process } from './features.ts'
 import type { ProcessorOptions } from './processor.ts'

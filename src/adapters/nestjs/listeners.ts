@@ -1,10 +1,10 @@
 /**
  * Methods that listen to a job: to the workers of this process, or to the changes that any process makes.
  */
-import { errorFields } from '../../errors/describe-error.ts'
-import { ConfigurationError } from '../../errors.ts'
-import type { Job, JobEvents } from '../../jobs/job/types.ts'
-import { requireOneOf, requireOptions, requireText } from '../../ports/arguments.ts'
+import { errorFields } from '../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireOneOf, requireOptions, requireText } from '../../core/options/arguments.ts'
+import type { Job, JobEvents } from '../../features/jobs/job/types.ts'
 import { getJobToken } from './tokens.ts'
 import { type MarkedMethod, markMethod } from './worker-decorators.ts'
 

@@ -5,21 +5,21 @@
 
 import type { ArgumentsHost, DynamicModule, ExceptionFilter, FactoryProvider } from '@nestjs/common'
 import type { ApplicationConfig, DiscoveryService, HttpAdapterHost } from '@nestjs/core'
-import type { Sessions } from '../../data/sessions/sessions.ts'
-import { errorReport, errorText } from '../../errors/describe-error.ts'
-import { HoldfastError } from '../../errors.ts'
-import type { JobOptions } from '../../jobs/job/types.ts'
-import type { WorkflowOptions } from '../../jobs/workflow/types.ts'
-import type { QueueOptions } from '../../messaging/queue/queue.ts'
+import { errorReport, errorText } from '../../core/errors/describe-error.ts'
+import { HoldfastError } from '../../core/errors/errors.ts'
 import {
   drainMsOf,
   requireBoolean,
   requireFunction,
   requireNode,
   requireObject,
-} from '../../ports/arguments.ts'
-import type { HoldfastNode, StopOptions } from '../../ports/node.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+} from '../../core/options/arguments.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import type { HoldfastNode, StopOptions } from '../../core/ports/node.ts'
+import type { JobOptions } from '../../features/jobs/job/types.ts'
+import type { WorkflowOptions } from '../../features/jobs/workflow/types.ts'
+import type { QueueOptions } from '../../features/messaging/queue/queue.ts'
+import type { Sessions } from '../../features/stores/sessions/sessions.ts'
 import { type HealthOptions, healthStep } from '../core/health.ts'
 import { callbackMiddleware, type NodeRequest, sendReply } from '../core/node-exchange.ts'
 import { errorReply, isHttpError } from '../core/problems.ts'

@@ -2,7 +2,7 @@
  * Lazy loading of the application's NestJS. It is synchronous, because decorators are.
  */
 
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import { requirePackage } from './require-package.cjs'
 
 interface Packages {

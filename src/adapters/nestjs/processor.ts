@@ -1,15 +1,15 @@
 /**
  * `@Processor`: a provider whose method `process` handles a queue, a job or a workflow.
  */
-import { ConfigurationError } from '../../errors.ts'
-import type { JobWorker } from '../../jobs/core/worker/worker.ts'
-import type { JobConsumeOptions, JobHandler } from '../../jobs/job/types.ts'
-import type { AnySignals, Flow } from '../../jobs/workflow/flow-types.ts'
-import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
-import type { Handler } from '../../messaging/queue/handler.ts'
-import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
-import type { Running } from '../../ports/node.ts'
-import { processWide } from '../../runtime/modules/process-wide.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireObject, requireOptions, requireText } from '../../core/options/arguments.ts'
+import type { Running } from '../../core/ports/node.ts'
+import { processWide } from '../../core/runtime/modules/process-wide.ts'
+import type { JobWorker } from '../../features/jobs/core/worker/worker.ts'
+import type { JobConsumeOptions, JobHandler } from '../../features/jobs/job/types.ts'
+import type { AnySignals, Flow } from '../../features/jobs/workflow/flow-types.ts'
+import type { ConsumeOptions } from '../../features/messaging/queue/consume-options.ts'
+import type { Handler } from '../../features/messaging/queue/handler.ts'
 import { load } from './packages.ts'
 
 export const processorMark: string = 'holdfast:processor'

@@ -4,10 +4,10 @@
  */
 
 import type { ExecutionContext, NestInterceptor } from '@nestjs/common'
-import { requireOneOf } from '../../ports/arguments.ts'
-import type { Codec } from '../../ports/values/codec.ts'
-import type { Limiter } from '../../resilience/limiter/limiter.ts'
-import type { Idempotency } from '../../transactions/idempotency/idempotency.ts'
+import { requireOneOf } from '../../core/options/arguments.ts'
+import type { Limiter } from '../../core/resilience/limiter/limiter.ts'
+import type { Codec } from '../../core/values/codec.ts'
+import type { Idempotency } from '../../features/transactions/idempotency/idempotency.ts'
 import { type AddressedRequest, nodePeer } from '../core/client-address.ts'
 import { type DeadlineOptions, deadlineStep } from '../core/deadline.ts'
 import type { RequestValues, Step } from '../core/exchange.ts'

@@ -3,10 +3,10 @@
  * all providers exist.
  */
 import type { DynamicModule } from '@nestjs/common'
-import { ConfigurationError } from '../../errors.ts'
-import { schedules } from '../../jobs/schedules/schedules.ts'
-import type { Schedules } from '../../jobs/schedules/types.ts'
-import { requireObject, requireOptions, requireText } from '../../ports/arguments.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireObject, requireOptions, requireText } from '../../core/options/arguments.ts'
+import { schedules } from '../../features/jobs/schedules/schedules.ts'
+import type { Schedules } from '../../features/jobs/schedules/types.ts'
 import { type Features, featuresToken, type SchedulesRegistration } from './features.ts'
 import { getJobToken, getSchedulesToken, getWorkflowToken } from './tokens.ts'
 

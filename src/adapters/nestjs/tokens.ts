@@ -1,7 +1,7 @@
 /**
  * Injection tokens, and the decorators that inject by them.
  */
-import { requireText } from '../../ports/arguments.ts'
+import { requireText } from '../../core/options/arguments.ts'
 import { load } from './packages.ts'
 
 /** The injection token of the node: `@Inject(HOLDFAST_NODE)`. Override it with `testNode()` in tests. */

@@ -2,14 +2,15 @@
  * Decorators for methods that run by themselves: consumers and cron jobs. A decorator only marks its method.
  * `HoldfastModule` finds the marks and starts the work.
  */
-import { type ScheduleOptions, schedule } from '../../compute/schedule/schedule.ts'
-import { ConfigurationError } from '../../errors.ts'
-import type { JobWorker } from '../../jobs/core/worker/worker.ts'
-import type { JobConsumeOptions } from '../../jobs/job/types.ts'
-import type { ConsumeOptions } from '../../messaging/queue/consume-options.ts'
-import type { Queue } from '../../messaging/queue/queue.ts'
-import { requireFunction, requireOptions, requireText } from '../../ports/arguments.ts'
-import type { Running } from '../../ports/node.ts'
+
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireFunction, requireOptions, requireText } from '../../core/options/arguments.ts'
+import type { Running } from '../../core/ports/node.ts'
+import type { JobWorker } from '../../features/jobs/core/worker/worker.ts'
+import type { JobConsumeOptions } from '../../features/jobs/job/types.ts'
+import { type ScheduleOptions, schedule } from '../../features/jobs/schedule/schedule.ts'
+import type { ConsumeOptions } from '../../features/messaging/queue/consume-options.ts'
+import type { Queue } from '../../features/messaging/queue/queue.ts'
 import type { Application } from './application.ts'
 import type { Process } from './features.ts'
 import { addHandler } from './handlers.ts'

@@ -2,7 +2,7 @@
  * Finds the processors, consumers, listeners and cron jobs among an application's providers, and defines them on its node.
  */
 import type { DiscoveryService, ModuleRef } from '@nestjs/core'
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import { type Application, type ApplicationPlan, createApplication } from './application.ts'
 import type { Process } from './features.ts'
 import { addHandler, addWorkflowWorkers } from './handlers.ts'

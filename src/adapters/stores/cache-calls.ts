@@ -2,10 +2,10 @@
  * The calls of an adapter that is a cache. Its library turns a failure into a miss, so the node reports it. And a miss is cheaper than
  * a wait, so calls fail fast while the engine is silent.
  */
-import { errorFields } from '../../errors/describe-error.ts'
-import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../errors.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { errorFields } from '../../core/errors/describe-error.ts'
+import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 
 export interface CacheCalls {
   read<Result>(send: () => Promise<Result>): Promise<Result>

@@ -3,7 +3,7 @@
  * another namespace is refused. Each instance adds one listener before it sets the namespace, and none when it
  * changes it. Keyv 6 reads the namespace first, which tells its listener from one of the application.
  */
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 
 export interface KeyvNamespace {
   get(): string | undefined

@@ -1,9 +1,10 @@
 /**
  * A storage adapter for Keyv 5 and 6. Keyv 6 converts its absolute expiry times to TTLs for adapters of this form.
  */
-import { store } from '../../data/store/store.ts'
-import { outcomeOf } from '../../errors.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
+
+import { outcomeOf } from '../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { store } from '../../features/stores/store/store.ts'
 import { createCacheCalls } from './cache-calls.ts'
 import { createKeyvNamespace } from './keyv-namespace.ts'
 import { roundTtl } from './ttl.ts'

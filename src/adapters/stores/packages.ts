@@ -1,7 +1,7 @@
 /**
  * Lazy loading of the libraries whose base classes an adapter must extend.
  */
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import { requirePackage } from './require-package.cjs'
 
 interface Packages {

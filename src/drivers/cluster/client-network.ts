@@ -1,11 +1,11 @@
 /**
  * The network as clients and operators of a cluster use it: the shared port, with TLS if there are credentials.
  */
-import { ConfigurationError, isHoldfastError, UnavailableError } from '../../errors.ts'
-import { requireList, requireText } from '../../ports/arguments.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { requireLoopback } from '../../runtime/tls/credentials.ts'
-import { withSlowHandshakes } from '../../runtime/tls/slow-handshakes.ts'
+import { ConfigurationError, isHoldfastError, UnavailableError } from '../../core/errors/errors.ts'
+import { requireList, requireText } from '../../core/options/arguments.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { requireLoopback } from '../../core/runtime/tls/credentials.ts'
+import { withSlowHandshakes } from '../../core/runtime/tls/slow-handshakes.ts'
 import { type ClusterCredentials, defaultClusterId, resolveTls } from './credentials.ts'
 import { clientNetwork } from './shared-port.ts'
 

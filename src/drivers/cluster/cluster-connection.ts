@@ -11,11 +11,11 @@ import {
   OutcomeUnknownError,
   outcomeOf,
   UnavailableError,
-} from '../../errors.ts'
-import { exponentialMs, withJitterMs } from '../../runtime/backoff.ts'
-import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+} from '../../core/errors/errors.ts'
+import { exponentialMs, withJitterMs } from '../../core/runtime/backoff.ts'
+import { sharedAbortController } from '../../core/runtime/lifecycle/shared-signal.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { createSequencer } from './command-session.ts'
 import type { Link, LinkSubscriber } from './connection/client-connection.ts'
 import { memberDirectory } from './connection/member-directory.ts'

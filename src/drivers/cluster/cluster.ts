@@ -3,21 +3,21 @@
  * (`member.ts`), with no server to install.
  */
 
-import { isHoldfastError } from '../../errors.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
 import {
   requireInteger,
   requireObject,
   requireRuntime,
   requireText,
-} from '../../ports/arguments.ts'
-import type { Driver } from '../../ports/driver.ts'
-import type { LeaseCapabilities, LeaseStore } from '../../ports/lease-store.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
-import type { RateCapabilities, RateStore } from '../../ports/rate-store.ts'
-import type { RecordCapabilities, RecordStore } from '../../ports/record-store.ts'
-import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/options/arguments.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import type { Driver } from '../../core/ports/driver.ts'
+import type { LeaseCapabilities, LeaseStore } from '../../core/ports/lease-store.ts'
+import type { RateCapabilities, RateStore } from '../../core/ports/rate-store.ts'
+import type { RecordCapabilities, RecordStore } from '../../core/ports/record-store.ts'
+import type { Registry, RegistryCapabilities } from '../../core/ports/registry.ts'
+import type { Outage } from '../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { checkCredentialNames } from '../shared/credentials.ts'
 import { rateStore } from '../shared/rates/rate-store.ts'

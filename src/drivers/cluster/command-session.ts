@@ -1,8 +1,8 @@
 /**
  * Numbers a client's commands within a session, so that the cluster can deduplicate retries.
  */
-import { LimitExceededError } from '../../errors.ts'
-import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
+import { LimitExceededError } from '../../core/errors/errors.ts'
+import type { CommandNumber } from '../../core/protocols/sessions/sessions.ts'
 
 export interface CommandSequencer {
   /** A number for one command. Opens a session if there is none. */

@@ -2,21 +2,21 @@
  * Credentials and roles in a cluster. Clients use the stores, operators change members and make backups, and members vote.
  * A member can write anything into the log, so its credentials count for the other two roles as well.
  */
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import {
   requireInteger,
   requireList,
   requireOneOf,
   requireOptions,
   requireText,
-} from '../../ports/arguments.ts'
-import type { ByteStream } from '../../runtime/network.ts'
+} from '../../core/options/arguments.ts'
+import type { ByteStream } from '../../core/runtime/network.ts'
 import {
   type MutualTls,
   type NetworkTls,
   type PreSharedKey,
   requireTls,
-} from '../../runtime/tls/credentials.ts'
+} from '../../core/runtime/tls/credentials.ts'
 
 type Secret = string | readonly string[]
 

@@ -3,8 +3,8 @@
  * the requests of those that stay silent as unfair ones, so that they block no other waiter. A waiter that was only slow becomes
  * fair again with its next request. These are ordinary commands.
  */
-import { isHoldfastError } from '../../errors.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import type { WireLeaseRequest } from './connection/remote-leases.ts'
 import { type MemberParts, propose } from './member-service.ts'
 import { clusterLimits, turnMs } from './state-machine/limits.ts'

@@ -8,11 +8,11 @@
  * That command was stamped before it was applied, so the clock still never runs ahead. The rest of an election or an outage
  * is not counted, which leaves holders time to renew.
  */
-import { isHoldfastError } from '../../errors.ts'
-import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
-import type { Timer } from '../../runtime/clock.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
+import type { RaftHost, RaftHostStatus } from '../../core/protocols/hosts/raft/types.ts'
+import type { Timer } from '../../core/runtime/clock.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { type ClockStamp, encodeCommand } from './state-machine/command.ts'
 import type { ClusterMachine, Leadership } from './state-machine/state-machine.ts'
 

@@ -2,12 +2,12 @@
  * The calls that a member serves to clients. Only the leader accepts commands, because it owns the cluster clock. Reads and
  * watches also go to the leader, unless the client accepts any member. Each read waits for a read barrier.
  */
-import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import { requireInteger } from '../../ports/arguments.ts'
-import type { LeaseInfo } from '../../ports/lease-store.ts'
-import type { RaftHost, RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
-import type { CommandNumber } from '../../protocols/sessions/sessions.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { InvalidArgumentError, UnavailableError } from '../../core/errors/errors.ts'
+import { requireInteger } from '../../core/options/arguments.ts'
+import type { LeaseInfo } from '../../core/ports/lease-store.ts'
+import type { RaftHost, RaftHostStatus } from '../../core/protocols/hosts/raft/types.ts'
+import type { CommandNumber } from '../../core/protocols/sessions/sessions.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { LinkNotifier, LinkService } from './connection/server-connection.ts'
 import type { LeaderClock } from './leader-clock.ts'
 import type { Quota } from './quota/quota.ts'

@@ -2,23 +2,26 @@
  * A cluster member that runs in your process. It stores the Raft log on disk, and serves members and clients on one port.
  */
 
-import type { Observer } from '../../observability/observer.ts'
-import { silentObserver } from '../../observability/observer.ts'
-import { requireObject, requireRuntime, requireText } from '../../ports/arguments.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
-import { type RaftHostOptions, requireBootstrapPolicy } from '../../protocol-hosts/raft/options.ts'
-import { type RaftHostParts, startRaftHost } from '../../protocol-hosts/raft/raft-host.ts'
+import type { Observer } from '../../core/observability/observer.ts'
+import { silentObserver } from '../../core/observability/observer.ts'
+import { requireObject, requireRuntime, requireText } from '../../core/options/arguments.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import {
+  type RaftHostOptions,
+  requireBootstrapPolicy,
+} from '../../core/protocols/hosts/raft/options.ts'
+import { type RaftHostParts, startRaftHost } from '../../core/protocols/hosts/raft/raft-host.ts'
 import type {
   BootstrapPolicy,
   RaftHost,
   RaftHostStatus,
   StopReason,
-} from '../../protocol-hosts/raft/types.ts'
-import { watchedDisk } from '../../protocol-hosts/wal/watched-disk.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
-import { lazyModule } from '../../runtime/lazy-module.ts'
-import type { ByteStream } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/protocols/hosts/raft/types.ts'
+import { watchedDisk } from '../../core/protocols/hosts/wal/watched-disk.ts'
+import type { Configuration, MemberId } from '../../core/protocols/raft/log/entry.ts'
+import { lazyModule } from '../../core/runtime/lazy-module.ts'
+import type { ByteStream } from '../../core/runtime/network.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { checkCredentialNames } from '../shared/credentials.ts'
 import { membershipMethod, membershipSource } from './connection/membership.ts'
 import { type LinkServerOptions, serveLink } from './connection/server-connection.ts'

@@ -1,12 +1,16 @@
 /**
  * The calls that a member serves to operators: status, membership changes, backup and restore.
  */
-import { InvalidArgumentError, LimitExceededError, UnavailableError } from '../../errors.ts'
-import { requireText } from '../../ports/arguments.ts'
-import type { RaftHostStatus } from '../../protocol-hosts/raft/types.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
-import type { ConfigurationChange } from '../../protocols/raft/types.ts'
-import type { Timer } from '../../runtime/clock.ts'
+import {
+  InvalidArgumentError,
+  LimitExceededError,
+  UnavailableError,
+} from '../../core/errors/errors.ts'
+import { requireText } from '../../core/options/arguments.ts'
+import type { RaftHostStatus } from '../../core/protocols/hosts/raft/types.ts'
+import type { Configuration, MemberId } from '../../core/protocols/raft/log/entry.ts'
+import type { ConfigurationChange } from '../../core/protocols/raft/types.ts'
+import type { Timer } from '../../core/runtime/clock.ts'
 import type { LinkService } from './connection/server-connection.ts'
 import { type MemberParts, notLeaderError, propose, requireState } from './member-service.ts'
 import { requireChange } from './request-checks.ts'

@@ -2,13 +2,13 @@
  * The administration client of a cluster: status, membership, backup and restore.
  */
 
-import { type HoldfastError, isHoldfastError, UnavailableError } from '../../errors.ts'
-import { requireObject, requireRuntime } from '../../ports/arguments.ts'
-import type { ChangeOptions } from '../../protocol-hosts/raft/types.ts'
-import type { Configuration, MemberId } from '../../protocols/raft/log/entry.ts'
-import type { ConfigurationChange } from '../../protocols/raft/types.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { type HoldfastError, isHoldfastError, UnavailableError } from '../../core/errors/errors.ts'
+import { requireObject, requireRuntime } from '../../core/options/arguments.ts'
+import type { ChangeOptions } from '../../core/protocols/hosts/raft/types.ts'
+import type { Configuration, MemberId } from '../../core/protocols/raft/log/entry.ts'
+import type { ConfigurationChange } from '../../core/protocols/raft/types.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { withSavedAt } from './backup/backup-age.ts'
 import { writeBackup } from './backup/backup-file.ts'
 import { restoreBackup } from './backup/restore-backup.ts'

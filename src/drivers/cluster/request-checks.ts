@@ -2,7 +2,7 @@
  * Checks of what clients send to a member. A request of the wrong form is the client's fault, and must not look like a bug
  * of the member.
  */
-import { InvalidArgumentError, isHoldfastError } from '../../errors.ts'
+import { InvalidArgumentError, isHoldfastError } from '../../core/errors/errors.ts'
 
 /**
  * Validates a write, a read or a watch.

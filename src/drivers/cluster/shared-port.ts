@@ -2,8 +2,8 @@
  * Lets Raft members and clients share one port. Each connection starts with a four-byte tag, which selects the handler for the
  * rest of the stream.
  */
-import type { ByteStream, Listener, Network, StreamReceiver } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { ByteStream, Listener, Network, StreamReceiver } from '../../core/runtime/network.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 type PeerKind = 'member' | 'client'
 

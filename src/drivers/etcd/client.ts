@@ -4,9 +4,9 @@
  */
 
 import { unescape as decoded } from 'node:querystring'
-import { type HoldfastError, InvalidArgumentError } from '../../errors.ts'
-import { requireRuntime } from '../../ports/arguments.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { type HoldfastError, InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireRuntime } from '../../core/options/arguments.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import {
   type Credentials,

@@ -2,8 +2,8 @@
  * etcd as a driver for `holdfast()`: `leases: etcd(['https://etcd-1:2379', …])`.
  */
 
-import type { Driver } from '../../ports/driver.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { parseServers } from '../shared/connection/servers.ts'
 import { withExistingLocks } from '../shared/coordination/existing-locks.ts'

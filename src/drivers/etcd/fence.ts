@@ -1,8 +1,8 @@
 /**
  * Fencing in etcd itself: a condition that holds while a lease does, for transactions of your own.
  */
-import { InvalidArgumentError, LeaseLostError } from '../../errors.ts'
-import { requireBigint, requireText } from '../../ports/arguments.ts'
+import { InvalidArgumentError, LeaseLostError } from '../../core/errors/errors.ts'
+import { requireBigint, requireText } from '../../core/options/arguments.ts'
 import type { EtcdClient } from './client.ts'
 import { keyPrefix } from './names.ts'
 import { type Condition, keysBelow } from './protocol/transaction.ts'

@@ -1,5 +1,5 @@
 /** The keys of leases in etcd. Each attempt has one key under the name of the lease. */
-import type { Lease, LeaseRequest } from '../../ports/lease-store.ts'
+import type { Lease, LeaseRequest } from '../../core/ports/lease-store.ts'
 import { shareOf } from '../shared/coordination/lease-order.ts'
 import type { LeaseLayout } from './lease-layouts.ts'
 import type { Condition, KeyRange, Operation } from './protocol/transaction.ts'

@@ -1,9 +1,9 @@
 /**
  * Waits for a lease by watching the keys that must be deleted first, so that a release wakes only one process.
  */
-import type { PlaceInLine } from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import type { PlaceInLine } from '../../core/ports/lease-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import type { EtcdClient } from './client.ts'
 import type { KeyRange } from './protocol/transaction.ts'
 

@@ -2,7 +2,12 @@
  * A `LeaseStore` on etcd. Each attempt is a key attached to the session of its process, and the oldest keys hold the lease.
  * The fencing token is the key's creation revision plus the base of the namespace.
  */
-import { isHoldfastError, LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import {
+  isHoldfastError,
+  LeaseLostError,
+  OutcomeUnknownError,
+  outcomeOf,
+} from '../../core/errors/errors.ts'
 import type {
   Lease,
   LeaseAnswer,
@@ -10,8 +15,8 @@ import type {
   LeaseRequest,
   LeaseStore,
   Released,
-} from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/ports/lease-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { countHolders, getWaitCondition } from '../shared/coordination/lease-order.ts'
 import {
   requireAttempt,

@@ -10,9 +10,9 @@
  *     holdfast/4:shop:wakes/SPACE                written to notify the watchers of a space
  */
 
-import { OutcomeUnknownError } from '../../errors.ts'
-import type { Clock } from '../../runtime/clock.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import { OutcomeUnknownError } from '../../core/errors/errors.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
 import { scopeOf } from '../shared/names.ts'
 import type { EtcdClient } from './client.ts'
 

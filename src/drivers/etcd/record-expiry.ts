@@ -2,7 +2,7 @@
  * Record expiry in etcd. The value contains the expiry time, and an etcd lease deletes the key some time later. Records with
  * similar lifetimes share a lease, which keeps leases few.
  */
-import type { Clock } from '../../runtime/clock.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
 import type { EtcdClient } from './client.ts'
 import type { KeyValue } from './protocol/transaction.ts'
 

@@ -1,16 +1,16 @@
 /**
  * A `RecordStore` on etcd, without due times. A version is the revision of the last write plus the base of the namespace.
  */
-import { isHoldfastError, StoreBusyError, UnavailableError } from '../../errors.ts'
+import { isHoldfastError, StoreBusyError, UnavailableError } from '../../core/errors/errors.ts'
 import type {
   Addition,
   RecordCapabilities,
   RecordStore,
   RecordWrite,
   StoredRecord,
-} from '../../ports/record-store.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
-import { sleep } from '../../runtime/sleep.ts'
+} from '../../core/ports/record-store.ts'
+import { backoffMs } from '../../core/runtime/backoff.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { applyAddition, serializeByKey } from '../shared/coordination/record-sums.ts'
 import { requireName } from '../shared/names.ts'
 import {

@@ -1,16 +1,16 @@
 /**
  * Registry in etcd: a session is an etcd lease, and its entries are keys that live on it. Watches are those of etcd.
  */
-import { isHoldfastError, outcomeOf } from '../../errors.ts'
-import { requireLength } from '../../ports/arguments.ts'
+import { isHoldfastError, outcomeOf } from '../../core/errors/errors.ts'
+import { requireLength } from '../../core/options/arguments.ts'
 import type {
   Registry,
   RegistryCapabilities,
   RegistryEntry,
   RegistryNews,
-} from '../../ports/registry.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/ports/registry.ts'
+import { notifier } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { requireNoNul } from '../shared/names.ts'
 import { registrySession, requireSession } from '../shared/registry-session.ts'
 import type { EtcdClient } from './client.ts'

@@ -2,8 +2,8 @@
  * The sessions of a process: one etcd lease for each TTL, renewed while it is in use. All keys of a session expire together.
  */
 
-import { leaseDriftMargin } from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { leaseDriftMargin } from '../../core/ports/lease-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { keepSessionAlive } from '../shared/session-keep-alive.ts'
 import type { EtcdClient } from './client.ts'
 

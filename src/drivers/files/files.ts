@@ -5,10 +5,10 @@
 import { randomUUID } from 'node:crypto'
 import { link, mkdir, open, opendir, readFile, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { ConfigurationError } from '../../errors.ts'
-import { requireText } from '../../ports/arguments.ts'
-import type { ObjectStorage, ObjectStore } from '../../ports/data/object-store.ts'
-import { fileMode, folderMode } from '../../runtime/disk.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { requireText } from '../../core/options/arguments.ts'
+import type { ObjectStorage, ObjectStore } from '../../core/ports/data/object-store.ts'
+import { fileMode, folderMode } from '../../core/runtime/disk.ts'
 import { codeOf, fileError, syncFolder } from '../shared/backup/file-system.ts'
 
 /**

@@ -7,7 +7,7 @@ import {
   isHoldfastError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 
 /** Connects on first use. Methods throw the library's errors. */
 export interface KafkaClient {

@@ -3,10 +3,10 @@
  * gets a new client, since neither library leaves a paused broker by itself.
  */
 
-import { ClosedError, UnavailableError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { processHold } from '../../runtime/lifecycle/process-hold.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { ClosedError, UnavailableError } from '../../core/errors/errors.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { processHold } from '../../core/runtime/lifecycle/process-hold.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { awaitResponse } from '../shared/response-timeout.ts'
 import {
   isKafkaError,

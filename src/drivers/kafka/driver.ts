@@ -2,7 +2,7 @@
  * Apache Kafka as a driver for `holdfast()`: `logs: kafka('kafka://kafka-1:9092')`.
  */
 
-import type { Driver } from '../../ports/driver.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { offsetLogStore } from '../shared/logs/offset-log.ts'
 import { withKafkaGroups } from './groups/kafka-groups.ts'

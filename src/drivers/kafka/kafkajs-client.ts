@@ -2,7 +2,7 @@
  * Requests over the user's KafkaJS 2.2. Its consumer reads only within a group, but hands its cluster to
  * each partition assigner; the brokers of that cluster take single requests. The consumer itself never runs.
  */
-import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
+import { CapabilityMissingError, UnavailableError } from '../../core/errors/errors.ts'
 import {
   allReplicas,
   brokerTimeoutMs,

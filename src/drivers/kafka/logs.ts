@@ -3,9 +3,9 @@
  * order of a key.
  */
 
-import { ClosedError } from '../../errors.ts'
-import type { DriverContext } from '../../ports/driver.ts'
-import { processHold } from '../../runtime/lifecycle/process-hold.ts'
+import { ClosedError } from '../../core/errors/errors.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
+import { processHold } from '../../core/runtime/lifecycle/process-hold.ts'
 import type { Outages } from '../shared/connection/outages.ts'
 import type { OffsetLog } from '../shared/logs/offset-log.ts'
 import type { LogIdentity } from '../shared/logs/record-groups.ts'

@@ -2,7 +2,7 @@
  * Names in Kafka. The log `orders` of the namespace `shop` is the topic `shop.orders`, and its group `billing` has the id
  * `shop.orders.billing`, unless the option `existing` names others. These names are formats.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { escapeName } from '../shared/names.ts'
 import { type KafkaOptions, topicLengthMax } from './options.ts'
 

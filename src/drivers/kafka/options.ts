@@ -1,16 +1,16 @@
 /**
  * The options of `kafka()`, and their checks.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import {
   requireInteger,
   requireOneOf,
   requireOptions,
   requireText,
   shownValue,
-} from '../../ports/arguments.ts'
-import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+} from '../../core/options/arguments.ts'
+import type { MisuseContext } from '../../core/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { type Credentials, checkCredentialNames } from '../shared/credentials.ts'
 
 export interface KafkaCredentials extends Credentials {

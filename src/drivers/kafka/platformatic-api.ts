@@ -2,7 +2,7 @@
  * The part of `@platformatic/kafka` that is used.
  */
 
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import { tooOldError } from '../shared/connection/versions.ts'
 
 export interface Address {

@@ -3,8 +3,8 @@
  * Reads and writes go over those connections as single requests.
  */
 
-import { CapabilityMissingError, UnavailableError } from '../../errors.ts'
-import { unref } from '../../runtime/lifecycle/process-hold.ts'
+import { CapabilityMissingError, UnavailableError } from '../../core/errors/errors.ts'
+import { unref } from '../../core/runtime/lifecycle/process-hold.ts'
 import {
   allReplicas,
   brokerTimeoutMs,

@@ -2,8 +2,8 @@
  * Converts between log entries and Kafka records. Key, body and headers are native, so other programs can read and write them.
  * The id is a header; a record without it gets an id from its time, partition and offset.
  */
-import { bytesOfText, isBinary, nullBody, textOfBytes } from '../../ports/data/byte-text.ts'
-import type { LogEntry } from '../../ports/log-store.ts'
+import { bytesOfText, isBinary, nullBody, textOfBytes } from '../../core/ports/data/byte-text.ts'
+import type { LogEntry } from '../../core/ports/log-store.ts'
 import type { OffsetEntry } from '../shared/logs/offset-log.ts'
 import type { FetchedRecord, FetchResult, KafkaRecord } from './client.ts'
 

@@ -1,9 +1,9 @@
 /**
  * The client library that `kafka()` was given: the user's KafkaJS object, or `@platformatic/kafka` with the options for a URL.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireOneOf } from '../../ports/arguments.ts'
-import { loadTls } from '../../runtime/tls/credentials.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireOneOf } from '../../core/options/arguments.ts'
+import { loadTls } from '../../core/runtime/tls/credentials.ts'
 import { parseServers } from '../shared/connection/servers.ts'
 import { requireCredentials, requireServers } from '../shared/credentials.ts'
 import { addKafkaJsDecoders, addPlatformaticDecoders } from './compression/register.ts'

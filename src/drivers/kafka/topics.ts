@@ -1,10 +1,10 @@
 /**
  * Creates and configures Holdfast's topics. Topics named in the option `existing` are only inspected.
  */
-import { CapabilityMissingError, ConfigurationError } from '../../errors.ts'
-import type { DriverContext } from '../../ports/driver.ts'
-import type { LogShape } from '../../ports/log-store.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import { CapabilityMissingError, ConfigurationError } from '../../core/errors/errors.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
+import type { LogShape } from '../../core/ports/log-store.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { logDefaults } from '../shared/logs/log-arguments.ts'
 import { isKafkaError, latest, type TopicConfigs, unknownTopic } from './client.ts'
 import type { KafkaCluster } from './cluster.ts'

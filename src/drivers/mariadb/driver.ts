@@ -2,7 +2,7 @@
  * MariaDB as a driver for `holdfast()`: `otherwise: mariadb('mysql://localhost/shop')`.
  */
 
-import type { MigrateOption } from '../../ports/options/migrate-option.ts'
+import type { MigrateOption } from '../../core/options/migrate-option.ts'
 import type { Mysql2Pool } from '../mysql-family/client.ts'
 import {
   createMysql2Driver,

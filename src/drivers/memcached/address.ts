@@ -1,7 +1,7 @@
 /**
  * The arguments of `memcached()`: servers as a list or a URL, and credentials.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { parseServers } from '../shared/connection/servers.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import {

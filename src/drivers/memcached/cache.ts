@@ -6,17 +6,21 @@
 
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
-import { errorMessage } from '../../errors/describe-error.ts'
-import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../core/errors/errors.ts'
 import type {
   CacheAnswer,
   CacheCapabilities,
   CacheStore,
   FillRight,
-} from '../../ports/data/cache-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
-import { createBatcher } from '../shared/batcher.ts'
+} from '../../core/ports/data/cache-store.ts'
+import { createBatcher } from '../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { type CacheEngine, type CacheKey, cacheStore } from '../shared/cache/cache-store.ts'
 import { burstChangesMax, type Changes } from '../shared/cache/change-log.ts'
 import type { Outages } from '../shared/connection/outages.ts'

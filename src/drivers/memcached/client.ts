@@ -6,17 +6,17 @@
  * and `memcached` runs the program `ping` when a server is away, which ends the process where there is none.
  */
 
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
   isHoldfastError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../errors.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import { processHold } from '../../runtime/lifecycle/process-hold.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/errors/errors.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
+import { processHold } from '../../core/runtime/lifecycle/process-hold.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { Credentials } from '../shared/credentials.ts'
 import { awaitResponse } from '../shared/response-timeout.ts'
 import { findFailure, formatReply, type ParsedReply } from './replies.ts'

@@ -2,7 +2,7 @@
  * memcached as a driver for `holdfast()`: `leases: memcached('cache-1:11211')`.
  */
 
-import type { Driver } from '../../ports/driver.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { type Credentials, checkCredentialNames } from '../shared/credentials.ts'
 import { parseTarget } from './address.ts'

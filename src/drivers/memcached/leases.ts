@@ -3,7 +3,7 @@
  * only one process can add. Its holder changes or deletes it by compare-and-set.
  */
 import { createHash } from 'node:crypto'
-import { LeaseLostError, UnavailableError } from '../../errors.ts'
+import { LeaseLostError, UnavailableError } from '../../core/errors/errors.ts'
 import {
   type Lease,
   type LeaseAnswer,
@@ -11,8 +11,8 @@ import {
   type LeaseRequest,
   type LeaseStore,
   leaseDriftMargin,
-} from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/ports/lease-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import {
   requireAttempt,
   requireLeaseName,

@@ -1,7 +1,11 @@
 /**
  * Replies to the meta commands of memcached: how they are read from a stream, and what their errors mean.
  */
-import { type HoldfastError, LimitExceededError, OutcomeUnknownError } from '../../errors.ts'
+import {
+  type HoldfastError,
+  LimitExceededError,
+  OutcomeUnknownError,
+} from '../../core/errors/errors.ts'
 
 export interface ParsedReply {
   /** `HD`: done. `VA`: a value. `EN`, `NF`: no such item. `NS`: not stored. `EX`: it has changed. */

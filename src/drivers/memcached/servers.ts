@@ -3,9 +3,9 @@
  * when that server fails: it would return with an old value, or as a second copy of a lock.
  */
 import { createHash } from 'node:crypto'
-import { errorMessage } from '../../errors/describe-error.ts'
-import { OutcomeUnknownError, outcomeOf } from '../../errors.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../core/errors/errors.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { Credentials } from '../shared/credentials.ts'
 import { type MemcachedConnection, memcachedConnection, type Reply } from './client.ts'
 import { changesItem } from './replies.ts'

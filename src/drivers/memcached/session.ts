@@ -1,9 +1,13 @@
 /**
  * One connection to memcached, on which replies come in the order of the commands.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { type HoldfastError, OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import type { ByteStream } from '../../runtime/network.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import {
+  type HoldfastError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../core/errors/errors.ts'
+import type { ByteStream } from '../../core/runtime/network.ts'
 import { formatReply, type ParsedReply, replyParser } from './replies.ts'
 
 export type Stream = Pick<ByteStream, 'receive' | 'write' | 'destroy'>

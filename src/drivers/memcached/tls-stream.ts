@@ -3,12 +3,12 @@
  */
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'
-import { errorMessage } from '../../errors/describe-error.ts'
-import { UnavailableError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { requireValid, watchServerCertificate } from '../../runtime/nodejs/tls/certificates.ts'
-import { scheduleTimeout } from '../../runtime/sleep.ts'
-import { type ClientTls, loadTls } from '../../runtime/tls/credentials.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { UnavailableError } from '../../core/errors/errors.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { requireValid, watchServerCertificate } from '../../core/runtime/nodejs/tls/certificates.ts'
+import { scheduleTimeout } from '../../core/runtime/sleep.ts'
+import { type ClientTls, loadTls } from '../../core/runtime/tls/credentials.ts'
 import type { Stream } from './session.ts'
 
 /** The stream does not keep the process alive. @throws {UnavailableError} @throws {ConfigurationError} */

@@ -1,9 +1,9 @@
 /**
  * Branches of two-phase commits on MariaDB and MySQL: XA transactions, and recovery by `XA RECOVER`.
  */
-import { ConfigurationError } from '../../errors.ts'
-import type { BranchId, BranchStore } from '../../ports/database-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import type { BranchId, BranchStore } from '../../core/ports/database-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { RunSql } from '../shared/branches/branch-markers.ts'
 import { sqlBranches } from '../shared/branches/sql-branches.ts'
 import { type Mysql2Pool, toMysqlError } from './client.ts'

@@ -4,13 +4,14 @@
  * A write of several statements is a procedure, which runs its own transaction at READ COMMITTED. A call is therefore one
  * round trip, and the pool's connections keep the user's settings.
  */
-import { isMysqlReadOnly } from '../../errors/mysql-outcome.ts'
-import { ConfigurationError } from '../../errors.ts'
-import { reportFindings } from '../../ports/data/server-findings.ts'
-import type { DriverContext } from '../../ports/driver.ts'
-import { type OpenOnce, openOnce } from '../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { noteMissingSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
+
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import { isMysqlReadOnly } from '../../core/errors/mysql-outcome.ts'
+import { reportFindings } from '../../core/ports/data/server-findings.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
+import { type OpenOnce, openOnce } from '../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { noteMissingSnapshotCheck } from '../../core/runtime/text/snapshot-check.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { requireFits } from './packets.ts'
 import { procedureName } from './schema.ts'

@@ -2,11 +2,11 @@
  * The user's own database on MySQL or MariaDB: standalone statements, and transactions that Holdfast opens.
  */
 
-import { InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { Database, DatabaseSession } from '../../ports/transaction.ts'
-import { topicSubscribers } from '../../runtime/notifier.ts'
-import { locksOwnRows, withoutSnapshotCheck } from '../../runtime/text/snapshot-check.ts'
+import { InvalidArgumentError, UnavailableError } from '../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../core/ports/database-store.ts'
+import type { Database, DatabaseSession } from '../../core/ports/transaction.ts'
+import { topicSubscribers } from '../../core/runtime/notifier.ts'
+import { locksOwnRows, withoutSnapshotCheck } from '../../core/runtime/text/snapshot-check.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import type { CheckedConnections } from './server/checked-connections.ts'
 import { errnoOf, type Product, toMysqlError } from './server/errors.ts'

@@ -2,9 +2,13 @@
  * `EntryStore` on MySQL and MariaDB, in the table of records. Reads and unconditional writes share statements. A conditional
  * write has its own, because the server reports only how many rows a statement has changed.
  */
-import { type EntryStore, type EntryWrite, entrySpacePrefix } from '../../ports/data/entry-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { splitOnRefusal } from '../shared/batcher.ts'
+import {
+  type EntryStore,
+  type EntryWrite,
+  entrySpacePrefix,
+} from '../../core/ports/data/entry-store.ts'
+import { splitOnRefusal } from '../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 import { batchedEntries, inLockOrder } from '../shared/entries/batched-entries.ts'
 import { liveKeys, type SqlEntryTable, sqlKeyIndexes } from '../shared/entries/live-keys.ts'
 import { type SweptPage, sweepWindow, sweepWithCursor } from '../shared/entries/sweep-cursor.ts'

@@ -1,8 +1,8 @@
 /**
  * The limit `max_allowed_packet`: splits a batch of messages into parts that fit, and refuses a statement that does not.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import type { LogEntry } from '../../ports/log-store.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import type { LogEntry } from '../../core/ports/log-store.ts'
 import type { Product } from './server/errors.ts'
 import type { ServerSettings } from './server/preflight.ts'
 

@@ -2,8 +2,8 @@
  * Queues in MariaDB and MySQL: the statements for `shared/sql-queue`. The server has no notifications, so idle consumers poll
  * together, about twice a second.
  */
-import { OutcomeUnknownError } from '../../errors.ts'
-import { topicSubscribers } from '../../runtime/notifier.ts'
+import { OutcomeUnknownError } from '../../core/errors/errors.ts'
+import { topicSubscribers } from '../../core/runtime/notifier.ts'
 import type { ClosableQueueStore } from '../shared/pull-consumer/pull-consumers.ts'
 import type { ListedRow } from '../shared/queue-admin/rows.ts'
 import {

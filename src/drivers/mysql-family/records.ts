@@ -2,16 +2,16 @@
  * `RecordStore` on MySQL and MariaDB. Each write is one procedure call, and due records are claimed with `SKIP LOCKED`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
-import { maintenanceBytesMax } from '../../ports/jobs/job-exchange.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { shownValue } from '../../core/options/arguments.ts'
+import { maintenanceBytesMax } from '../../core/ports/jobs/job-exchange.ts'
 import type {
   RecordCapabilities,
   RecordStore,
   StoredRecord,
   Taken,
-} from '../../ports/record-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
+} from '../../core/ports/record-store.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { polledChanges } from '../shared/polling/polled-changes.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'

@@ -7,8 +7,8 @@ import {
   type InstalledNames,
   installedNames,
   type Routine,
-} from '../../runtime/migrations/sql-routines.ts'
-import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+} from '../../core/runtime/migrations/sql-routines.ts'
+import type { SqlSchema } from '../../core/runtime/migrations/sql-schema.ts'
 import { statements as cacheTables } from './cache/migrations/001-baseline.sql'
 import { statements as jobTables } from './jobs/migrations/001-baseline.sql'
 import { statements as jobBatches } from './jobs/migrations/002-batches.sql'

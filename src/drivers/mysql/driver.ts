@@ -2,7 +2,7 @@
  * MySQL as a driver for `holdfast()`: `otherwise: mysql('mysql://localhost/shop')`. The implementation is shared with
  * MariaDB, in `mysql-family`.
  */
-import type { MigrateOption } from '../../ports/options/migrate-option.ts'
+import type { MigrateOption } from '../../core/options/migrate-option.ts'
 import type { Mysql2Pool } from '../mysql-family/client.ts'
 import {
   createMysql2Driver,

@@ -3,11 +3,11 @@
  * while the connection is down.
  */
 
-import { errorMessage } from '../../errors/describe-error.ts'
-import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import { type Subscribers, subscribers } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { ClosedError, ConfigurationError, UnavailableError } from '../../core/errors/errors.ts'
+import type { Outage } from '../../core/runtime/lifecycle/outage.ts'
+import { type Subscribers, subscribers } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import {
   type NatsConnection,

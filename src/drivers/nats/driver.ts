@@ -2,7 +2,7 @@
  * NATS JetStream as a driver for `holdfast()`: `queues: nats('nats://localhost')`.
  */
 
-import type { Driver } from '../../ports/driver.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { requireVersion } from '../shared/connection/versions.ts'

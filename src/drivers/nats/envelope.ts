@@ -5,8 +5,8 @@
  * - Plain: the body's bytes, with headers of NATS and the id in `Nats-Msg-Id`, as other programs write and read.
  *   `Holdfast-Envelope` holds as JSON what headers cannot, and the state of a retry or a dead letter.
  */
-import { bytesOfText, textOfBytes } from '../../ports/data/byte-text.ts'
-import type { LogEntry } from '../../ports/log-store.ts'
+import { bytesOfText, textOfBytes } from '../../core/ports/data/byte-text.ts'
+import type { LogEntry } from '../../core/ports/log-store.ts'
 import { fitsHeader, type HeaderPairs, isServerHeader, subjectHeader } from './headers.ts'
 import type { StreamMessage, WireMessage } from './streams.ts'
 

@@ -3,7 +3,7 @@
  * package, of any version, so its errors are recognised by their text and not by their class.
  */
 import { JetStreamApiError } from '@nats-io/jetstream'
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   InvalidArgumentError,
@@ -12,7 +12,7 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 
 /** The values of `err_code` in JetStream responses. */
 export const codes = {

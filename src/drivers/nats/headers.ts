@@ -1,8 +1,8 @@
 /**
  * Headers of NATS as pairs, in which a name can repeat.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { textOfBytes } from '../../ports/data/byte-text.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { textOfBytes } from '../../core/ports/data/byte-text.ts'
 
 export type HeaderPairs = readonly (readonly [name: string, value: string])[]
 

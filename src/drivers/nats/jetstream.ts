@@ -8,7 +8,7 @@ import {
   jetstreamManager,
   type PubAck,
 } from '@nats-io/jetstream'
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import type { NatsClient } from './client.ts'
 import type { NatsMessage, WireHeaders } from './connection.ts'
 import { isNoResponders } from './errors.ts'

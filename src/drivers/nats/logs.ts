@@ -3,9 +3,9 @@
  * missed. An offset is a sequence less one. The first stream's description holds the number of partitions.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
-import { errorMessage } from '../../errors/describe-error.ts'
-import { ConfigurationError } from '../../errors.ts'
-import type { DriverContext } from '../../ports/driver.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
 import { logDefaults } from '../shared/logs/log-arguments.ts'
 import { parseNotifications } from '../shared/logs/log-notifications.ts'
 import {

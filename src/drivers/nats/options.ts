@@ -1,16 +1,16 @@
 /**
  * Options of `nats()`, and their checks.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import {
   requireInteger,
   requireObject,
   requireOneOf,
   requireOptions,
   shownValue,
-} from '../../ports/arguments.ts'
-import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+} from '../../core/options/arguments.ts'
+import type { MisuseContext } from '../../core/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 
 /** A stream that another program owns. Holdfast neither creates nor changes it. */
 export interface NatsExisting {

@@ -3,9 +3,13 @@
  * from which the consumers move them when they are due; dead letters lie in a third. Each move is a copy and then an
  * acknowledgement, so a crash can double a message and cannot lose it.
  */
-import { CapabilityMissingError, ClosedError, LimitExceededError } from '../../errors.ts'
-import type { DriverContext } from '../../ports/driver.ts'
-import type { Published, QueueCapabilities, QueueMessage } from '../../ports/queue-store.ts'
+import {
+  CapabilityMissingError,
+  ClosedError,
+  LimitExceededError,
+} from '../../core/errors/errors.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
+import type { Published, QueueCapabilities, QueueMessage } from '../../core/ports/queue-store.ts'
 import type { ClosableQueueStore } from '../shared/pull-consumer/pull-consumers.ts'
 import {
   requireMessage,

@@ -2,9 +2,9 @@
  * Request and reply for publishes and acknowledgements. The client's own `request` makes a random token, a timer, several
  * promises and by default two stack traces for each call. Here all calls share one subscription and one timer.
  */
-import type { Timer } from '../../runtime/clock.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Timer } from '../../core/runtime/clock.ts'
+import { notifier } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import {
   type NatsConnection,
   type NatsMessage,

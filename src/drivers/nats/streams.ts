@@ -8,14 +8,14 @@ import type {
   StreamConfig,
   StreamInfo,
 } from '@nats-io/jetstream'
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   InvalidArgumentError,
   isHoldfastError,
   UnavailableError,
-} from '../../errors.ts'
-import type { DriverContext } from '../../ports/driver.ts'
+} from '../../core/errors/errors.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
 import { escapeName } from '../shared/names.ts'
 import type { NatsClient } from './client.ts'
 import { codes, hasCode, jetStreamError } from './errors.ts'

@@ -2,10 +2,10 @@
  * The connection behind `nats(url)`. It reconnects without limit, and does not keep the process alive while it is idle:
  * each request has a timer that does.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { ConfigurationError, UnavailableError } from '../../errors.ts'
-import type { Timer, Timers } from '../../runtime/clock.ts'
-import { unref } from '../../runtime/lifecycle/process-hold.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { ConfigurationError, UnavailableError } from '../../core/errors/errors.ts'
+import type { Timer, Timers } from '../../core/runtime/clock.ts'
+import { unref } from '../../core/runtime/lifecycle/process-hold.ts'
 import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
 import { addressesOf, parseConnectionUrl } from '../shared/connection/url.ts'
 import { type NatsConnection, responseTimeoutMs } from './connection.ts'

@@ -1,10 +1,10 @@
 /**
  * OpenSearch client port: REST requests over the user's client, and what their failures mean.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { DeadlineExceededError, UnavailableError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { scheduleTimeout } from '../../runtime/sleep.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { DeadlineExceededError, UnavailableError } from '../../core/errors/errors.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { scheduleTimeout } from '../../core/runtime/sleep.ts'
 import { noResponseError, responseError } from './errors.ts'
 
 /** The part of the client used here. */

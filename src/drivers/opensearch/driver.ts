@@ -2,7 +2,7 @@
  * OpenSearch as a driver for `holdfast()`: `search: opensearch('https://localhost:9200')`.
  */
 
-import type { Driver } from '../../ports/driver.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { type OpensearchClient, opensearchRequests } from './client.ts'
 import { opensearchStore } from './search.ts'

@@ -1,7 +1,7 @@
 /**
  * What OpenSearch's failures mean. A whole request and one item of a batch fail in the same shape.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   type HoldfastError,
@@ -10,7 +10,7 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 
 export interface Failure {
   /** An item of `_mget` has none. */

@@ -1,8 +1,8 @@
 /**
  * Finds or creates the index behind an alias. Operators may point the alias at any index that has the same mappings.
  */
-import { ConfigurationError } from '../../errors.ts'
-import type { ShardDefinition } from '../../ports/search/search-store.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import type { ShardDefinition } from '../../core/ports/search/search-store.ts'
 import { droppedError, requireLayout } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
 import { failedWith } from './errors.ts'

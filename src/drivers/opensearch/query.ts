@@ -4,14 +4,14 @@
  * Phrases need the positions of words, which the field `passages` has. Documents that 0.2 wrote lack that field, so those of
  * them that meet the other conditions are read and checked here.
  */
-import { LimitExceededError } from '../../errors.ts'
-import { hasPhrases } from '../../ports/search/phrases.ts'
+import { LimitExceededError } from '../../core/errors/errors.ts'
+import { hasPhrases } from '../../core/ports/search/phrases.ts'
 import type {
   SearchConditions,
   ShardQuery,
   TextCondition,
-} from '../../ports/search/search-store.ts'
-import { isPhrase, isPrefix } from '../../ports/search/text-conditions.ts'
+} from '../../core/ports/search/search-store.ts'
+import { isPhrase, isPrefix } from '../../core/ports/search/text-conditions.ts'
 import type { Send } from './client.ts'
 import type { EncodeValue } from './values.ts'
 

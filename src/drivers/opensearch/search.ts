@@ -4,7 +4,7 @@
  * Weaker than the port in two ways. A tombstone lasts for `index.gc_deletes`, a minute by default. And Lucene's statistics
  * move with every write and merge, so pages of a text search can overlap or leave gaps while others write.
  */
-import type { DriverContext } from '../../ports/driver.ts'
+import type { DriverContext } from '../../core/ports/driver.ts'
 import type {
   FieldValue,
   SearchStore,
@@ -13,7 +13,7 @@ import type {
   ShardStatistics,
   SortKey,
   StoredDocument,
-} from '../../ports/search/search-store.ts'
+} from '../../core/ports/search/search-store.ts'
 import { lowerCaseName } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
 import { responseError } from './errors.ts'

@@ -1,7 +1,7 @@
 /**
  * The values of fields as OpenSearch's keywords, from which a facet gives a number back as a number. This is a format.
  */
-import type { FieldValue, ShardDefinition } from '../../ports/search/search-store.ts'
+import type { FieldValue, ShardDefinition } from '../../core/ports/search/search-store.ts'
 import { hasNumberIndex } from '../shared/search/inverted-index.ts'
 
 export type EncodeValue = (value: FieldValue) => string

@@ -1,10 +1,10 @@
 /**
  * Writes of documents, in bulk. Each document has an outcome of its own: one that is refused fails no other.
  */
-import { OutcomeUnknownError } from '../../errors.ts'
-import { passagesOf } from '../../ports/search/phrases.ts'
-import type { IndexedDocument, SearchShard } from '../../ports/search/search-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import { OutcomeUnknownError } from '../../core/errors/errors.ts'
+import { passagesOf } from '../../core/ports/search/phrases.ts'
+import type { IndexedDocument, SearchShard } from '../../core/ports/search/search-store.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 import { batchedApply } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
 import { failedWith, responseError } from './errors.ts'

@@ -6,10 +6,10 @@
  * Table and function names are written without a schema, and `query` gives a function its installed name.
  */
 
-import { ClosedError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { postgresMigrationLock } from '../../runtime/migrations/sql-statements.ts'
-import { inSchema } from '../../runtime/text/sql-schema-names.ts'
+import { ClosedError } from '../../core/errors/errors.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { postgresMigrationLock } from '../../core/runtime/migrations/sql-statements.ts'
+import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { type BorrowedConnection, createDispatcher } from './connection/dispatcher.ts'
 import { createSessionSource, type SessionSource } from './connection/sessions.ts'

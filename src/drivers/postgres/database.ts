@@ -2,11 +2,15 @@
  * The user's own database on Postgres: standalone statements, and transactions that Holdfast opens.
  */
 
-import { CapabilityMissingError, InvalidArgumentError, UnavailableError } from '../../errors.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { Database, DatabaseSession } from '../../ports/transaction.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+import {
+  CapabilityMissingError,
+  InvalidArgumentError,
+  UnavailableError,
+} from '../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../core/ports/database-store.ts'
+import type { Database, DatabaseSession } from '../../core/ports/transaction.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { numberPlaceholders } from '../../core/runtime/text/sql-text.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
 import { pooledDatabase } from '../shared/transactions/pooled-database.ts'
 import { beginInterruptible } from './branches/interrupt.ts'

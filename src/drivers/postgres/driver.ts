@@ -2,13 +2,13 @@
  * Postgres as a driver for `holdfast()`: `otherwise: postgres('postgres://localhost/shop')`.
  */
 
-import { silentObserver } from '../../observability/observer.ts'
-import type { BackupSource } from '../../ports/data/backup-engine.ts'
-import type { BranchDatabase } from '../../ports/database-store.ts'
-import type { Driver, DriverContext } from '../../ports/driver.ts'
-import { checkOptionNames } from '../../ports/options/option-names.ts'
-import { owningPools } from '../../ports/options/pool-holds.ts'
-import type { Database } from '../../ports/transaction.ts'
+import { silentObserver } from '../../core/observability/observer.ts'
+import { checkOptionNames } from '../../core/options/option-names.ts'
+import { owningPools } from '../../core/options/pool-holds.ts'
+import type { BackupSource } from '../../core/ports/data/backup-engine.ts'
+import type { BranchDatabase } from '../../core/ports/database-store.ts'
+import type { Driver, DriverContext } from '../../core/ports/driver.ts'
+import type { Database } from '../../core/ports/transaction.ts'
 import { locationOf } from '../shared/connection/location.ts'
 import { listSqlNamespaces } from '../shared/connection/namespaces.ts'
 import { driverOutages } from '../shared/connection/outages.ts'

@@ -7,9 +7,9 @@ import {
   type EntryWrite,
   entrySpacePrefix,
   mayCreate,
-} from '../../ports/data/entry-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+} from '../../core/ports/data/entry-store.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { numberPlaceholders } from '../../core/runtime/text/sql-text.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import { batchedEntries, inLockOrder } from '../shared/entries/batched-entries.ts'
 import { liveKeys, type SqlEntryTable, sqlKeyIndexes } from '../shared/entries/live-keys.ts'

@@ -4,8 +4,8 @@
  * other code sees that row as a free lease. The sweep therefore removes it, and a role that cannot migrate needs
  * no new table.
  */
-import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import type { LeaseRequest, PlaceInLine } from '../../core/ports/lease-store.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 import { reportSweep } from '../shared/connection/outages.ts'
 import type { LeaseWakes } from '../shared/lease-wakes.ts'
 import { waiterHeartbeats } from '../shared/polling/waiter-heartbeats.ts'

@@ -10,9 +10,9 @@ import type {
   LeaseInspection,
   LeaseRequest,
   LeaseStore,
-} from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { createBatcher, splitOnRefusal } from '../shared/batcher.ts'
+} from '../../core/ports/lease-store.ts'
+import { createBatcher, splitOnRefusal } from '../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import {
   isShared,

@@ -4,7 +4,7 @@
  * `stats` counts rows, so its cost grows with the queue: 50 ms for 100,000 messages.
  */
 
-import type { QueueStats } from '../../ports/queue-store.ts'
+import type { QueueStats } from '../../core/ports/queue-store.ts'
 import type { ClosableQueueStore } from '../shared/pull-consumer/pull-consumers.ts'
 import type { ListedRow } from '../shared/queue-admin/rows.ts'
 import { alignedWaits } from '../shared/sql-queue/aligned-waits.ts'

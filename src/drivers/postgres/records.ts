@@ -3,16 +3,16 @@
  * with `SKIP LOCKED`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { shownValue } from '../../core/options/arguments.ts'
 import type {
   RecordCapabilities,
   RecordStore,
   StoredRecord,
   Taken,
-} from '../../ports/record-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { createBatcher } from '../shared/batcher.ts'
+} from '../../core/ports/record-store.ts'
+import { createBatcher } from '../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'

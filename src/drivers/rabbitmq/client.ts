@@ -3,10 +3,10 @@
  * after they were lost.
  */
 
-import { ClosedError, ConfigurationError, UnavailableError } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { unref } from '../../runtime/lifecycle/process-hold.ts'
-import { scheduleTimeout, settledWithin } from '../../runtime/sleep.ts'
+import { ClosedError, ConfigurationError, UnavailableError } from '../../core/errors/errors.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { unref } from '../../core/runtime/lifecycle/process-hold.ts'
+import { scheduleTimeout, settledWithin } from '../../core/runtime/sleep.ts'
 import { requireVersion } from '../shared/connection/versions.ts'
 import { amqpError } from './errors.ts'
 

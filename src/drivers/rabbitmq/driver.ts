@@ -2,8 +2,8 @@
  * RabbitMQ as a driver for `holdfast()`: `queues: rabbitmq('amqp://localhost')`.
  */
 
-import { ConfigurationError } from '../../errors.ts'
-import type { Driver } from '../../ports/driver.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError, parseConnectionUrl } from '../shared/connection/url.ts'
 import type { ConnectAmqp } from './client.ts'

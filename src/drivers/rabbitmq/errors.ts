@@ -1,13 +1,13 @@
 /**
  * Translation of amqplib's errors: what the server understood and refused is `invalid`, and the rest is an outage.
  */
-import { describeError, errorMessage } from '../../errors/describe-error.ts'
+import { describeError, errorMessage } from '../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   type HoldfastError,
   isHoldfastError,
   UnavailableError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 
 // No access, a locked queue, a failed precondition, a method that is not allowed or not implemented.
 const refusals = new Set<unknown>([403, 405, 406, 530, 540])

@@ -1,10 +1,15 @@
 /**
  * Options of `rabbitmq()`, and their checks.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireBoolean, requireOneOf, requireOptions, shownValue } from '../../ports/arguments.ts'
-import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import {
+  requireBoolean,
+  requireOneOf,
+  requireOptions,
+  shownValue,
+} from '../../core/options/arguments.ts'
+import type { MisuseContext } from '../../core/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 
 /** A queue or an exchange that other programs own. Holdfast never creates or changes what is named here. */
 export interface ExistingRabbitmqQueue {

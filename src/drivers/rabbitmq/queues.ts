@@ -6,12 +6,12 @@
  * messages in flight and the age as this process sees them.
  */
 
-import { ClosedError } from '../../errors.ts'
-import type { QueueCapabilities, QueueStore } from '../../ports/queue-store.ts'
-import { processHold } from '../../runtime/lifecycle/process-hold.ts'
-import { sharedAbortController } from '../../runtime/lifecycle/shared-signal.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { settledWithin } from '../../runtime/sleep.ts'
+import { ClosedError } from '../../core/errors/errors.ts'
+import type { QueueCapabilities, QueueStore } from '../../core/ports/queue-store.ts'
+import { processHold } from '../../core/runtime/lifecycle/process-hold.ts'
+import { sharedAbortController } from '../../core/runtime/lifecycle/shared-signal.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { settledWithin } from '../../core/runtime/sleep.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import {
   requireMessage,

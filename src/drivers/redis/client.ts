@@ -8,7 +8,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { ClosedError } from '../../errors.ts'
+import { ClosedError } from '../../core/errors/errors.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import { sentinelLinks } from './sentinel/primary-link.ts'
 import { isSentinelClient } from './sentinel/settings.ts'

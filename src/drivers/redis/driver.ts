@@ -2,11 +2,11 @@
  * Redis as a driver for `holdfast()`: `leases: redis('redis://localhost')`.
  */
 
-import { CapabilityMissingError } from '../../errors.ts'
-import { requireInteger, requireObject } from '../../ports/arguments.ts'
-import type { Driver } from '../../ports/driver.ts'
-import { type MigrateOption, migrateOption } from '../../ports/options/migrate-option.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
+import { CapabilityMissingError } from '../../core/errors/errors.ts'
+import { requireInteger, requireObject } from '../../core/options/arguments.ts'
+import { type MigrateOption, migrateOption } from '../../core/options/migrate-option.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { locationOf } from '../shared/connection/location.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'

@@ -1,6 +1,6 @@
 /** `LeaseInspection` on Redis: lists the held names by scanning keys, evicts their holders, and reads wait queues. */
 
-import type { LeaseInspection } from '../../ports/lease-store.ts'
+import type { LeaseInspection } from '../../core/ports/lease-store.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import type { RedisConnection } from './client.ts'
 import { evictLockScript, waitersScript } from './lease-scripts.ts'

@@ -13,7 +13,7 @@
  * for over `overtakingMsMax`. Without priority it leaves the queue when it is woken. If it then loses the race, the argument
  * `waited` restores its position. An entry without an arrival has priority at once.
  */
-import { overtakingMsMax } from '../../ports/lease-store.ts'
+import { overtakingMsMax } from '../../core/ports/lease-store.ts'
 import { waiterHeartbeats as beats } from '../shared/polling/waiter-heartbeats.ts'
 import { allowOom } from './server/out-of-memory.ts'
 

@@ -2,7 +2,7 @@
  * `LeaseStore` on Redis. Operations on uncontended locks are batched into one call of a short script. Every other operation is
  * one script call.
  */
-import { OutcomeUnknownError } from '../../errors.ts'
+import { OutcomeUnknownError } from '../../core/errors/errors.ts'
 import type {
   Lease,
   LeaseAnswer,
@@ -10,9 +10,9 @@ import type {
   LeaseRequest,
   LeaseStore,
   Released,
-} from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { createBatcher } from '../shared/batcher.ts'
+} from '../../core/ports/lease-store.ts'
+import { createBatcher } from '../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import {
   isShared,
   requireAttempt,

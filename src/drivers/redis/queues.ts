@@ -14,9 +14,9 @@ import type {
   QueueCapabilities,
   QueueMessage,
   QueueSettings,
-} from '../../ports/queue-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { createBatcher } from '../shared/batcher.ts'
+} from '../../core/ports/queue-store.ts'
+import { createBatcher } from '../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import {
   type ClosableQueueStore,
   openPullConsumers,

@@ -2,16 +2,16 @@
  * `RecordStore` on Redis. Each call is one script. All records of a space share one hash tag, and `cluster/records.ts` shards
  * a space across several of these stores.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { shownValue } from '../../ports/arguments.ts'
-import type { EntryStore } from '../../ports/data/entry-store.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { shownValue } from '../../core/options/arguments.ts'
+import type { EntryStore } from '../../core/ports/data/entry-store.ts'
 import type {
   DueRecord,
   RecordCapabilities,
   RecordStore,
   StoredRecord,
-} from '../../ports/record-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
+} from '../../core/ports/record-store.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import {
   requireAddition,

@@ -2,8 +2,8 @@
  * A vote among independent masters. The same request goes to all of them at once, and the vote ends as soon as the outstanding
  * replies cannot change the result.
  */
-import { outcomeOf } from '../../errors.ts'
-import type { Timers } from '../../runtime/clock.ts'
+import { outcomeOf } from '../../core/errors/errors.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
 
 export interface Tally {
   /** The replies of the masters that agreed. `no` has those of the masters that refused. */

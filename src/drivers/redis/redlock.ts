@@ -13,20 +13,20 @@ import {
   LeaseLostError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../errors.ts'
-import { requireInteger, requireList, requireOptions } from '../../ports/arguments.ts'
-import type { Driver } from '../../ports/driver.ts'
+} from '../../core/errors/errors.ts'
+import { requireInteger, requireList, requireOptions } from '../../core/options/arguments.ts'
+import type { MisuseContext } from '../../core/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import {
   type LeaseAnswer,
   type LeaseCapabilities,
   type LeaseRequest,
   type LeaseStore,
   leaseDriftMargin,
-} from '../../ports/lease-store.ts'
-import type { MisuseContext } from '../../ports/options/misuse.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/ports/lease-store.ts'
+import type { Outage } from '../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import {

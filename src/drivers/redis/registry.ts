@@ -1,8 +1,8 @@
 /**
  * `Registry` on Redis. One script implements all operations, and publishes changes to watchers.
  */
-import type { Registry, RegistryCapabilities } from '../../ports/registry.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Registry, RegistryCapabilities } from '../../core/ports/registry.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { scopeOf } from '../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../shared/registry-store.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'

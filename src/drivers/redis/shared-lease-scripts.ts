@@ -4,7 +4,7 @@
  * and the waiter that has a reservation. The wait queue works as in `lease-scripts.ts`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { turnMs, waitQueueFunctions } from './lease-scripts.ts'
 import { allowOom } from './server/out-of-memory.ts'
 

@@ -1,7 +1,7 @@
 /**
  * S3 client port: one object is read, or written only if it is still the one that was read.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { isAccessDenied } from './errors.ts'
 import { type CallOptions, read, type Timing, write } from './requests.ts'
 

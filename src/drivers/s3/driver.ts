@@ -2,17 +2,17 @@
  * S3 as a driver for `holdfast()`: `leases: s3('s3://bucket')`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import {
   requireInteger,
   requireObject,
   requireOptions,
   requireText,
-} from '../../ports/arguments.ts'
-import type { FileStorage, ObjectStorage } from '../../ports/data/object-store.ts'
-import type { Driver } from '../../ports/driver.ts'
-import { checkOptionNames, optionNames } from '../../ports/options/option-names.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+} from '../../core/options/arguments.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import type { FileStorage, ObjectStorage } from '../../core/ports/data/object-store.ts'
+import type { Driver } from '../../core/ports/driver.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
 import { noClientError } from '../shared/connection/url.ts'
 import { requireS3Client, type S3Client, s3Objects } from './client.ts'
 import { s3Leases } from './leases.ts'

@@ -1,7 +1,7 @@
 /**
  * What a failed request to S3 means: its cause in words, and whether a write can have been applied.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   type HoldfastError,
@@ -9,7 +9,7 @@ import {
   LimitExceededError,
   StoreBusyError,
   UnavailableError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 
 export interface S3Request {
   /** As a policy names it, without `s3:`. */

@@ -5,21 +5,21 @@
  * The token stands in the body, `{ "format": 1, "token": "…", "text": "…" }`. In the metadata it would not change the
  * ETag, and a late write would still match. So this is for small objects, such as a manifest that names large ones.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   CorruptDataError,
   FormatTooNewError,
   LeaseLostError,
   OutcomeUnknownError,
   StoreBusyError,
-} from '../../errors.ts'
+} from '../../core/errors/errors.ts'
 import {
   requireBigint,
   requireInteger,
   requireLength,
   requireObject,
   requireText,
-} from '../../ports/arguments.ts'
+} from '../../core/options/arguments.ts'
 import { isDenied, requireS3Client, type S3Client, type S3Objects, s3Objects } from './client.ts'
 import { checkPreconditions } from './probe.ts'
 

@@ -5,8 +5,8 @@
  * expired once a waiter has seen the same ETag for a whole TTL by its own clock.
  */
 import { createHash } from 'node:crypto'
-import { errorMessage } from '../../errors/describe-error.ts'
-import { CorruptDataError, LeaseLostError, OutcomeUnknownError } from '../../errors.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { CorruptDataError, LeaseLostError, OutcomeUnknownError } from '../../core/errors/errors.ts'
 import {
   type Lease,
   type LeaseAnswer,
@@ -14,8 +14,8 @@ import {
   type LeaseRequest,
   type LeaseStore,
   leaseDriftMargin,
-} from '../../ports/lease-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/ports/lease-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import {
   requireAttempt,
   requireLeaseName,

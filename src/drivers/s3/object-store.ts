@@ -2,9 +2,9 @@
  * An object store in a bucket of S3, for backups and for the files of jobs.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import type { FileSource, ObjectStore, SourceFile } from '../../ports/data/object-store.ts'
-import { globExpression } from '../../runtime/text/glob.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import type { FileSource, ObjectStore, SourceFile } from '../../core/ports/data/object-store.ts'
+import { globExpression } from '../../core/runtime/text/glob.ts'
 import { isDenied, type S3Client } from './client.ts'
 import { ignoredPreconditionError } from './probe.ts'
 import { type CallOptions, read, type Timing, write } from './requests.ts'

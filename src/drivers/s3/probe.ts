@@ -1,8 +1,8 @@
 /**
  * The probe object beside the locks: it shows whether the store obeys preconditions, and whether this caller may read.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { ConfigurationError, isHoldfastError, UnavailableError } from '../../errors.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { ConfigurationError, isHoldfastError, UnavailableError } from '../../core/errors/errors.ts'
 import { isDenied, type S3Objects } from './client.ts'
 
 /** An object that the probe may create, and may overwrite with this text. */

@@ -3,9 +3,9 @@
  * covers the SDK's own retries.
  */
 import { clearTimeout, setTimeout } from 'node:timers'
-import { DeadlineExceededError, OutcomeUnknownError } from '../../errors.ts'
-import type { Timer, Timers } from '../../runtime/clock.ts'
-import { scheduleTimeout } from '../../runtime/sleep.ts'
+import { DeadlineExceededError, OutcomeUnknownError } from '../../core/errors/errors.ts'
+import type { Timer, Timers } from '../../core/runtime/clock.ts'
+import { scheduleTimeout } from '../../core/runtime/sleep.ts'
 import {
   describeFailure,
   isAbsent,

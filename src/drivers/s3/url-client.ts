@@ -2,7 +2,7 @@
  * The client behind `s3(url)`: `s3://bucket?region=eu-west-1` for AWS, and `https://key:secret@host/bucket` for another
  * store that speaks S3. Without a key in the URL, the SDK looks for credentials in its usual places.
  */
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { missingPackageError, unwrapExports } from '../shared/connection/client-package.ts'
 import { addressesOf, parseConnectionUrl } from '../shared/connection/url.ts'
 import type { S3Client } from './client.ts'

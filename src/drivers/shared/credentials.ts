@@ -2,18 +2,19 @@
  * Servers and credentials of drivers that open their own connections: `etcd(servers, { tls, user, password })`.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireList, requireOptions, requireText, shownValue } from '../../ports/arguments.ts'
-import type { MisuseContext } from '../../ports/options/misuse.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import {
-  checkOptionNames,
-  type OptionNames,
-  optionNames,
-} from '../../ports/options/option-names.ts'
-import { type ClientTls, requireTls, type Tls } from '../../runtime/tls/credentials.ts'
+  requireList,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../core/options/arguments.ts'
+import type { MisuseContext } from '../../core/options/misuse.ts'
+import { checkOptionNames, type OptionNames, optionNames } from '../../core/options/option-names.ts'
+import { type ClientTls, requireTls, type Tls } from '../../core/runtime/tls/credentials.ts'
 import { noClientError } from './connection/url.ts'
 
-export type { ClientTls, Tls } from '../../runtime/tls/credentials.ts'
+export type { ClientTls, Tls } from '../../core/runtime/tls/credentials.ts'
 
 export interface Credentials {
   /**

@@ -1,7 +1,7 @@
 /** Validates the arguments of every `LeaseStore` before anything is sent to the engine. */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireInteger, requireLength, shownValue } from '../../ports/arguments.ts'
-import type { Lease, LeaseCapabilities, LeaseRequest } from '../../ports/lease-store.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireInteger, requireLength, shownValue } from '../../core/options/arguments.ts'
+import type { Lease, LeaseCapabilities, LeaseRequest } from '../../core/ports/lease-store.ts'
 import { requireName, requireNoNul } from './names.ts'
 
 const ttlMaxMs = 86_400_000

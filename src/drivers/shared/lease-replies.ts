@@ -1,11 +1,11 @@
 /** Converts an engine's replies about leases to local deadlines and Holdfast errors. */
-import { LeaseLostError, LimitExceededError } from '../../errors.ts'
+import { LeaseLostError, LimitExceededError } from '../../core/errors/errors.ts'
 import {
   type Lease,
   type LeaseAnswer,
   type LeaseRequest,
   leaseDriftMargin,
-} from '../../ports/lease-store.ts'
+} from '../../core/ports/lease-store.ts'
 
 export interface LeaseReply {
   /** The fencing token. 0 means refused, and a negative value means that the wait queue is full. */

@@ -3,9 +3,9 @@
  * space and a delay in milliseconds. The delay wakes the second waiter when the first one's turn has expired.
  */
 
-import type { LeaseRequest } from '../../ports/lease-store.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
+import type { LeaseRequest } from '../../core/ports/lease-store.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
 
 export interface LeaseWakes {
   readonly channel: string

@@ -2,8 +2,8 @@
  * Validates and encodes stored names. A name must not contain NUL, because SQLite truncates text there and Postgres rejects
  * it.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireText } from '../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireText } from '../../core/options/arguments.ts'
 
 /** @throws {InvalidArgumentError} blank, too long, half a surrogate pair, or a NUL character. */
 export function requireName(subject: string, value: string, lengthMax: number): void {

@@ -1,7 +1,7 @@
 /**
  * The snapshot section `pools/<engine>`: how full the user's connection pool is. postgres.js keeps no such counts.
  */
-import type { Observer } from '../../observability/observer.ts'
+import type { Observer } from '../../core/observability/observer.ts'
 
 /** Read from a client's fields, which another version may not have. */
 type PoolCounts = Readonly<Record<'open' | 'idle' | 'waiting' | 'connectionsMax', number>>

@@ -1,8 +1,13 @@
 /**
  * Validates the arguments of every `QueueStore` before anything is sent.
  */
-import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
-import { requireInteger, requireLength, requireOneOf, requireText } from '../../ports/arguments.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../core/errors/errors.ts'
+import {
+  requireInteger,
+  requireLength,
+  requireOneOf,
+  requireText,
+} from '../../core/options/arguments.ts'
 import type {
   QueueCapabilities,
   QueueMessage,
@@ -10,7 +15,7 @@ import type {
   ReceiveOptions,
   Settlement,
   Support,
-} from '../../ports/queue-store.ts'
+} from '../../core/ports/queue-store.ts'
 
 const bodyLengthMax = 262_144
 const headersMax = 32

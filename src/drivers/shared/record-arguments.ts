@@ -1,14 +1,14 @@
 /**
  * The argument limits of RecordStore, the same for every driver: checked before anything is sent.
  */
-import { CapabilityMissingError, InvalidArgumentError } from '../../errors.ts'
-import { requireBigint, requireInteger, requireWellFormed } from '../../ports/arguments.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireBigint, requireInteger, requireWellFormed } from '../../core/options/arguments.ts'
 import type {
   Addition,
   RecordCapabilities,
   RecordWrite,
   TakeOptions,
-} from '../../ports/record-store.ts'
+} from '../../core/ports/record-store.ts'
 import { requireName, requireNoNul } from './names.ts'
 
 /** A hundred years, which the timestamps of every engine can hold. */

@@ -3,11 +3,11 @@
  * which a connection pool could reorder.
  */
 
-import { LeaseLostError } from '../../errors.ts'
-import { requireInteger, requireLength } from '../../ports/arguments.ts'
-import type { Session, SessionOptions } from '../../ports/registry.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { LeaseLostError } from '../../core/errors/errors.ts'
+import { requireInteger, requireLength } from '../../core/options/arguments.ts'
+import type { Session, SessionOptions } from '../../core/ports/registry.ts'
+import type { Outage } from '../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { requireName, requireNoNul } from './names.ts'
 import { keepSessionAlive } from './session-keep-alive.ts'
 

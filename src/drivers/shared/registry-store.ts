@@ -2,9 +2,9 @@
  * Builds a `Registry` on a few engine calls. It adds session renewal and watches.
  */
 
-import { requireLength } from '../../ports/arguments.ts'
-import type { Registry, RegistryCapabilities, RegistryEntry } from '../../ports/registry.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { requireLength } from '../../core/options/arguments.ts'
+import type { Registry, RegistryCapabilities, RegistryEntry } from '../../core/ports/registry.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { type Outages, unreported } from './connection/outages.ts'
 import { requireNoNul } from './names.ts'
 import { registrySession, requireSession } from './registry-session.ts'

@@ -2,11 +2,11 @@
  * A registry watch for engines that do not report what has changed. It lists the entries on each notification and
  * periodically, and yields the difference. Changes made while the reader is busy are merged.
  */
-import { outcomeOf } from '../../errors.ts'
-import type { RegistryEntry, RegistryNews } from '../../ports/registry.ts'
-import { withJitterMs } from '../../runtime/backoff.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { outcomeOf } from '../../core/errors/errors.ts'
+import type { RegistryEntry, RegistryNews } from '../../core/ports/registry.ts'
+import { withJitterMs } from '../../core/runtime/backoff.ts'
+import { notifier } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 export interface RegistryWatchOptions {
   /** @throws if the engine is unreachable. */

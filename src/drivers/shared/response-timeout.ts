@@ -1,8 +1,8 @@
 /**
  * A timeout for an engine's response. A frozen server keeps its connections open, so only a timeout detects it.
  */
-import type { Timer, Timers } from '../../runtime/clock.ts'
-import { scheduleTimeout } from '../../runtime/sleep.ts'
+import type { Timer, Timers } from '../../core/runtime/clock.ts'
+import { scheduleTimeout } from '../../core/runtime/sleep.ts'
 
 /** @param onTimeout should discard the connection, which is still busy with the request. */
 export async function awaitResponse<Value>(

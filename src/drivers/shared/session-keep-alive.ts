@@ -3,12 +3,12 @@
  * before each request was sent. It therefore treats the session as lost slightly before the registry can expire it.
  */
 
-import { ClosedError, isHoldfastError, LeaseLostError } from '../../errors.ts'
-import { leaseDriftMargin } from '../../ports/lease-store.ts'
-import type { Session } from '../../ports/registry.ts'
-import type { Timer } from '../../runtime/clock.ts'
-import type { Outage } from '../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { ClosedError, isHoldfastError, LeaseLostError } from '../../core/errors/errors.ts'
+import { leaseDriftMargin } from '../../core/ports/lease-store.ts'
+import type { Session } from '../../core/ports/registry.ts'
+import type { Timer } from '../../core/runtime/clock.ts'
+import type { Outage } from '../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 export interface KeepAliveOptions {
   readonly id: string

@@ -2,7 +2,7 @@
  * Subscribes to the change notifications of an engine that may be unreachable at first. After the first success, the
  * connection restores the subscription by itself.
  */
-import type { Timer, Timers } from '../../runtime/clock.ts'
+import type { Timer, Timers } from '../../core/runtime/clock.ts'
 
 const retryMs = 500
 

@@ -1,21 +1,21 @@
 /**
  * The user's own database on SQLite: the file of the other stores, or a connection that the user has open.
  */
-import { errorMessage } from '../../errors/describe-error.ts'
-import { ClosedError, InvalidArgumentError, StoreBusyError } from '../../errors.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { PartAnswer, PartStatement } from '../../ports/transaction.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import type { TopicSubscribers } from '../../runtime/notifier.ts'
-import { sleep } from '../../runtime/sleep.ts'
-import type { SqlFile } from '../../runtime/sql.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { ClosedError, InvalidArgumentError, StoreBusyError } from '../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../core/ports/database-store.ts'
+import type { PartAnswer, PartStatement } from '../../core/ports/transaction.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import type { TopicSubscribers } from '../../core/runtime/notifier.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
+import type { SqlFile } from '../../core/runtime/sql.ts'
 import {
   isInTransaction,
   runSync,
   type SyncSqlite,
   toSqliteValue,
-} from '../../runtime/sqlite/sqlite.ts'
-import { numberPlaceholders } from '../../runtime/text/sql-text.ts'
+} from '../../core/runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../core/runtime/text/sql-text.ts'
 
 export function databaseFromFile(file: SqlFile): DatabaseStore {
   return {

@@ -15,8 +15,8 @@
  * A reading is taken before its batch is sent, and may be stale when the batch runs. That makes items due late, never early.
  */
 
-import type { Clock } from '../../runtime/clock.ts'
-import type { SqlStatement, SqlValue } from '../../runtime/sql.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
+import type { SqlStatement, SqlValue } from '../../core/runtime/sql.ts'
 
 export interface ClockReading {
   readonly wallMs: number

@@ -2,8 +2,8 @@
  * Builds the store of each port on an open SQLite file. `stores.ts` loads this module while the file opens.
  */
 
-import { ensureSchema } from '../../runtime/migrations/sql-target.ts'
-import type { SqlFile } from '../../runtime/sql.ts'
+import { ensureSchema } from '../../core/runtime/migrations/sql-target.ts'
+import type { SqlFile } from '../../core/runtime/sql.ts'
 import { attachStoredValues } from '../shared/stored-values/store-columns.ts'
 import { sqliteCache } from './cache/cache.ts'
 import { databaseFromFile } from './database.ts'

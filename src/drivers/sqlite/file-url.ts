@@ -1,8 +1,8 @@
 /**
  * `file:` URLs of a database: `file:///var/data/shop.db`, and the relative `file:data/shop.db` that ORMs use.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 /**
  * Validates a URL immediately.

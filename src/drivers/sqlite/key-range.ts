@@ -3,7 +3,7 @@
  * which is the order of code points; the range ends just before the first text that sorts after
  * everything with the prefix.
  */
-import type { SqlValue } from '../../runtime/sql.ts'
+import type { SqlValue } from '../../core/runtime/sql.ts'
 
 export interface KeyRange {
   /** Inclusive. */

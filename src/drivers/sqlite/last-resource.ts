@@ -2,10 +2,10 @@
  * SQLite as the last resource of a two-phase commit: it cannot prepare, so its own commit decides for all.
  */
 
-import type { LastResource } from '../../ports/database-store.ts'
-import { topicSubscribers } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { isInTransaction, runSync, type SyncSqlite } from '../../runtime/sqlite/sqlite.ts'
+import type { LastResource } from '../../core/ports/database-store.ts'
+import { topicSubscribers } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { isInTransaction, runSync, type SyncSqlite } from '../../core/runtime/sqlite/sqlite.ts'
 import {
   createBranchMarkers,
   insertMarker,

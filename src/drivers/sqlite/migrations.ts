@@ -4,11 +4,11 @@
  * released script: append.
  */
 
-import { errorText } from '../../errors/describe-error.ts'
-import { isHoldfastError } from '../../errors.ts'
-import { lazyModule } from '../../runtime/lazy-module.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { SqlFile, SqlOpenOptions } from '../../runtime/sql.ts'
+import { errorText } from '../../core/errors/describe-error.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
+import { lazyModule } from '../../core/runtime/lazy-module.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { SqlFile, SqlOpenOptions } from '../../core/runtime/sql.ts'
 import { script as createFormatMarker } from './migrations/001-format-marker.sql'
 import { script as counterTable } from './migrations/002-counter.sql'
 import { script as requireFormatMarker } from './migrations/002-format-check.sql'

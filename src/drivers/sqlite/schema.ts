@@ -4,6 +4,6 @@
  * Opening the file creates the baseline (`migrations.ts`) and sets `PRAGMA user_version`. A process refuses a higher
  * version than its own, so later changes go here.
  */
-import type { SqlSchema } from '../../runtime/migrations/sql-schema.ts'
+import type { SqlSchema } from '../../core/runtime/migrations/sql-schema.ts'
 
 export const sqliteStoreSchema: SqlSchema = { name: 'stores', baseline: {}, migrations: [] }

@@ -3,19 +3,19 @@
  * matches the expected number of rows.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import {
   requireNode,
   requireObject,
   requireRuntime,
   requireText,
   shownValue,
-} from '../../ports/arguments.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
-import type { SqlDatabase } from '../../ports/sql-database.ts'
-import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/options/arguments.ts'
+import type { HoldfastNode, Part } from '../../core/ports/node.ts'
+import type { SqlDatabase } from '../../core/ports/sql-database.ts'
+import { createLifecycle } from '../../core/runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 export interface SqliteDatabaseOptions {
   /** The file; not the one that `sqlite` uses. Created if absent, its folder must exist. */

@@ -2,7 +2,7 @@
  * The stores of one SQLite file, and what they are opened with.
  */
 
-import type { DriverContext, DriverStores } from '../../ports/driver.ts'
+import type { DriverContext, DriverStores } from '../../core/ports/driver.ts'
 import type { Outages } from '../shared/connection/outages.ts'
 
 export type SqlitePort =

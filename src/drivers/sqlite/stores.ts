@@ -3,7 +3,7 @@
  * never share the file.
  */
 
-import { lazyModule } from '../../runtime/lazy-module.ts'
+import { lazyModule } from '../../core/runtime/lazy-module.ts'
 import { openFile } from './migrations.ts'
 import type { SqliteStores, SqliteStoresOptions } from './store-types.ts'
 

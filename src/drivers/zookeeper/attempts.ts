@@ -2,7 +2,7 @@
  * Tracks the znode and the session of each local lease attempt. If the response to a create is lost, the znode is found again
  * by its name.
  */
-import type { LeaseRequest, PlaceInLine } from '../../ports/lease-store.ts'
+import type { LeaseRequest, PlaceInLine } from '../../core/ports/lease-store.ts'
 import { createBelow } from './names.ts'
 import type { SharedSession, ZookeeperSessions } from './sessions.ts'
 import type { LeaseLayout, QueueEntry } from './wait-queue.ts'

@@ -8,8 +8,8 @@ import {
   requireInteger,
   requireObject,
   requireRuntime,
-} from '../../ports/arguments.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+} from '../../core/options/arguments.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { unreported } from '../shared/connection/outages.ts'
 import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
 import { requireEnsemble } from './protocol/addresses.ts'

@@ -3,8 +3,8 @@
  */
 
 import { unescape as unescaped } from 'node:querystring'
-import type { Driver } from '../../ports/driver.ts'
-import { optionNames } from '../../ports/options/option-names.ts'
+import { optionNames } from '../../core/options/option-names.ts'
+import type { Driver } from '../../core/ports/driver.ts'
 import { driverOutages } from '../shared/connection/outages.ts'
 import { parseServers } from '../shared/connection/servers.ts'
 import { withExistingLocks } from '../shared/coordination/existing-locks.ts'

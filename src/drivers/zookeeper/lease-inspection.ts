@@ -1,6 +1,6 @@
 /** Lists held leases and their waiters, and evicts their holders, for operators. */
-import { requireLength } from '../../ports/arguments.ts'
-import type { LeaseInspection } from '../../ports/lease-store.ts'
+import { requireLength } from '../../core/options/arguments.ts'
+import type { LeaseInspection } from '../../core/ports/lease-store.ts'
 import { countHolders } from '../shared/coordination/lease-order.ts'
 import { requireLeaseName } from '../shared/lease-arguments.ts'
 import type { ZookeeperClient } from './client.ts'

@@ -1,5 +1,5 @@
 /** Waits for a lease by watching the znode that must be deleted first. */
-import type { PlaceInLine } from '../../ports/lease-store.ts'
+import type { PlaceInLine } from '../../core/ports/lease-store.ts'
 import type { Attempt } from './attempts.ts'
 import type { LeaseLayout, QueueEntry } from './wait-queue.ts'
 

@@ -3,14 +3,14 @@
  * token is the znode's creation zxid plus the base of the namespace.
  */
 
-import { LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../errors.ts'
+import { LeaseLostError, OutcomeUnknownError, outcomeOf } from '../../core/errors/errors.ts'
 import type {
   Lease,
   LeaseAnswer,
   LeaseCapabilities,
   LeaseRequest,
   LeaseStore,
-} from '../../ports/lease-store.ts'
+} from '../../core/ports/lease-store.ts'
 import { countHolders, getWaitCondition } from '../shared/coordination/lease-order.ts'
 import {
   requireAttempt,

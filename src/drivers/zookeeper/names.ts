@@ -11,8 +11,8 @@
  *     /holdfast/shop/ends/HOUR/NUMBER                  the path of a znode that expires by then
  *     /holdfast/shop/wakes/SPACE                       written to notify the watchers of a space
  */
-import { OutcomeUnknownError } from '../../errors.ts'
-import type { Clock } from '../../runtime/clock.ts'
+import { OutcomeUnknownError } from '../../core/errors/errors.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
 import type { ZookeeperClient } from './client.ts'
 import { fallbackOn } from './protocol/errors.ts'
 import type { Change, Changed, NodeKind } from './protocol/requests.ts'

@@ -5,8 +5,8 @@
  * The delay matters because a recreated znode counts its versions from 0, so a write in flight could mistake it for the old
  * one.
  */
-import type { Clock, Timer } from '../../runtime/clock.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Clock, Timer } from '../../core/runtime/clock.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { reportSweep } from '../shared/connection/outages.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'

@@ -1,7 +1,7 @@
 /**
  * Reads and writes the znodes of records. It caches their versions, so that the last writer can write again without a read.
  */
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { ZookeeperClient } from './client.ts'
 import { ensure } from './names.ts'
 import { fallbackOn } from './protocol/errors.ts'

@@ -1,6 +1,6 @@
 /** Notifies the watchers of a record space through a dedicated znode. */
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import type { ZookeeperSessions } from './sessions.ts'
 
 const retryMs = 500

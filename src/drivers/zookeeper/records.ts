@@ -3,18 +3,18 @@
  * deleted record remains for an hour as a tombstone.
  */
 
-import { StoreBusyError } from '../../errors.ts'
+import { StoreBusyError } from '../../core/errors/errors.ts'
 import type {
   Addition,
   RecordCapabilities,
   RecordStore,
   RecordWrite,
   StoredRecord,
-} from '../../ports/record-store.ts'
-import { backoffMs } from '../../runtime/backoff.ts'
-import { openOnce } from '../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import { sleep } from '../../runtime/sleep.ts'
+} from '../../core/ports/record-store.ts'
+import { backoffMs } from '../../core/runtime/backoff.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import { applyAddition, serializeByKey } from '../shared/coordination/record-sums.ts'
 import { requireName } from '../shared/names.ts'
 import {

@@ -2,9 +2,9 @@
  * Registry in ZooKeeper: a session of the registry is a session there, and its entries are ephemeral nodes. Those who
  * watch keep a copy, and read again only what has changed.
  */
-import { requireLength } from '../../ports/arguments.ts'
-import type { Registry, RegistryCapabilities, RegistryEntry } from '../../ports/registry.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { requireLength } from '../../core/options/arguments.ts'
+import type { Registry, RegistryCapabilities, RegistryEntry } from '../../core/ports/registry.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { requireNoNul } from '../shared/names.ts'
 import { registrySession, requireSession } from '../shared/registry-session.ts'
 import { watchRegistry } from '../shared/registry-watch.ts'

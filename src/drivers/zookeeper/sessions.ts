@@ -3,8 +3,8 @@
  * and reopens after it is lost.
  */
 
-import { ClosedError } from '../../errors.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { ClosedError } from '../../core/errors/errors.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { type Outages, unreported } from '../shared/connection/outages.ts'
 import type { Credentials } from '../shared/credentials.ts'
 import { sessionClient, type ZookeeperClient } from './client.ts'

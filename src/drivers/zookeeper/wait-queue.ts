@@ -2,7 +2,7 @@
  * The holders and waiters of a lease: the children of its znode, in order of creation.
  */
 
-import type { LeaseInspection, LeaseRequest } from '../../ports/lease-store.ts'
+import type { LeaseInspection, LeaseRequest } from '../../core/ports/lease-store.ts'
 import { type Share, shareOf } from '../shared/coordination/lease-order.ts'
 import type { ZookeeperClient } from './client.ts'
 import { decodeName, encodeName, rootOf } from './names.ts'

@@ -1,10 +1,14 @@
 /**
  * Encrypts the values of a cache store. An entry that cannot be decrypted counts as a miss, and is loaded again.
  */
-import { errorFields } from '../../errors/describe-error.ts'
-import type { Observer } from '../../observability/observer.ts'
-import type { CacheAnswer, CacheStore } from '../../ports/data/cache-store.ts'
-import { type Encryption, plainBytesMax, requireEncryptable } from '../../ports/data/encryption.ts'
+import { errorFields } from '../../core/errors/describe-error.ts'
+import type { Observer } from '../../core/observability/observer.ts'
+import type { CacheAnswer, CacheStore } from '../../core/ports/data/cache-store.ts'
+import {
+  type Encryption,
+  plainBytesMax,
+  requireEncryptable,
+} from '../../core/ports/data/encryption.ts'
 
 export function encryptedCache(
   inner: CacheStore,

@@ -6,10 +6,10 @@
  * programs own are left alone, because those programs have no secret.
  */
 
-import { errorFields } from '../../errors/describe-error.ts'
-import { shorten } from '../../errors/shorten.ts'
-import { outcomeOf } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
+import { errorFields } from '../../core/errors/describe-error.ts'
+import { outcomeOf } from '../../core/errors/errors.ts'
+import { shorten } from '../../core/errors/shorten.ts'
+import type { Observer } from '../../core/observability/observer.ts'
 import {
   baseQueueName,
   type Encryption,
@@ -17,11 +17,11 @@ import {
   forgedPrefix,
   isEncrypted,
   requireEncryptable,
-} from '../../ports/data/encryption.ts'
-import type { ListedMessage } from '../../ports/data/queue-admin.ts'
-import { isReservedHeader } from '../../ports/data/queue-message.ts'
-import type { LogEntry, LogPage, LogStore } from '../../ports/log-store.ts'
-import { deadLetterHeaders, type QueueStore } from '../../ports/queue-store.ts'
+} from '../../core/ports/data/encryption.ts'
+import type { ListedMessage } from '../../core/ports/data/queue-admin.ts'
+import { isReservedHeader } from '../../core/ports/data/queue-message.ts'
+import type { LogEntry, LogPage, LogStore } from '../../core/ports/log-store.ts'
+import { deadLetterHeaders, type QueueStore } from '../../core/ports/queue-store.ts'
 
 /** Engines and the composed store route by these headers. */
 const isRouting = (name: string): boolean => name !== 'holdfast-version' && isReservedHeader(name)

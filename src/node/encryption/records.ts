@@ -2,19 +2,19 @@
  * Encryption of the values of a record store, and their re-encryption after a key rotation. The numbers of `add` stay
  * plain, because the engine calculates with them.
  */
-import { errorFields, errorMessage } from '../../errors/describe-error.ts'
-import { outcomeOf, UnavailableError } from '../../errors.ts'
-import type { Observer } from '../../observability/observer.ts'
+import { errorFields, errorMessage } from '../../core/errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../core/errors/errors.ts'
+import type { Observer } from '../../core/observability/observer.ts'
 import {
   type Encryption,
   isEncrypted,
   plainBytesMax,
   requireEncryptable,
   type TolerantPage,
-} from '../../ports/data/encryption.ts'
-import type { EntryStore } from '../../ports/data/entry-store.ts'
-import type { StoredValue } from '../../ports/data/stored-values.ts'
-import type { DuePage, RecordStore, StoredRecord } from '../../ports/record-store.ts'
+} from '../../core/ports/data/encryption.ts'
+import type { EntryStore } from '../../core/ports/data/entry-store.ts'
+import type { StoredValue } from '../../core/ports/data/stored-values.ts'
+import type { DuePage, RecordStore, StoredRecord } from '../../core/ports/record-store.ts'
 
 export interface EncryptedRecords extends RecordStore {
   /**

@@ -2,12 +2,12 @@
  * Encryption at rest for the ports of a node: each store that holds values is wrapped once, whatever its engine.
  */
 
-import type { Observer } from '../../observability/observer.ts'
-import type { Port, Stores } from '../../ports/driver.ts'
-import type { LogStore } from '../../ports/log-store.ts'
-import type { QueueStore } from '../../ports/queue-store.ts'
-import type { Keyring } from '../../primitives/encryption/keyring.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Observer } from '../../core/observability/observer.ts'
+import type { Port, Stores } from '../../core/ports/driver.ts'
+import type { LogStore } from '../../core/ports/log-store.ts'
+import type { QueueStore } from '../../core/ports/queue-store.ts'
+import type { Keyring } from '../../core/primitives/encryption/keyring.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { encryptedCache } from './cache.ts'
 import { encryptedLogs, encryptedQueues } from './messages.ts'
 import { encryptedRecords } from './records.ts'
@@ -17,7 +17,7 @@ type SomeStores = { -readonly [Name in Port]?: Stores[Name] }
 type Wrapper<Store> = (inner: Store, encryption: NodeKeyring, observer: Observer) => Store
 export type WrapStore = <Name extends Port>(name: Name, store: Stores[Name]) => Stores[Name]
 
-/** docs/guides/encryption.md says what stays readable in the other ports. */
+/** docs/guides/node/encryption.md says what stays readable in the other ports. */
 const wrappers: { readonly [Name in Port]?: Wrapper<Stores[Name]> } = {
   records: encryptedRecords,
   queues: withNameTracking('queue', encryptedQueues),

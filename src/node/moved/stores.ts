@@ -2,17 +2,18 @@
  * Wraps the stores of a namespace that `holdfast move` has marked. A port that was moved away throws. A port that was moved
  * here continues the source's versions, fencing tokens and deduplication ids.
  */
-import { additionDigest } from '../../drivers/shared/transfer/addition-digest.ts'
-import type { DriverContext, Port, Stores } from '../../ports/driver.ts'
-import type { Lease, LeaseAnswer, LeaseStore } from '../../ports/lease-store.ts'
-import type { DuePage, RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import type { Registry, RegistryEntry } from '../../ports/registry.ts'
+
+import type { DriverContext, Port, Stores } from '../../core/ports/driver.ts'
+import type { Lease, LeaseAnswer, LeaseStore } from '../../core/ports/lease-store.ts'
+import type { DuePage, RecordStore, StoredRecord } from '../../core/ports/record-store.ts'
+import type { Registry, RegistryEntry } from '../../core/ports/registry.ts'
 import {
   additionSpace,
   type MovablePort,
   movedError,
   parseMark,
-} from '../../ports/transfer/move-mark.ts'
+} from '../../core/ports/transfer/move-mark.ts'
+import { additionDigest } from '../../drivers/shared/transfer/addition-digest.ts'
 
 /** @throws {ConfigurationError} the port was moved away, or its move is unfinished. */
 export function wrapMovedStore<Name extends Port>(

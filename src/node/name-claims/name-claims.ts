@@ -3,15 +3,20 @@
  * ambiguous name owns it, and any other is refused. Owners are stored beside the data, in the namespace that is the common
  * prefix: `shop` for `shop:eu`. An unambiguous name costs no I/O.
  */
-import { errorFields, errorMessage } from '../../errors/describe-error.ts'
-import { ClosedError, ConfigurationError, outcomeOf, UnavailableError } from '../../errors.ts'
-import { silentObserver } from '../../observability/observer.ts'
-import { baseQueueName } from '../../ports/data/encryption.ts'
-import type { DatabaseStore } from '../../ports/database-store.ts'
-import type { Driver, DriverContext, Port, Stores } from '../../ports/driver.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { joinedNamesSpace as space } from '../../ports/queue-store.ts'
-import type { RecordStore } from '../../ports/record-store.ts'
+import { errorFields, errorMessage } from '../../core/errors/describe-error.ts'
+import {
+  ClosedError,
+  ConfigurationError,
+  outcomeOf,
+  UnavailableError,
+} from '../../core/errors/errors.ts'
+import { silentObserver } from '../../core/observability/observer.ts'
+import { baseQueueName } from '../../core/ports/data/encryption.ts'
+import type { DatabaseStore } from '../../core/ports/database-store.ts'
+import type { Driver, DriverContext, Port, Stores } from '../../core/ports/driver.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { joinedNamesSpace as space } from '../../core/ports/queue-store.ts'
+import type { RecordStore } from '../../core/ports/record-store.ts'
 
 export interface NameClaims extends NonNullable<HoldfastNode['nameClaims']> {
   /** Claims the name of a part that is about to start, unless its feature does that when it opens its store. */

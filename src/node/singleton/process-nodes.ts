@@ -3,11 +3,11 @@
  * workers.
  */
 
-import { ConfigurationError } from '../../errors.ts'
-import type { Driver } from '../../ports/driver.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { processWide } from '../../runtime/modules/process-wide.ts'
-import { onWatcherRestart } from '../../runtime/nodejs/environment.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
+import type { Driver } from '../../core/ports/driver.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { processWide } from '../../core/runtime/modules/process-wide.ts'
+import { onWatcherRestart } from '../../core/runtime/nodejs/environment.ts'
 import { type HoldfastOptions, ports } from '../options.ts'
 import { firstDifference } from '../same-options.ts'
 

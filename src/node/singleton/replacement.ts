@@ -3,9 +3,9 @@
  * flight, so the earlier part passes new calls on, and stops only when it is idle.
  */
 
-import type { Part } from '../../ports/node.ts'
-import type { Timers } from '../../runtime/clock.ts'
-import type { OpenOnce } from '../../runtime/lifecycle/open-once.ts'
+import type { Part } from '../../core/ports/node.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import type { OpenOnce } from '../../core/runtime/lifecycle/open-once.ts'
 
 export interface Entry {
   readonly kind: string

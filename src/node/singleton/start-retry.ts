@@ -2,10 +2,10 @@
  * A framework may evaluate a module during an outage. The replaced workers have then stopped, and nobody calls `start()` again.
  */
 
-import { outcomeOf } from '../../errors.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
-import { trackOutage } from '../../runtime/lifecycle/outage.ts'
-import { retryUntilDone } from '../../runtime/lifecycle/retry-loop.ts'
+import { outcomeOf } from '../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../core/runtime/lifecycle/retry-loop.ts'
 
 const backoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 

@@ -1,7 +1,7 @@
 /**
  * The request sequences of a branch check. Each is a transaction of its own, and ends at its first violation.
  */
-import type { BranchOperation } from '../../primitives/remote-branch/types.ts'
+import type { BranchOperation } from '../../core/primitives/remote-branch/types.ts'
 import { type Probe, show } from './probe.ts'
 
 /** @param before what `read` returned at its start. */

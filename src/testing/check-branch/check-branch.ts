@@ -3,19 +3,19 @@
  */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import { errorMessage } from '../../errors/describe-error.ts'
-import { afterPossibleEffect } from '../../errors/inner-outcome.ts'
-import { silentObserver } from '../../observability/observer.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { afterPossibleEffect } from '../../core/errors/inner-outcome.ts'
+import { silentObserver } from '../../core/observability/observer.ts'
 import {
   requireFunction,
   requireInteger,
   requireObject,
   requireOneOf,
-} from '../../ports/arguments.ts'
-import { toBranchId } from '../../primitives/remote-branch/ids.ts'
-import { requireRemote } from '../../primitives/remote-branch/require-remote.ts'
-import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
-import { httpEndpoint } from '../../transactions/remote/endpoint.ts'
+} from '../../core/options/arguments.ts'
+import { toBranchId } from '../../core/primitives/remote-branch/ids.ts'
+import { requireRemote } from '../../core/primitives/remote-branch/require-remote.ts'
+import { nodeRuntime } from '../../core/runtime/nodejs/node-runtime.ts'
+import { httpEndpoint } from '../../features/transactions/remote/endpoint.ts'
 import { type Case, commitCase, commitRace, commonEffect, undoCases, undoRaces } from './cases.ts'
 import { Probe, type ProbeContext, ViolationFound } from './probe.ts'
 import type { BranchReport, BranchViolation, CheckBranchOptions } from './types.ts'

@@ -2,16 +2,16 @@
  * One transaction of a branch check: sends its requests, and compares what `read` sees.
  */
 import { inspect, isDeepStrictEqual } from 'node:util'
-import { errorMessage } from '../../errors/describe-error.ts'
+import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   InvalidArgumentError,
   OutcomeUnknownError,
   outcomeOf,
   UnavailableError,
-} from '../../errors.ts'
-import { toBranchId } from '../../primitives/remote-branch/ids.ts'
-import type { BranchCaller, BranchOperation } from '../../primitives/remote-branch/types.ts'
-import { sleep } from '../../runtime/sleep.ts'
+} from '../../core/errors/errors.ts'
+import { toBranchId } from '../../core/primitives/remote-branch/ids.ts'
+import type { BranchCaller, BranchOperation } from '../../core/primitives/remote-branch/types.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
 import type { BranchViolation, CheckBranchOptions } from './types.ts'
 
 export interface ProbeContext extends Required<CheckBranchOptions<unknown>> {

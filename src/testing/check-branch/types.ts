@@ -1,7 +1,7 @@
 /**
  * The public types of `checkBranch`.
  */
-import type { BranchProtocol, RemoteBranch } from '../../primitives/remote-branch/types.ts'
+import type { BranchProtocol, RemoteBranch } from '../../core/primitives/remote-branch/types.ts'
 
 export interface CheckBranchOptions<Input> {
   /** The participant to test, from `remoteBranch`. */

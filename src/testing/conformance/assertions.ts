@@ -2,7 +2,7 @@
  * The few assertions that conformance cases need, without a test runner and without Node, so that the
  * same cases run under vitest, in the simulator and in a browser.
  */
-import { errorText } from '../../errors/describe-error.ts'
+import { errorText } from '../../core/errors/describe-error.ts'
 export class CheckFailed extends Error {
   override readonly name = 'CheckFailed'
 }

@@ -2,7 +2,7 @@
  * The shape of every conformance suite: cases as data. Any test runner can run them, the simulator runs
  * each under faults, and the author of a third-party driver runs them against their own.
  */
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 export interface ConformanceCase<Store> {
   /** States what a correct driver does. */

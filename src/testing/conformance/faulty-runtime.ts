@@ -2,10 +2,10 @@
  * A runtime that injects faults between a store and its engine. It can cut connections and SQLite files, and delay or drop
  * replies. A conformance case can thus fail one client while the process keeps running.
  */
-import { OutcomeUnknownError, UnavailableError } from '../../errors.ts'
-import type { ByteStream, StreamReceiver } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { SqlBatch, SqlFile, SqlOutcome } from '../../runtime/sql.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../core/errors/errors.ts'
+import type { ByteStream, StreamReceiver } from '../../core/runtime/network.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { SqlBatch, SqlFile, SqlOutcome } from '../../core/runtime/sql.ts'
 import type { FaultyNetwork } from './network-fixture.ts'
 
 export interface FaultyRuntime {

@@ -2,8 +2,8 @@
  * A runtime that can be killed. After `die`, its timers never fire and its pending batches never settle, as after SIGKILL. A
  * conformance case can thus kill one client while the process keeps running.
  */
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { SqlFile } from '../../runtime/sql.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { SqlFile } from '../../core/runtime/sql.ts'
 
 export interface KillableRuntime {
   readonly runtime: Runtime

@@ -2,9 +2,9 @@
  * Conformance of SqlDatabase. A batch is one transaction, which commits only if its statements' expectations are met. Each
  * case creates its own table.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import type { SqlDatabase } from '../../ports/sql-database.ts'
-import type { SqlOutcome, SqlStatement, SqlValue } from '../../runtime/sql.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import type { SqlDatabase } from '../../core/ports/sql-database.ts'
+import type { SqlOutcome, SqlStatement, SqlValue } from '../../core/runtime/sql.ts'
 import { check, checkEqual, checkRejects } from './assertions.ts'
 import type { CaseContext, ConformanceCase } from './conformance.ts'
 

@@ -3,8 +3,8 @@
  * the file, so a lease survives the reboot just as its holder does. Downtime is not counted, which can lengthen a lease but
  * never shorten it.
  */
-import type { Clock } from '../../runtime/clock.ts'
-import type { SqlFile, SqlStatement } from '../../runtime/sql.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
+import type { SqlFile, SqlStatement } from '../../core/runtime/sql.ts'
 
 /** A migration that runs after the stores' migrations. */
 export const clockTable: string = `

@@ -1,9 +1,10 @@
 /** The capabilities of the SQLite stores behind a network. As with any driver, they are known before the first connection. */
+
+import type { LeaseCapabilities } from '../../core/ports/lease-store.ts'
+import type { QueueCapabilities } from '../../core/ports/queue-store.ts'
+import type { RecordCapabilities } from '../../core/ports/record-store.ts'
+import type { RegistryCapabilities } from '../../core/ports/registry.ts'
 import type { LogEngine } from '../../drivers/shared/logs/log-engine.ts'
-import type { LeaseCapabilities } from '../../ports/lease-store.ts'
-import type { QueueCapabilities } from '../../ports/queue-store.ts'
-import type { RecordCapabilities } from '../../ports/record-store.ts'
-import type { RegistryCapabilities } from '../../ports/registry.ts'
 
 export interface EmbeddedCapabilities {
   readonly leases: LeaseCapabilities

@@ -6,6 +6,10 @@
  * several servers for one file, or connection limits.
  */
 
+import type { Driver, DriverStores } from '../../core/ports/driver.ts'
+import type { HitCount, RateAnswer } from '../../core/ports/rate-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { SqlFile } from '../../core/runtime/sql.ts'
 import {
   createLink,
   type Link,
@@ -28,10 +32,6 @@ import { sqliteQueues } from '../../drivers/sqlite/queues/queues.ts'
 import { sqliteRates } from '../../drivers/sqlite/rates/rates.ts'
 import { sqliteRecords } from '../../drivers/sqlite/records/records.ts'
 import { sqliteRegistryEngine } from '../../drivers/sqlite/registry/registry.ts'
-import type { Driver, DriverStores } from '../../ports/driver.ts'
-import type { HitCount, RateAnswer } from '../../ports/rate-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { SqlFile } from '../../runtime/sql.ts'
 import type { Process, World } from '../simulator/world.ts'
 import { clockTable, openContinuedClock } from './continued-clock.ts'
 import { embeddedCapabilities } from './embedded-capabilities.ts'

@@ -2,11 +2,12 @@
  * CacheStore over a connection, for the SQLite stores behind a network. It has no change notifications, as memcached has
  * none: watchers poll.
  */
+
+import type { CacheCapabilities, CacheStore } from '../../core/ports/data/cache-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import { type CacheEngine, cacheStore } from '../../drivers/shared/cache/cache-store.ts'
-import type { CacheCapabilities, CacheStore } from '../../ports/data/cache-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 
 const methods = [
   'readMany',

@@ -1,11 +1,12 @@
 /**
  * JobStore over a connection. It has no `database`, because no transaction of a client can reach the store's machine.
  */
+
+import type { JobHint, JobStore } from '../../core/ports/jobs/job-store.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { subscribeToWakes } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
-import type { JobHint, JobStore } from '../../ports/jobs/job-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 
 export function jobService(jobs: JobStore): LinkService {
   return {

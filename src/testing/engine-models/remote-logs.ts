@@ -1,10 +1,11 @@
 /** Logs over a connection: the calls of a log engine, and its notifications. */
+
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { subscribeToChanges } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { ClosableLogStore, LogEngine } from '../../drivers/shared/logs/log-engine.ts'
 import { logStore } from '../../drivers/shared/logs/log-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 
 export function logService(engine: LogEngine): LinkService {
   return {

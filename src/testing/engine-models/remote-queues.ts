@@ -2,10 +2,21 @@
  * QueueStore over a connection. Consumers poll and are woken by notifications, as on Redis and Postgres. A lost response may
  * have carried messages, so the next request releases them.
  */
+
+import type {
+  DeadLetter,
+  Published,
+  QueueCapabilities,
+  QueueMessage,
+  QueueSettings,
+  QueueStats,
+} from '../../core/ports/queue-store.ts'
+import { createBatcher } from '../../core/primitives/calls/batcher.ts'
+import { notifier } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { subscribeToWakes } from '../../drivers/cluster/connection/change-notifications.ts'
 import type { Link } from '../../drivers/cluster/connection/client-connection.ts'
 import { fromWireError, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
-import { createBatcher } from '../../drivers/shared/batcher.ts'
 import type {
   ExchangeResponse,
   PullSource,
@@ -22,16 +33,6 @@ import {
   requireRedrive,
   requireSettings,
 } from '../../drivers/shared/queue-arguments.ts'
-import type {
-  DeadLetter,
-  Published,
-  QueueCapabilities,
-  QueueMessage,
-  QueueSettings,
-  QueueStats,
-} from '../../ports/queue-store.ts'
-import { notifier } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import { type ExchangeReply, parseReceipt, type SentExchange } from './served-queues.ts'
 
 const batchMax = 400

@@ -1,21 +1,22 @@
 /**
  * The server side of leases. It serves a local LeaseStore to remote clients, and wakes waiters over their connections.
  */
-import type {
-  LeaseIdentity,
-  ServedLeases,
-  WireLeaseRequest,
-} from '../../drivers/cluster/connection/remote-leases.ts'
-import type { LeaseReply } from '../../drivers/shared/lease-replies.ts'
-import { LimitExceededError } from '../../errors.ts'
+
+import { LimitExceededError } from '../../core/errors/errors.ts'
 import {
   type Lease,
   type LeaseAnswer,
   type LeaseRequest,
   type LeaseStore,
   leaseDriftMargin,
-} from '../../ports/lease-store.ts'
-import type { Clock } from '../../runtime/clock.ts'
+} from '../../core/ports/lease-store.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
+import type {
+  LeaseIdentity,
+  ServedLeases,
+  WireLeaseRequest,
+} from '../../drivers/cluster/connection/remote-leases.ts'
+import type { LeaseReply } from '../../drivers/shared/lease-replies.ts'
 
 export function servedLeases(leases: LeaseStore, clock: Clock): ServedLeases {
   const { inspection } = leases

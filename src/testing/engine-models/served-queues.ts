@@ -3,6 +3,10 @@
  * request is self-contained.
  */
 
+import { UnavailableError } from '../../core/errors/errors.ts'
+import type { Published, QueueMessage, QueueStore } from '../../core/ports/queue-store.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
+import type { SqlFile } from '../../core/runtime/sql.ts'
 import { toWireError, type WireError } from '../../drivers/cluster/connection/error-codec.ts'
 import type { LinkService } from '../../drivers/cluster/connection/server-connection.ts'
 import type { SettledDelivery } from '../../drivers/shared/pull-consumer/pull-consumer.ts'
@@ -15,10 +19,6 @@ import {
 import { buildExchangeBatch, unregisterStatement } from '../../drivers/sqlite/queues/exchange.ts'
 import { requeueStatements } from '../../drivers/sqlite/queues/settle.ts'
 import { hashTopic } from '../../drivers/sqlite/topic.ts'
-import { UnavailableError } from '../../errors.ts'
-import type { Published, QueueMessage, QueueStore } from '../../ports/queue-store.ts'
-import type { Clock } from '../../runtime/clock.ts'
-import type { SqlFile } from '../../runtime/sql.ts'
 
 /** A consumer's request. `consumer` is its id, and `question` is the request's sequence number. */
 export interface SentExchange {

@@ -3,7 +3,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { Tls } from '../../runtime/tls/credentials.ts'
+import type { Tls } from '../../core/runtime/tls/credentials.ts'
 import { enginePath } from './availability.ts'
 import { type EngineServer, externalServer, startServer } from './engine-server.ts'
 import { freePort, freePorts } from './ports.ts'

@@ -5,11 +5,11 @@
  * schedule: a read saw another value, or the engine rejected or blocked a statement. Statements run one at a time, so a
  * blocked one always hits its lock timeout, and the machine's speed does not affect the result.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireFunction } from '../../ports/arguments.ts'
-import type { SqlDialect } from '../../ports/transaction.ts'
-import { type Database, type DatabaseSession, isolations } from '../../ports/transaction.ts'
-import { isSqlConflict } from '../../transactions/isolation/transaction.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireFunction } from '../../core/options/arguments.ts'
+import type { SqlDialect } from '../../core/ports/transaction.ts'
+import { type Database, type DatabaseSession, isolations } from '../../core/ports/transaction.ts'
+import { isSqlConflict } from '../../features/transactions/isolation/transaction.ts'
 import { type Anomaly, type ScheduleStep, schedules, table } from './schedules.ts'
 
 /** By level, from `read uncommitted` to `serializable`. SQLite has only the last. */

@@ -2,8 +2,8 @@
  * Interprets the results of invariants and final checks. A check passes by returning `true` or nothing.
  */
 
-import { errorText } from '../../errors/describe-error.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import { errorText } from '../../core/errors/describe-error.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { waitForPendingWork } from './machines/pending-work.ts'
 import type { FinalCheck, RunState } from './run-state.ts'
 import { shortText } from './timeline/history-text.ts'

@@ -1,7 +1,7 @@
 /**
  * A minimal simulation for unit tests: one machine, one process, virtual time and no faults.
  */
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { Scenario } from './simulate.ts'
 import type { SimulateOptions, SimulationReport, World } from './world.ts'
 

@@ -2,7 +2,7 @@
  * The state of one run, shared by the scenario and the fault injectors.
  */
 
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { Incarnation } from './machines/incarnation.ts'
 import type { SimulatedMachine, SimulatedProcess } from './machines/types.ts'
 import type { SimulatedNetwork } from './network/network.ts'

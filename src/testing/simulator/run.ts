@@ -3,8 +3,8 @@
  * checks. The first failure ends the run.
  */
 
-import { errorText } from '../../errors/describe-error.ts'
-import { isHoldfastError } from '../../errors.ts'
+import { errorText } from '../../core/errors/describe-error.ts'
+import { isHoldfastError } from '../../core/errors/errors.ts'
 import { checkInvariants, finalCheck } from './check-results.ts'
 import { createBitRotInjector } from './faults/bit-rot.ts'
 import { createFaultController } from './faults/fault-control.ts'

@@ -1,7 +1,7 @@
 /**
  * Implements the `World` interface that a scenario receives, on top of the state of a run.
  */
-import { ConfigurationError } from '../../errors.ts'
+import { ConfigurationError } from '../../core/errors/errors.ts'
 import type { SimulatedMachine, SimulatedProcess } from './machines/types.ts'
 import type { RunState } from './run-state.ts'
 import type { History } from './timeline/history.ts'

@@ -2,8 +2,8 @@
  * Runs a scenario over many seeds and totals the results. Failing seeds and some passing ones run twice. If the two traces
  * differ, the seed fails as nondeterministic.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { loadLazyModules } from '../../runtime/lazy-module.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { loadLazyModules } from '../../core/runtime/lazy-module.ts'
 import type { FaultKind } from './faults/fault-kind.ts'
 import { faultKinds, planFaults } from './faults/fault-plan.ts'
 import { type Candidate, shrinkCase } from './faults/shrink.ts'

@@ -2,8 +2,8 @@
  * The state that all parts of a simulation share: virtual time, the trace, the network and disk conditions, and the host
  * platform.
  */
-import type { Cryptography, Runtime } from '../../runtime/runtime.ts'
-import type { SyncDatabase } from '../../runtime/sqlite/sqlite.ts'
+import type { Cryptography, Runtime } from '../../core/runtime/runtime.ts'
+import type { SyncDatabase } from '../../core/runtime/sqlite/sqlite.ts'
 import type { Incarnation } from './machines/incarnation.ts'
 import type { Conditions } from './network/network-conditions.ts'
 import type { Progress } from './progress.ts'

@@ -5,8 +5,8 @@
  * These are the types that a scenario uses. `simulate` creates the world and runs it.
  */
 
-import type { NameAnswer, RecordsByType } from '../../runtime/network.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { NameAnswer, RecordsByType } from '../../core/runtime/network.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { FaultKind } from './faults/fault-kind.ts'
 import type { HttpReceiver } from './http/http-client.ts'
 import type { HistoryJudge } from './timeline/histories.ts'

@@ -1,10 +1,10 @@
 /**
  * `checkReplay()`: replays stored runs against new code, before it is deployed.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { checkExportedRun, type Misfit } from '../../jobs/workflow/check-exported-run.ts'
-import type { ExportedRun } from '../../jobs/workflow/types.ts'
-import { requireFunction, shownValue } from '../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireFunction, shownValue } from '../../core/options/arguments.ts'
+import { checkExportedRun, type Misfit } from '../../features/jobs/workflow/check-exported-run.ts'
+import type { ExportedRun } from '../../features/jobs/workflow/types.ts'
 import { testNode } from './test-node.ts'
 import type { TestNode } from './types.ts'
 

@@ -2,8 +2,8 @@
  * `crashAtEveryStep()`: one run without a crash finds the crash points, and one run for each of them follows.
  */
 
-import { requireFunction, requireObject, requireOptions } from '../../ports/arguments.ts'
-import { loadLazyModules } from '../../runtime/lazy-module.ts'
+import { requireFunction, requireObject, requireOptions } from '../../core/options/arguments.ts'
+import { loadLazyModules } from '../../core/runtime/lazy-module.ts'
 import { Trial } from './crash-test/trial.ts'
 import { resolveStartMs } from './test-node.ts'
 import type { CrashOptions, CrashReport, CrashScenario } from './types.ts'

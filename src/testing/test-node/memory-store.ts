@@ -1,16 +1,17 @@
 /**
  * The storage of a test node: the SQLite driver on databases in memory, which outlive a process.
  */
+
+import { ClosedError } from '../../core/errors/errors.ts'
+import type { Driver, Port } from '../../core/ports/driver.ts'
+import type { Clock } from '../../core/runtime/clock.ts'
+import { loadSqlite, type SqliteLibrary } from '../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { topicSubscribers } from '../../core/runtime/notifier.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { SqlEngine, SqlFile } from '../../core/runtime/sql.ts'
+import { requireBatch } from '../../core/runtime/sqlite/sql-limits.ts'
 import { sqlite } from '../../drivers/sqlite/driver.ts'
-import { ClosedError } from '../../errors.ts'
 import type { HoldfastOptions } from '../../node/options.ts'
-import type { Driver, Port } from '../../ports/driver.ts'
-import type { Clock } from '../../runtime/clock.ts'
-import { loadSqlite, type SqliteLibrary } from '../../runtime/nodejs/sqlite/sqlite-library.ts'
-import { topicSubscribers } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
-import type { SqlEngine, SqlFile } from '../../runtime/sql.ts'
-import { requireBatch } from '../../runtime/sqlite/sql-limits.ts'
 import { type DatabaseFile, databaseFile } from '../simulator/storage/sql-file.ts'
 
 /** The stored work that has not ended. Times are on the wall clock, and infinite if there is none. */

@@ -3,8 +3,8 @@
  * real work, and the test either advances it or awaits the node.
  */
 import timers from 'node:timers'
-import { ClosedError, DeadlineExceededError } from '../../errors.ts'
-import { isLoadingLazyModule } from '../../runtime/lazy-module.ts'
+import { ClosedError, DeadlineExceededError } from '../../core/errors/errors.ts'
+import { isLoadingLazyModule } from '../../core/runtime/lazy-module.ts'
 import type { Backlog, MemoryStore } from './memory-store.ts'
 import { realMs, type Scopes } from './scopes.ts'
 import { pollMsMax, type Timeline } from './timeline.ts'

@@ -1,7 +1,7 @@
 /**
  * Recognizes calls of user code by their spans. Every feature has one around its handlers, so none needs a hook for tests.
  */
-import type { SpanOptions } from '../../observability/observer.ts'
+import type { SpanOptions } from '../../core/observability/observer.ts'
 
 export interface HandlerSpan {
   /** As it is shown in crash points. */

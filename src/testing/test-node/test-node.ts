@@ -1,9 +1,9 @@
 /**
  * `testNode()`: a node for unit tests.
  */
-import { InvalidArgumentError } from '../../errors.ts'
-import { requireOptions } from '../../ports/arguments.ts'
-import { standardErrorEvents } from '../../runtime/nodejs/observers/standard-error.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { requireOptions } from '../../core/options/arguments.ts'
+import { standardErrorEvents } from '../../core/runtime/nodejs/observers/standard-error.ts'
 import { TestMachine } from './test-machine.ts'
 import { testProcess } from './test-process.ts'
 import type { TestNode, TestNodeOptions } from './types.ts'

@@ -2,15 +2,15 @@
  * One process under test: a node on a test machine, which can crash.
  */
 
-import { InvalidArgumentError } from '../../errors.ts'
-import type { Workflow } from '../../jobs/workflow/types.ts'
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import type { Fields, Observer } from '../../core/observability/observer.ts'
+import { noSpan } from '../../core/observability/observer.ts'
+import { requireInteger } from '../../core/options/arguments.ts'
+import type { HoldfastNode, Part } from '../../core/ports/node.ts'
+import { nodeRuntime } from '../../core/runtime/nodejs/node-runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { Workflow } from '../../features/jobs/workflow/types.ts'
 import { holdfast } from '../../node/holdfast.ts'
-import type { Fields, Observer } from '../../observability/observer.ts'
-import { noSpan } from '../../observability/observer.ts'
-import { requireInteger } from '../../ports/arguments.ts'
-import type { HoldfastNode, Part } from '../../ports/node.ts'
-import { nodeRuntime } from '../../runtime/nodejs/node-runtime.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
 import { type CallContext, isThenable, pace, trackCall, trackCalls } from './call-tracking.ts'
 import { memoryDrivers } from './memory-store.ts'
 import { nodeScope } from './scopes.ts'

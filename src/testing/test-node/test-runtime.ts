@@ -1,9 +1,9 @@
 /**
  * The runtime of a process under test: virtual time and storage in memory. Network, disk and threads are real.
  */
-import type { Timers } from '../../runtime/clock.ts'
-import type { RandomSource } from '../../runtime/random.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import type { RandomSource } from '../../core/runtime/random.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import { createDraws, type Draws, drawId, hashText, mix } from '../simulator/seeded-random.ts'
 import { nodeScope, type Scope } from './scopes.ts'
 import { newSalt, type TestMachine } from './test-machine.ts'

@@ -2,7 +2,7 @@
  * Virtual clocks and timers. A timer that the node sets at an instant at which nothing happens is a poll. Polls may be
  * postponed, so a month of idle workers costs a few dozen of them.
  */
-import type { Clock, Timer } from '../../runtime/clock.ts'
+import type { Clock, Timer } from '../../core/runtime/clock.ts'
 import type { Scope } from './scopes.ts'
 
 export interface VirtualTimer {

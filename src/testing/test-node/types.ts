@@ -2,8 +2,8 @@
  * The public types of `testNode` and `crashAtEveryStep`.
  */
 
+import type { HoldfastNode } from '../../core/ports/node.ts'
 import type { HoldfastOptions } from '../../node/options.ts'
-import type { HoldfastNode } from '../../ports/node.ts'
 
 type NodeOption =
   | 'namespace'

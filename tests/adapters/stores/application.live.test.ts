@@ -8,10 +8,10 @@ import { Server } from 'socket.io'
 import { MessageType } from 'socket.io-adapter'
 import { io } from 'socket.io-client'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { socketIoAdapter } from '../../../src/adapters/stores/index.ts'
+import { socketIoAdapter } from '../../../src/api/stores.ts'
+import * as servers from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import * as servers from '../../../src/testing/engines/index.ts'
-import { engines } from '../../jobs/workflow/engines.mjs'
+import { engines } from '../../features/jobs/workflow/engines.mjs'
 
 const engineSuite = servers.engineSuiteWith(describe)
 const patiently = { timeout: 60_000 }

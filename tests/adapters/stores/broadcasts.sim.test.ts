@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { createChannel } from '../../../src/adapters/stores/socket-io/channel.ts'
-import { OutcomeUnknownError } from '../../../src/errors.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { OutcomeUnknownError } from '../../../src/core/errors/errors.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
 /** A call of the engine takes effect, but loses its reply while `losesReply` returns true. */

@@ -3,12 +3,8 @@ import 'express-session'
 import { Keyv } from 'keyv'
 import { expect, it, vi } from 'vitest'
 import { createCacheCalls } from '../../../src/adapters/stores/cache-calls.ts'
-import {
-  expressSessionStore,
-  fastifySessionStore,
-  keyvStore,
-} from '../../../src/adapters/stores/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { expressSessionStore, fastifySessionStore, keyvStore } from '../../../src/api/stores.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
 for (const create of [expressSessionStore, fastifySessionStore]) {

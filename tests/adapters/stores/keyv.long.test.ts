@@ -5,9 +5,9 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import * as vitest from 'vitest'
-import { keyvStore } from '../../../src/adapters/stores/index.ts'
-import * as servers from '../../../src/testing/engines/index.ts'
-import { connect, engines } from '../../jobs/workflow/engines.mjs'
+import { keyvStore } from '../../../src/api/stores.ts'
+import * as servers from '../../../src/api/testing/engines.ts'
+import { connect, engines } from '../../features/jobs/workflow/engines.mjs'
 
 const { afterAll, beforeAll, describe, expect, it } = vitest
 const cwd = join(import.meta.dirname, 'keyv-suite')

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Server } from 'socket.io'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { socketIoAdapter } from '../../../src/adapters/stores/index.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { socketIoAdapter } from '../../../src/api/stores.ts'
 import { holdfast } from '../../../src/index.ts'
 
 vi.setConfig({ testTimeout: 120_000 })

@@ -14,7 +14,7 @@ import {
 } from 'holdfast/stores'
 import { Keyv } from 'keyv'
 import { Server } from 'socket.io'
-import { connect } from '../../jobs/workflow/engines.mjs'
+import { connect } from '../../features/jobs/workflow/engines.mjs'
 
 const { node } = await connect(process.argv[2], process.argv[3])
 const secret = 's'.repeat(32)

@@ -1,6 +1,6 @@
 import { expectTypeOf } from 'vitest'
 import { z } from 'zod'
-import { lossless } from '../../../src/codecs/index.ts'
+import { lossless } from '../../../src/api/codecs.ts'
 import {
   aggregate,
   type Cache,
@@ -12,8 +12,8 @@ import {
   type Sessions,
   searchIndex,
   sessions,
-} from '../../../src/data/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+} from '../../../src/api/data.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 
 declare const node: HoldfastNode
 const freshMs = 1

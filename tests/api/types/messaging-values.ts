@@ -2,7 +2,6 @@
  * The types of what queues, topics, outboxes and webhooks take and deliver. It is compiled, and never run.
  */
 import { z } from 'zod'
-import { lossless } from '../../../src/codecs/lossless.ts'
 import {
   type Handler,
   outbox,
@@ -11,9 +10,10 @@ import {
   type Topic,
   topic,
   webhook,
-} from '../../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { SyncTransaction } from '../../../src/ports/transaction.ts'
+} from '../../../src/api/messaging.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { SyncTransaction } from '../../../src/core/ports/transaction.ts'
+import { lossless } from '../../../src/core/values/codecs/lossless.ts'
 
 declare const node: HoldfastNode
 declare const tx: SyncTransaction

@@ -6,8 +6,8 @@ import {
   expressRateLimitStore,
   fastifyRateLimitStore,
   throttlerStorage,
-} from '../../../src/adapters/stores/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+} from '../../../src/api/stores.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 
 declare const node: HoldfastNode
 

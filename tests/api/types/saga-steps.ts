@@ -1,6 +1,7 @@
 /** The types of remote steps, lists and early answers of sagas. */
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { remoteBranch, saga } from '../../../src/transactions/index.ts'
+
+import { remoteBranch, saga } from '../../../src/api/transactions.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 
 declare const node: HoldfastNode
 type Order = { lines: { item: string }[]; cents: number }

@@ -4,15 +4,14 @@
 import * as msgpackr from 'msgpackr'
 import { expectTypeOf } from 'vitest'
 import { z } from 'zod'
-import { lossless } from '../../../src/codecs/index.ts'
+import { lossless } from '../../../src/api/codecs.ts'
 import {
   type Configuration,
   type Consensus,
   configuration,
   consensus,
   raft,
-} from '../../../src/coordination/index.ts'
-import type { HoldfastNode } from '../../../src/index.ts'
+} from '../../../src/api/coordination.ts'
 import {
   type Client,
   client,
@@ -24,7 +23,8 @@ import {
   serve,
   service,
   streamOf,
-} from '../../../src/services/index.ts'
+} from '../../../src/api/services.ts'
+import type { HoldfastNode } from '../../../src/index.ts'
 
 interface Booking {
   readonly at: Date

@@ -1,8 +1,6 @@
 import { expectTypeOf } from 'vitest'
 import { z } from 'zod'
-import { lossless } from '../../../src/codecs/index.ts'
-import { refuse } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+import { lossless } from '../../../src/api/codecs.ts'
 import {
   type Idempotency,
   idempotency,
@@ -12,7 +10,9 @@ import {
   type SyncTransaction,
   saga,
   tcc,
-} from '../../../src/transactions/index.ts'
+} from '../../../src/api/transactions.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 
 declare const node: HoldfastNode
 declare const tx: SyncTransaction

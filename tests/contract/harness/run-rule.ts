@@ -1,5 +1,5 @@
 import { afterAll, describe, it, vi } from 'vitest'
-import { engineAvailable } from '../../../src/testing/engines/index.ts'
+import { engineAvailable } from '../../../src/api/testing/engines.ts'
 import { Violation } from './checks.ts'
 import { plan, probes, type Rule, titleOf } from './plan.ts'
 import { Scene } from './scene.ts'

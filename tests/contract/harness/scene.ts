@@ -3,9 +3,9 @@
  * callbacks. A process is a node with its own connections.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { type Cutter, cutter } from '../../../src/api/testing/engines.ts'
+import { describeEvent, levelOf } from '../../../src/core/observability/event-catalogue.ts'
 import { holdfast } from '../../../src/index.ts'
-import { describeEvent, levelOf } from '../../../src/observability/event-catalogue.ts'
-import { type Cutter, cutter } from '../../../src/testing/engines/index.ts'
 import type { Engine, Probe, Setup } from '../probe.ts'
 import { eventually, gate, patienceMs, succeeds, watch, within } from './checks.ts'
 import { drivers } from './servers.ts'

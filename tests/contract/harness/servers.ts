@@ -3,17 +3,17 @@
  */
 import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
-import { mariadb } from '../../../src/drivers/mariadb/index.ts'
-import { mysql } from '../../../src/drivers/mysql/index.ts'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { redis } from '../../../src/drivers/redis/index.ts'
+import { mariadb } from '../../../src/api/drivers/mariadb.ts'
+import { mysql } from '../../../src/api/drivers/mysql.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
 import {
   engineAvailable,
   mariadbServer,
   mysqlServer,
   postgresServer,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
 import type { Engine } from '../probe.ts'
 
 /** Debian has no MySQL, and MariaDB shares its driver. */

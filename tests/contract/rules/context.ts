@@ -1,7 +1,7 @@
 /**
  * Rule 1. A callback sees the async context of the call that it serves, or none. Never that of another request.
  */
-import { lock } from '../../../src/coordination/index.ts'
+import { lock } from '../../../src/api/coordination.ts'
 import { check, names, pause, watch } from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 import { request, type Scene } from '../harness/scene.ts'

@@ -2,7 +2,7 @@
  * Rule 2. `stop({ drainMs })` waits for running user code, keeps what protects it until then, sends what is owed, and leaves
  * nothing that others must wait out.
  */
-import { counter, lock } from '../../../src/coordination/index.ts'
+import { counter, lock } from '../../../src/api/coordination.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 

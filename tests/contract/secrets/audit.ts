@@ -3,10 +3,10 @@
  */
 import { inspect } from 'node:util'
 import * as v from 'valibot'
-import { dashboard } from '../../../src/console/index.ts'
+import { dashboard } from '../../../src/api/console.ts'
+import { traceRecorder } from '../../../src/api/observability.ts'
+import { noSpan } from '../../../src/core/observability/observer.ts'
 import type { HoldfastNode } from '../../../src/index.ts'
-import { traceRecorder } from '../../../src/observability/index.ts'
-import { noSpan } from '../../../src/observability/observer.ts'
 import { check, eventually, patienceMs, succeeds } from '../harness/checks.ts'
 import { Scene } from '../harness/scene.ts'
 import type { Engine } from '../probe.ts'

@@ -14,7 +14,7 @@ import {
   training,
   tumbling,
   workload,
-} from '../../../src/compute/index.ts'
+} from '../../../src/api/compute.ts'
 import {
   aggregate,
   auditLog,
@@ -32,13 +32,13 @@ import {
   shards,
   store,
   tableChanges,
-} from '../../../src/data/index.ts'
-import { files } from '../../../src/drivers/files/index.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { errorReport } from '../../../src/errors/describe-error.ts'
+} from '../../../src/api/data.ts'
+import { files } from '../../../src/api/drivers/files.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { topic } from '../../../src/api/messaging.ts'
+import { logs } from '../../../src/api/observability.ts'
+import { errorReport } from '../../../src/core/errors/describe-error.ts'
 import { holdfast } from '../../../src/index.ts'
-import { topic } from '../../../src/messaging/index.ts'
-import { logs } from '../../../src/observability/index.ts'
 import { eventually } from '../harness/checks.ts'
 import { drivers, newDatabase, query } from '../harness/servers.ts'
 import { pathOf } from '../probes/compute/shared.ts'

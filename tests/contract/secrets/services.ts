@@ -1,6 +1,5 @@
 /** The cases of services, and of what they coordinate. */
 import { Hono } from 'hono'
-import { traced } from '../../../src/adapters/hono/index.ts'
 import {
   configuration,
   distributedSnapshot,
@@ -8,8 +7,9 @@ import {
   membership,
   raft,
   stateMachine,
-} from '../../../src/coordination/index.ts'
-import { policy, retry } from '../../../src/resilience/index.ts'
+} from '../../../src/api/coordination.ts'
+import { traced } from '../../../src/api/hono.ts'
+import { policy, retry } from '../../../src/api/resilience.ts'
 import {
   client,
   discovery,
@@ -20,7 +20,7 @@ import {
   service,
   streamOf,
   upstream,
-} from '../../../src/services/index.ts'
+} from '../../../src/api/services.ts'
 import { check } from '../harness/checks.ts'
 import { pathOf } from '../probes/compute/shared.ts'
 import { httpPeer, untilListed } from '../probes/services/peers.ts'

@@ -1,13 +1,7 @@
 /** The cases of jobs, messages and transactions. */
-import { refuse } from '../../../src/index.ts'
-import { job, schedules, workflow } from '../../../src/jobs/index.ts'
-import {
-  outbox,
-  queue,
-  topic,
-  transactionalMessage,
-  webhook,
-} from '../../../src/messaging/index.ts'
+
+import { job, schedules, workflow } from '../../../src/api/jobs.ts'
+import { outbox, queue, topic, transactionalMessage, webhook } from '../../../src/api/messaging.ts'
 import {
   branch,
   choreography,
@@ -21,7 +15,8 @@ import {
   transaction,
   transactionalStore,
   twoPhaseCommit,
-} from '../../../src/transactions/index.ts'
+} from '../../../src/api/transactions.ts'
+import { refuse } from '../../../src/index.ts'
 import { eventually } from '../harness/checks.ts'
 import { first } from '../probes/jobs/shared.ts'
 import { databaseOf, service } from '../probes/transactions/application.ts'

@@ -33,7 +33,7 @@ export function workspace() {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-runbook-'))
   const bin = join(folder, 'node_modules/.bin')
   mkdirSync(bin, { recursive: true })
-  const program = `#!/bin/sh\nexec "${process.execPath}" "${join(root, 'dist/cli/main.js')}" "$@"\n`
+  const program = `#!/bin/sh\nexec "${process.execPath}" "${join(root, 'dist/tools/cli/main.js')}" "$@"\n`
   writeFileSync(join(bin, 'holdfast'), program, { mode: 0o755 })
   const stops: (() => Promise<unknown>)[] = []
   onTestFinished(async () => {

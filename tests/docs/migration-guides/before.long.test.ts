@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { engineSuiteWith, postgresServer, redisServer } from '../../../src/testing/engines/index.ts'
+import { engineSuiteWith, postgresServer, redisServer } from '../../../src/api/testing/engines.ts'
 import { guide } from './guide.ts'
 
 const folder = fileURLToPath(new URL('.', import.meta.url))

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { ConfigurationError } from '../../../src/errors.ts'
-import type { ByteStream } from '../../../src/runtime/network.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { ConfigurationError } from '../../../src/core/errors/errors.ts'
+import type { ByteStream } from '../../../src/core/runtime/network.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import { clusterWorld } from '../../scenarios/cluster/cluster-world.sim.ts'
 
 it('a write whose answer was lost is unknown, though the next member lets nobody in', () =>

@@ -10,12 +10,12 @@ import {
   type ClusterStores,
   clusterMember,
   clusterStores,
-} from '../../../src/drivers/cluster/index.ts'
-import { ConfigurationError } from '../../../src/errors.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import { type NodeRuntime, nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+} from '../../../src/api/drivers/cluster.ts'
+import { type NodeRuntime, nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { ConfigurationError } from '../../../src/core/errors/errors.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { freePort } from '../../../src/testing/engines/ports.ts'
 import { conforms } from '../../scenarios/conforms.sim.ts'
 

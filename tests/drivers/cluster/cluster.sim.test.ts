@@ -1,6 +1,6 @@
 import { env } from 'node:process'
 import { describe, expect, it } from 'vitest'
-import { expectClean, simulate } from '../../../src/testing/index.ts'
+import { expectClean, simulate } from '../../../src/api/testing.ts'
 import { clusterFaults, clusterScenario } from '../../scenarios/cluster/cluster.sim.ts'
 
 const seeds = Number(env.HOLDFAST_SEEDS ?? 5)

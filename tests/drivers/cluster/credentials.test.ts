@@ -1,4 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { clusterMember, clusterOperator, clusterStores } from '../../../src/api/drivers/cluster.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { simulatedCertificate } from '../../../src/api/testing/simulator.ts'
+import { inVirtualTime } from '../../../src/api/testing.ts'
 import { clientRuntime } from '../../../src/drivers/cluster/client-network.ts'
 import { createLink } from '../../../src/drivers/cluster/connection/client-connection.ts'
 import {
@@ -6,14 +10,6 @@ import {
   resolveTls,
   roleCheck,
 } from '../../../src/drivers/cluster/credentials.ts'
-import {
-  clusterMember,
-  clusterOperator,
-  clusterStores,
-} from '../../../src/drivers/cluster/index.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
-import { simulatedCertificate } from '../../../src/testing/simulator/index.ts'
 
 const secretOf = (name: string) => ({ secret: `a long secret of the ${name}` })
 const certificateOf = (name: string) => ({ tls: simulatedCertificate([name]) })

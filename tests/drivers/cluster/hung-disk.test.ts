@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { silentObserver } from '../../../src/core/observability/observer.ts'
+import type { Disk } from '../../../src/core/runtime/disk.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { startMember } from '../../../src/drivers/cluster/member.ts'
 import { createOperator } from '../../../src/drivers/cluster/operator.ts'
-import { silentObserver } from '../../../src/observability/observer.ts'
-import type { Disk } from '../../../src/runtime/disk.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 import { clusterWorld } from '../../scenarios/cluster/cluster-world.sim.ts'
 
 it('moves readers away from a follower whose disk hangs', () =>

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { ClusterStores } from '../../../src/drivers/cluster/cluster.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 import { type ClusterWorld, clusterWorld } from '../../scenarios/cluster/cluster-world.sim.ts'
 
 const electionMs = 300

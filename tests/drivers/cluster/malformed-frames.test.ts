@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { createLink } from '../../../src/drivers/cluster/connection/client-connection.ts'
 import { messageReader } from '../../../src/drivers/cluster/connection/frame-format.ts'
 import { frameWriter } from '../../../src/drivers/cluster/connection/frame-writer.ts'
 import { operatorNamespace } from '../../../src/drivers/cluster/operator-service.ts'
 import { clientNetwork } from '../../../src/drivers/cluster/shared-port.ts'
 import { readCalls, writeCalls } from '../../../src/drivers/cluster/state-machine/keyspace.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 import { clusterWorld } from '../../scenarios/cluster/cluster-world.sim.ts'
 
 const junk = [null, 1, 'x', [], {}, { toString: 1 }]

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { expectClean, simulate } from '../../../src/testing/index.ts'
+import { expectClean, simulate } from '../../../src/api/testing.ts'
 import { clusterMutantFaults, clusterScenario } from '../../scenarios/cluster/cluster.sim.ts'
 import { mutants } from '../../scenarios/cluster/mutants.sim.ts'
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { clusterMember } from '../../../src/drivers/cluster/index.ts'
+import { clusterMember } from '../../../src/api/drivers/cluster.ts'
 import { holdfast } from '../../../src/index.ts'
 import { freePort } from '../../../src/testing/engines/ports.ts'
 

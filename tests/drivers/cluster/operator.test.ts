@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { CorruptDataError } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { CorruptDataError } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import {
   type ClusterWorld,

@@ -3,9 +3,9 @@
  * highest version that both speak, and one that has none in common with a majority waits outside.
  */
 import { describe, expect, it } from 'vitest'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { type ClusterWorld, clusterWorld } from '../../scenarios/cluster/cluster-world.sim.ts'
 

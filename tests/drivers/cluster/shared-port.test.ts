@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import type { ByteStream } from '../../../src/core/runtime/network.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { clientNetwork, sharedPort } from '../../../src/drivers/cluster/shared-port.ts'
-import type { ByteStream } from '../../../src/runtime/network.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 

@@ -1,17 +1,13 @@
 /** The client of etcd on a real one: what the cases of the ports do not reach. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { type EngineServer, engineSuiteWith, etcdServer } from '../../../src/api/testing/engines.ts'
+import { LeaseLostError } from '../../../src/core/errors/errors.ts'
+import type { Lease } from '../../../src/core/ports/lease-store.ts'
 import { type EtcdClient, etcdClient } from '../../../src/drivers/etcd/client.ts'
 import { fenceCondition } from '../../../src/drivers/etcd/fence.ts'
 import { type EtcdLeases, etcdLeases } from '../../../src/drivers/etcd/leases.ts'
 import { HistoryGoneError } from '../../../src/drivers/etcd/protocol/watch.ts'
-import { LeaseLostError } from '../../../src/errors.ts'
-import type { Lease } from '../../../src/ports/lease-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import {
-  type EngineServer,
-  engineSuiteWith,
-  etcdServer,
-} from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe)
 const runtime = nodeRuntime()

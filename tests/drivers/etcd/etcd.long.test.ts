@@ -1,5 +1,6 @@
 /** Every case of the ports that etcd serves, on each version, through the JSON gateway and through gRPC. */
 
+import { etcdServer } from '../../../src/api/testing/engines.ts'
 import { etcdClient } from '../../../src/drivers/etcd/client.ts'
 import { etcdLeases } from '../../../src/drivers/etcd/leases.ts'
 import { etcdRecords } from '../../../src/drivers/etcd/records.ts'
@@ -7,7 +8,6 @@ import { etcdRegistry } from '../../../src/drivers/etcd/registry.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
 import { registryCases } from '../../../src/testing/conformance/registry/registry.conformance.ts'
-import { etcdServer } from '../../../src/testing/engines/index.ts'
 import { conformsLive, type LiveStores } from '../../../tests/drivers/live-conformance.ts'
 
 const direct = (url: string) => ({ client: url, end: async () => {} })

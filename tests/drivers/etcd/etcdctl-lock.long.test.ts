@@ -1,7 +1,7 @@
 /** Locks that are shared with `etcdctl lock`, which uses `concurrency.Mutex`. */
 import { describe } from 'vitest'
-import { etcd } from '../../../src/drivers/etcd/index.ts'
-import { engineSuiteWith, etcdServer } from '../../../src/testing/engines/index.ts'
+import { etcd } from '../../../src/api/drivers/etcd.ts'
+import { engineSuiteWith, etcdServer } from '../../../src/api/testing/engines.ts'
 import { existingLockCases } from '../shared/existing-locks/cases.ts'
 import { etcdctlPeer } from '../shared/existing-locks/peers.ts'
 

@@ -5,15 +5,15 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { type Credentials, etcd, etcdClient } from '../../../src/drivers/etcd/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { etcdServerWithTls } from '../../../src/testing/engines/etcd-server.ts'
+import { type Credentials, etcd, etcdClient } from '../../../src/api/drivers/etcd.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   certificateAuthority,
   engineSuiteWith,
   etcdCluster,
   etcdServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { etcdServerWithTls } from '../../../src/testing/engines/etcd-server.ts'
 import { freePort } from '../../../src/testing/engines/ports.ts'
 import { dataFolder } from '../../../src/testing/engines/workspace.ts'
 import {

@@ -1,15 +1,15 @@
 /** Every log case on a real Kafka, over both clients, with the groups in SQLite. */
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
-import { logStoreCases } from '../../../src/testing/conformance/logs/logs.conformance.ts'
 import {
   type Cutter,
   cutter,
   engineSuiteWith,
   type KafkaServer,
   kafkaServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
+import { logStoreCases } from '../../../src/testing/conformance/logs/logs.conformance.ts'
 import { brokerNodes, kafkaDrivers } from '../../../tests/drivers/live-brokers.ts'
 
 engineSuiteWith(describe)('kafka', 'logs in Kafka', () => {

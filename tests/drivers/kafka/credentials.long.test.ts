@@ -2,15 +2,15 @@
 import { connect } from 'node:net'
 import { createServer } from 'node:tls'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { kafka } from '../../../src/drivers/kafka/index.ts'
-import { silentObserver } from '../../../src/observability/observer.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { kafka } from '../../../src/api/drivers/kafka.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   certificateAuthority,
   cutter,
   engineSuiteWith,
   kafkaServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { silentObserver } from '../../../src/core/observability/observer.ts'
 import { freePort } from '../../../src/testing/engines/ports.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

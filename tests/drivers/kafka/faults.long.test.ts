@@ -1,15 +1,15 @@
 /** Kafka under faults and beside other programs: logins, pauses, transactions, deleted topics, and leaders that die. */
 import { type Admin, CompressionTypes, Partitioners } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { kafka } from '../../../src/drivers/kafka/driver.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { outbox, topic } from '../../../src/messaging/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { outbox, topic } from '../../../src/api/messaging.ts'
 import {
   engineSuiteWith,
   type KafkaServer,
   kafkaCluster,
   kafkaServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { kafka } from '../../../src/drivers/kafka/driver.ts'
 import {
   brokerNodes,
   expectLargeEntries,

@@ -2,16 +2,16 @@
 import { createHash } from 'node:crypto'
 import { type Admin, type KafkaMessage, Partitioners, type Producer } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { rawBytes } from '../../../src/codecs/index.ts'
-import { topic } from '../../../src/messaging/index.ts'
-import type { LogStore, StoredEntry } from '../../../src/ports/log-store.ts'
+import { rawBytes } from '../../../src/api/codecs.ts'
+import { topic } from '../../../src/api/messaging.ts'
 import {
   type Cutter,
   cutter,
   engineSuiteWith,
   type KafkaServer,
   kafkaServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { LogStore, StoredEntry } from '../../../src/core/ports/log-store.ts'
 import { until } from '../../../src/testing/engines/until.ts'
 import {
   brokerNodes,

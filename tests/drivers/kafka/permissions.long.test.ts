@@ -8,14 +8,10 @@ import {
   ResourcePatternTypes,
 } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { kafka } from '../../../src/drivers/kafka/index.ts'
-import { topic } from '../../../src/messaging/index.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import {
-  engineSuiteWith,
-  type KafkaServer,
-  kafkaServer,
-} from '../../../src/testing/engines/index.ts'
+import { kafka } from '../../../src/api/drivers/kafka.ts'
+import { topic } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, type KafkaServer, kafkaServer } from '../../../src/api/testing/engines.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
 import { until } from '../../../src/testing/engines/until.ts'
 import {
   brokerNodes,

@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Admin } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { KafkaOptions } from '../../../src/drivers/kafka/options.ts'
-import { topic } from '../../../src/messaging/index.ts'
+import { topic } from '../../../src/api/messaging.ts'
 import {
   engineSuiteWith,
   type KafkaServer,
   kafkaCluster,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { KafkaOptions } from '../../../src/drivers/kafka/options.ts'
 import { until } from '../../../src/testing/engines/until.ts'
 import {
   brokerNodes,

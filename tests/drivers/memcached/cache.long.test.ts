@@ -1,11 +1,11 @@
 /** Every cache case on a real memcached. */
 import { afterAll, describe } from 'vitest'
+import { type EngineServer, memcachedServer } from '../../../src/api/testing/engines.ts'
+import type { Network } from '../../../src/core/runtime/network.ts'
 import { memcachedCache } from '../../../src/drivers/memcached/cache.ts'
 import { memcachedConnection } from '../../../src/drivers/memcached/client.ts'
 import { memcachedServers } from '../../../src/drivers/memcached/servers.ts'
-import type { Network } from '../../../src/runtime/network.ts'
 import { cacheStoreCases } from '../../../src/testing/conformance/cache/cache.conformance.ts'
-import { type EngineServer, memcachedServer } from '../../../src/testing/engines/index.ts'
 import { conformsLive } from '../../../tests/drivers/live-conformance.ts'
 
 conformsLive(

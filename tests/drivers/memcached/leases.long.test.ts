@@ -1,10 +1,10 @@
 /** Every lease case on a real memcached, and that a lock which vanishes is noticed. */
 import { describe, expect, it } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, memcachedServer } from '../../../src/api/testing/engines.ts'
 import { memcachedConnection } from '../../../src/drivers/memcached/client.ts'
 import { memcachedLeases } from '../../../src/drivers/memcached/leases.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
-import { engineSuiteWith, memcachedServer } from '../../../src/testing/engines/index.ts'
 import { conformsLive } from '../../../tests/drivers/live-conformance.ts'
 
 const addressOf = (url: string): string => new URL(url).host

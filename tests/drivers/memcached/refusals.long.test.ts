@@ -1,12 +1,12 @@
 /** TLS, logins, limits and several servers, on real memcached. */
 import { afterAll, describe, expect, it } from 'vitest'
-import { memcached } from '../../../src/drivers/memcached/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { memcached } from '../../../src/api/drivers/memcached.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   certificateAuthority,
   engineSuiteWith,
   memcachedServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
 import { probeTcp } from '../../../src/testing/engines/tcp-probe.ts'
 import { failure, openedDriver, patiently } from '../../../tests/drivers/opened-driver.ts'
 

@@ -2,12 +2,12 @@
 
 import { createConnection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { mysql } from '../../../src/drivers/mysql/index.ts'
+import { mysql } from '../../../src/api/drivers/mysql.ts'
+import { job, workflow } from '../../../src/api/jobs.ts'
+import { queue } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, mariadbServer, mysqlServer } from '../../../src/api/testing/engines.ts'
 import { procedureName } from '../../../src/drivers/mysql-family/schema.ts'
 import { holdfast } from '../../../src/index.ts'
-import { job, workflow } from '../../../src/jobs/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, mariadbServer, mysqlServer } from '../../../src/testing/engines/index.ts'
 import { end, newJob, takeOf, texts } from './jobs.ts'
 
 const large = 'x'.repeat(50_000)

@@ -2,9 +2,10 @@
  * The conformance cases of every port of `mariadb()` and `mysql()`, through the driver, on a real server.
  */
 import { createPool, type Pool } from 'mysql2/promise'
-import { mariadb } from '../../../src/drivers/mariadb/index.ts'
-import { mysql } from '../../../src/drivers/mysql/index.ts'
-import { tellAll } from '../../../src/observability/observer.ts'
+import { mariadb } from '../../../src/api/drivers/mariadb.ts'
+import { mysql } from '../../../src/api/drivers/mysql.ts'
+import type { EngineServer } from '../../../src/api/testing/engines.ts'
+import { tellAll } from '../../../src/core/observability/observer.ts'
 import { cacheStoreCases } from '../../../src/testing/conformance/cache/cache.conformance.ts'
 import { jobStoreCases } from '../../../src/testing/conformance/jobs/jobs.conformance.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
@@ -13,7 +14,6 @@ import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-s
 import { rateStoreCases } from '../../../src/testing/conformance/rates/rates.conformance.ts'
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
 import { registryCases } from '../../../src/testing/conformance/registry/registry.conformance.ts'
-import type { EngineServer } from '../../../src/testing/engines/index.ts'
 import { conformsLive } from '../live-conformance.ts'
 
 export const mysqlEngines = ['mariadb', 'mysql', 'mysql9'] as const

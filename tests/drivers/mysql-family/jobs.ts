@@ -3,17 +3,17 @@
  */
 import { type Connection, createConnection, createPool, type PoolOptions } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, onTestFinished } from 'vitest'
-import { tellAll } from '../../../src/observability/observer.ts'
-import type { Exchange, JobWrite } from '../../../src/ports/jobs/job-exchange.ts'
-import type { BatchOptions, NewJob } from '../../../src/ports/jobs/job-store.ts'
-import { join } from '../../../src/primitives/join/join.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { tellAll } from '../../../src/core/observability/observer.ts'
+import type { Exchange, JobWrite } from '../../../src/core/ports/jobs/job-exchange.ts'
+import type { BatchOptions, NewJob } from '../../../src/core/ports/jobs/job-store.ts'
+import { join } from '../../../src/core/sql/join/join.ts'
 import { driverOn } from './conformance.ts'
 
 export const newJob = (id: string, rest: Partial<NewJob> = {}): NewJob => ({

@@ -1,7 +1,7 @@
 /** The conformance cases of every port on each production profile of MariaDB and MySQL. */
 import { createPool } from 'mysql2/promise'
-import { migrate } from '../../../src/migrations/index.ts'
-import { type MysqlProfileName, mysqlProfile } from '../../../src/testing/engines/index.ts'
+import { migrate } from '../../../src/api/migrations.ts'
+import { type MysqlProfileName, mysqlProfile } from '../../../src/api/testing/engines.ts'
 import { conformsOn, driverOn, type MysqlEngine } from './conformance.ts'
 
 function conformsIn(name: MysqlProfileName, engine: MysqlEngine): void {

@@ -1,10 +1,10 @@
 /** Read-write splitting on a GTID replica of MariaDB and of MySQL. */
 import { createPool } from 'mysql2/promise'
 import { describe, it } from 'vitest'
-import { mariadb } from '../../../src/drivers/mariadb/index.ts'
+import { mariadb } from '../../../src/api/drivers/mariadb.ts'
+import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { expectSplitting } from '../../sharding/read-write-split/split-cases.ts'
+import { expectSplitting } from '../../features/sharding/read-write-split/split-cases.ts'
 import { replicating } from './replicating.ts'
 
 for (const [engine, { start, follow }] of Object.entries(replicating)) {

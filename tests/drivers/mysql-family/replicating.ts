@@ -1,5 +1,5 @@
 /** How to start a server of MariaDB or MySQL, and make it a GTID replica of another. */
-import { mariadbServer, mysqlServer } from '../../../src/testing/engines/index.ts'
+import { mariadbServer, mysqlServer } from '../../../src/api/testing/engines.ts'
 
 export const replicating = {
   mariadb: {

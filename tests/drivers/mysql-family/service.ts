@@ -3,10 +3,10 @@
  */
 import { createPool, type PoolOptions } from 'mysql2/promise'
 import { expect, onTestFinished, vi } from 'vitest'
-import { lock } from '../../../src/coordination/index.ts'
+import { lock } from '../../../src/api/coordination.ts'
+import { job } from '../../../src/api/jobs.ts'
+import { outbox, queue, topic } from '../../../src/api/messaging.ts'
 import { holdfast } from '../../../src/index.ts'
-import { job } from '../../../src/jobs/index.ts'
-import { outbox, queue, topic } from '../../../src/messaging/index.ts'
 import { driverOn, type MysqlEngine } from './conformance.ts'
 
 export const eventually = (check: () => unknown) =>

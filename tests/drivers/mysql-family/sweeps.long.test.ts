@@ -1,17 +1,17 @@
 /** What is over leaves MariaDB after a while, and nothing else does; and a pool with odd settings is refused or harmless. */
 import mysql from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
-import { mysqlLeases } from '../../../src/drivers/mysql-family/leases/leases.ts'
-import { mysqlRecords } from '../../../src/drivers/mysql-family/records.ts'
-import { mysqlSchemas } from '../../../src/drivers/mysql-family/schema.ts'
-import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
+import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
+import { mysqlLeases } from '../../../src/drivers/mysql-family/leases/leases.ts'
+import { mysqlRecords } from '../../../src/drivers/mysql-family/records.ts'
+import { mysqlSchemas } from '../../../src/drivers/mysql-family/schema.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 

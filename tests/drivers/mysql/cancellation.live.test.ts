@@ -1,9 +1,9 @@
 /** Statements that time out behind a lock on MySQL and MariaDB: killed on the server, with a bounded number of connections. */
 import mysql2 from 'mysql2/promise'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, mariadbServer, mysqlServer } from '../../../src/api/testing/engines.ts'
 import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { engineSuiteWith, mariadbServer, mysqlServer } from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

@@ -3,21 +3,21 @@
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, onTestFinished } from 'vitest'
-import { nats } from '../../../src/drivers/nats/driver.ts'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { openComposedQueues } from '../../../src/messaging/composed/open.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { groupCases, lossCases } from '../../../src/testing/conformance/logs/groups.conformance.ts'
-import { logStoreCases } from '../../../src/testing/conformance/logs/logs.conformance.ts'
-import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   postgresServer,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { nats } from '../../../src/drivers/nats/driver.ts'
+import { openComposedQueues } from '../../../src/features/messaging/composed/open.ts'
+import { groupCases, lossCases } from '../../../src/testing/conformance/logs/groups.conformance.ts'
+import { logStoreCases } from '../../../src/testing/conformance/logs/logs.conformance.ts'
+import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
 import { brokerNodes, natsConnection } from '../../../tests/drivers/live-brokers.ts'
 import { conformsLive } from '../../../tests/drivers/live-conformance.ts'
 

@@ -2,16 +2,16 @@
 import { jetstreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { nats } from '../../../src/drivers/nats/driver.ts'
-import { refuse } from '../../../src/errors.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
-import type { Delivery, QueueStore } from '../../../src/ports/queue-store.ts'
+import { queue, topic } from '../../../src/api/messaging.ts'
 import {
   cutter,
   engineSuiteWith,
   natsCluster,
   natsServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
+import type { Delivery, QueueStore } from '../../../src/core/ports/queue-store.ts'
+import { nats } from '../../../src/drivers/nats/driver.ts'
 import {
   brokerNodes,
   expectLargeEntries,

@@ -1,8 +1,8 @@
 /** A cluster whose three servers are restarted in turn, under load. */
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { queue, topic } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, natsCluster } from '../../../src/api/testing/engines.ts'
 import { nats } from '../../../src/drivers/nats/driver.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, natsCluster } from '../../../src/testing/engines/index.ts'
 import { patience } from '../../../tests/drivers/live-brokers.ts'
 import { otherProgram, shopNodes } from '../../../tests/drivers/live-nats.ts'
 

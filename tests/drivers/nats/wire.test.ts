@@ -1,11 +1,11 @@
 /** Message formats, subjects and options, without a server. */
 import { describe, expect, test } from 'vitest'
+import { textOfBytes } from '../../../src/core/ports/data/byte-text.ts'
 import { nats } from '../../../src/drivers/nats/driver.ts'
 import { decodeEnvelope, encodeEnvelope, encodePlain } from '../../../src/drivers/nats/envelope.ts'
 import { covers, overlaps } from '../../../src/drivers/nats/existing/subjects.ts'
 import { fitsHeader } from '../../../src/drivers/nats/headers.ts'
 import type { StreamMessage, WireMessage } from '../../../src/drivers/nats/streams.ts'
-import { textOfBytes } from '../../../src/ports/data/byte-text.ts'
 
 const stored = ({ data, headers = [] }: WireMessage): StreamMessage => ({
   sequence: 7,

@@ -5,9 +5,9 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { Client } from '@opensearch-project/opensearch'
 import { expect, it, onTestFinished } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import { opensearchRequests } from '../../../src/drivers/opensearch/client.ts'
 import { bulkApply } from '../../../src/drivers/opensearch/writes.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import { freePort } from '../../../src/testing/engines/ports.ts'
 
 async function served(

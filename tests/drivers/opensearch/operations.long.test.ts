@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs'
 import { Client } from '@opensearch-project/opensearch'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { searchIndex } from '../../../src/data/index.ts'
-import { opensearch } from '../../../src/drivers/opensearch/index.ts'
+import { searchIndex } from '../../../src/api/data.ts'
+import { opensearch } from '../../../src/api/drivers/opensearch.ts'
+import { type EngineServer, engineSuiteWith } from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import { type EngineServer, engineSuiteWith } from '../../../src/testing/engines/index.ts'
 import { opensearchServerWithSecurity } from '../../../src/testing/engines/opensearch/opensearch-server.ts'
 
 vi.setConfig({ hookTimeout: 400_000, testTimeout: 400_000 })

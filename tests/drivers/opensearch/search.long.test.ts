@@ -1,8 +1,8 @@
 /** Every search case on a real OpenSearch. */
 import { Client } from '@opensearch-project/opensearch'
 import { vi } from 'vitest'
+import { silentObserver } from '../../../src/api/observability.ts'
 import { opensearch } from '../../../src/drivers/opensearch/driver.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
 import { searchStoreCases } from '../../../src/testing/conformance/search/search.conformance.ts'
 import { conformsLive } from '../../../tests/drivers/live-conformance.ts'
 

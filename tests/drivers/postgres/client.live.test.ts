@@ -3,13 +3,13 @@ import { setTimeout } from 'node:timers/promises'
 import { Pool } from 'pg'
 import postgres from 'postgres'
 import { describe, expect, test } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { cutter, engineSuiteWith, postgresServer } from '../../../src/api/testing/engines.ts'
 import {
   createPostgresConnection,
   type PostgresClient,
   type PostgresConnection,
 } from '../../../src/drivers/postgres/client.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { cutter, engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 interface Opened {

@@ -1,15 +1,15 @@
 /** States of Postgres that no contract case can bring about: each test makes one with SQL of its own. */
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import type { DriverStores } from '../../../src/ports/driver.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   postgresServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { DriverStores } from '../../../src/core/ports/driver.ts'
 import { losesPartition } from '../lost-partition.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -1,11 +1,11 @@
 /** A Postgres failover under a running node: with a synchronous standby nothing that was accepted is lost, and tokens grow. */
 import { describe, expect, test } from 'vitest'
-import { lock } from '../../../src/coordination/index.ts'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { lock } from '../../../src/api/coordination.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { queue } from '../../../src/api/messaging.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import { cutter, engineSuiteWith, postgresReplicated } from '../../../src/api/testing/engines.ts'
 import { holdfast, isHoldfastError } from '../../../src/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
-import { sleep } from '../../../src/runtime/index.ts'
-import { cutter, engineSuiteWith, postgresReplicated } from '../../../src/testing/engines/index.ts'
 import { postgresClients } from '../live-conformance.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

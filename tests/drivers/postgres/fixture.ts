@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { expect, onTestFinished } from 'vitest'
-import { postgresServer } from '../../../src/testing/engines/index.ts'
+import { postgresServer } from '../../../src/api/testing/engines.ts'
 
 export const isFull = process.env.HOLDFAST_TEST_ENGINES === 'all'
 export const eventually = <Value>(read: () => Value) =>

@@ -2,6 +2,17 @@
 import { Pool } from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import {
+  type Cutter,
+  cutter,
+  type EngineServer,
+  engineSuiteWith,
+  postgresServer,
+} from '../../../src/api/testing/engines.ts'
+import type { LeaseStore } from '../../../src/core/ports/lease-store.ts'
+import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import {
   createPostgresConnection,
   type PostgresClient,
@@ -12,19 +23,8 @@ import { sweepStatement } from '../../../src/drivers/postgres/lease-statements.t
 import { postgresLeases } from '../../../src/drivers/postgres/leases.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
 import { leaseWakes } from '../../../src/drivers/shared/lease-wakes.ts'
-import type { LeaseStore } from '../../../src/ports/lease-store.ts'
-import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
-import {
-  type Cutter,
-  cutter,
-  type EngineServer,
-  engineSuiteWith,
-  postgresServer,
-} from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 interface Opened {

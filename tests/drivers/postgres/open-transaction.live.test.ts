@@ -2,11 +2,11 @@
 import { setTimeout as passMs } from 'node:timers/promises'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { queue } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, postgresServer } from '../../../src/api/testing/engines.ts'
 import { toJobScope } from '../../../src/drivers/postgres/jobs/sql.ts'
 import { holdfast } from '../../../src/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
 import { installed } from './store-sql.ts'
 
 const operations = 12_000

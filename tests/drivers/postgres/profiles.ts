@@ -2,11 +2,17 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { type PostgresOptions, postgres } from '../../../src/drivers/postgres/index.ts'
-import { migrate } from '../../../src/migrations/index.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { type PostgresOptions, postgres } from '../../../src/api/drivers/postgres.ts'
+import { migrate } from '../../../src/api/migrations.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import {
+  cutter,
+  engineSuiteWith,
+  type PostgresProfiles,
+  postgresProfile,
+} from '../../../src/api/testing/engines.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { cacheStoreCases } from '../../../src/testing/conformance/cache/cache.conformance.ts'
 import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
 import { databaseCases } from '../../../src/testing/conformance/database/database.conformance.ts'
@@ -18,12 +24,6 @@ import { rateStoreCases } from '../../../src/testing/conformance/rates/rates.con
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
 import { registryCases } from '../../../src/testing/conformance/registry/registry.conformance.ts'
 import { searchStoreCases } from '../../../src/testing/conformance/search/search.conformance.ts'
-import {
-  cutter,
-  engineSuiteWith,
-  type PostgresProfiles,
-  postgresProfile,
-} from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 

@@ -4,6 +4,15 @@
 import { Pool } from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import {
+  cutter,
+  type EngineServer,
+  engineSuiteWith,
+  postgresServer,
+} from '../../../src/api/testing/engines.ts'
+import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import {
   createPostgresConnection,
   type PostgresClient,
@@ -11,17 +20,8 @@ import {
 import { postgresQueues } from '../../../src/drivers/postgres/queues.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
 import type { ClosableQueueStore } from '../../../src/drivers/shared/pull-consumer/pull-consumers.ts'
-import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
 import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
-import {
-  cutter,
-  type EngineServer,
-  engineSuiteWith,
-  postgresServer,
-} from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe)
 

@@ -1,11 +1,11 @@
 /** What is over leaves Postgres after a while, and nothing else does. */
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, postgresServer } from '../../../src/api/testing/engines.ts'
 import { createPostgresConnection } from '../../../src/drivers/postgres/client.ts'
 import { sweepStatement } from '../../../src/drivers/postgres/record-statements.ts'
 import { postgresRecords } from '../../../src/drivers/postgres/records.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
 import { storeScript } from './store-sql.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

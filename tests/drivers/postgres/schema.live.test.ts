@@ -1,18 +1,18 @@
 /** The features that join a transaction, behind PgBouncer, in a schema and at a high default isolation level. */
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { lock } from '../../../src/coordination/index.ts'
-import { aggregate, auditLog, byHash, projection, shards } from '../../../src/data/index.ts'
-import { logicalDecoding, postgres } from '../../../src/drivers/postgres/index.ts'
-import { holdfast } from '../../../src/index.ts'
-import { inbox, outbox, queue, transactionalMessage } from '../../../src/messaging/index.ts'
-import { migrate } from '../../../src/migrations/index.ts'
+import { lock } from '../../../src/api/coordination.ts'
+import { aggregate, auditLog, byHash, projection, shards } from '../../../src/api/data.ts'
+import { logicalDecoding, postgres } from '../../../src/api/drivers/postgres.ts'
+import { inbox, outbox, queue, transactionalMessage } from '../../../src/api/messaging.ts'
+import { migrate } from '../../../src/api/migrations.ts'
 import {
   engineSuiteWith,
   type PostgresProfile,
   postgresProfile,
-} from '../../../src/testing/engines/index.ts'
-import { twoPhaseCommit } from '../../../src/transactions/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { twoPhaseCommit } from '../../../src/api/transactions.ts'
+import { holdfast } from '../../../src/index.ts'
 import { eventually } from './fixture.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { describe, expect, test } from 'vitest'
-import { type PostgresClient, postgres } from '../../../src/drivers/postgres/index.ts'
+import { type PostgresClient, postgres } from '../../../src/api/drivers/postgres.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   postgresReplicated,
   postgresServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
 import { type LiveClient, postgresClients } from '../live-conformance.ts'
 import { startWith } from '../refused-start.ts'
 

@@ -1,10 +1,10 @@
 import pg from 'pg'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { job, schedules } from '../../../src/api/jobs.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, postgresServer } from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import { job, schedules } from '../../../src/jobs/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
 
 /** A runtime whose monotonic clock starts at 0, and can skip ahead. */
 function skippingRuntime() {

@@ -1,8 +1,9 @@
 /** SQL for tests that reach the tables and functions without the driver. */
+
+import { withInstalledNames } from '../../../src/core/runtime/migrations/sql-routines.ts'
+import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
 import { routineNames } from '../../../src/drivers/postgres/server/routine-names.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
-import { withInstalledNames } from '../../../src/runtime/migrations/sql-routines.ts'
-import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
 
 /** Creates the schema `stores`. */
 export const storeScript: string = schemaStatements(postgresStoreSchema, 'postgres').join(';')

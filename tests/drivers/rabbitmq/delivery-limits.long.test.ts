@@ -2,8 +2,8 @@
  * Under a delivery limit, RabbitMQ drops a message that is requeued too often. Reading, stopping and retrying lose nothing.
  */
 import { expect, test } from 'vitest'
-import { refuse } from '../../../src/errors.ts'
-import { type Delivery, queue } from '../../../src/messaging/index.ts'
+import { type Delivery, queue } from '../../../src/api/messaging.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
 import { json, lettersOf, onBothVersions, patience, quorum, untilDead } from './fixture.ts'
 
 // With 0, a single requeue drops a message.

@@ -6,15 +6,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ChannelModel, type ConfirmChannel, connect, type GetMessage } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, onTestFinished } from 'vitest'
-import { type RabbitmqOptions, rabbitmq } from '../../../src/drivers/rabbitmq/index.ts'
-import type { DeadLetter, Queue } from '../../../src/messaging/index.ts'
-import { holdfast } from '../../../src/node/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+import { type RabbitmqOptions, rabbitmq } from '../../../src/api/drivers/rabbitmq.ts'
+import type { DeadLetter, Queue } from '../../../src/api/messaging.ts'
 import {
   engineSuiteWith,
   type RabbitmqServer,
   rabbitmqServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { holdfast } from '../../../src/node/index.ts'
 
 export const patience = { timeout: 60_000, interval: 50 }
 export const quickly = { baseMs: 70, capMs: 70 }

@@ -6,18 +6,18 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { rabbitmq } from '../../../src/drivers/rabbitmq/driver.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../../src/errors.ts'
-import { inbox, outbox, queue } from '../../../src/messaging/index.ts'
-import { type HoldfastOptions, holdfast } from '../../../src/node/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { inbox, outbox, queue } from '../../../src/api/messaging.ts'
 import {
   cutter,
   type EngineServer,
   engineSuiteWith,
   rabbitmqServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { rabbitmq } from '../../../src/drivers/rabbitmq/driver.ts'
+import { type HoldfastOptions, holdfast } from '../../../src/node/index.ts'
 import { userDatabase } from '../../scenarios/user-database.sim.ts'
 
 const engineSuite = engineSuiteWith(describe)

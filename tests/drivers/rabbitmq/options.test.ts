@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import { silentObserver } from '../../../src/api/observability.ts'
 import {
   checkRabbitmqOptionNames,
   requireRabbitmqOptions,
 } from '../../../src/drivers/rabbitmq/options.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
 
 test.each([
   [{ existing: 'orders' }, 'existing of rabbitmq() is "orders"'],

@@ -1,6 +1,6 @@
 /**
  * Queues in RabbitMQ under real faults: consumers killed and stopped, connections cut in the middle of an answer, the
- * server paused. Nothing that was stored may be lost. `tests/messaging/delivery` restarts the server.
+ * server paused. Nothing that was stored may be lost. `tests/features/messaging/delivery` restarts the server.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -10,20 +10,20 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { connect } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { type ClosableQueueStore, rabbitmqQueues } from '../../../src/drivers/rabbitmq/queues.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import { composedQueues } from '../../../src/messaging/composed/queue-store.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import type { Delivery, QueueStore } from '../../../src/ports/queue-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   cutter,
   type EngineServer,
   engineSuiteWith,
   rabbitmqServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Delivery, QueueStore } from '../../../src/core/ports/queue-store.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { type ClosableQueueStore, rabbitmqQueues } from '../../../src/drivers/rabbitmq/queues.ts'
+import { composedQueues } from '../../../src/features/messaging/composed/queue-store.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

@@ -7,22 +7,22 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from 'amqplib'
 import { afterAll, beforeAll, describe, test } from 'vitest'
-import { rabbitmqQueues } from '../../../src/drivers/rabbitmq/queues.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { composedQueues } from '../../../src/messaging/composed/queue-store.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import type { QueueStore } from '../../../src/ports/queue-store.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
-import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   cutter,
   type EngineServer,
   engineSuiteWith,
   rabbitmqServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { QueueStore } from '../../../src/core/ports/queue-store.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { rabbitmqQueues } from '../../../src/drivers/rabbitmq/queues.ts'
+import { composedQueues } from '../../../src/features/messaging/composed/queue-store.ts'
+import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
+import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
 
 const engineSuite = engineSuiteWith(describe)
 

@@ -3,8 +3,8 @@
  */
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { refuse } from '../../../src/errors.ts'
-import { type Delivery, queue } from '../../../src/messaging/index.ts'
+import { type Delivery, queue } from '../../../src/api/messaging.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
 import {
   json,
   lettersOf,

@@ -1,10 +1,10 @@
 /** Frames of 4,096 bytes, which amqplib asks for up to 0.10.5. RabbitMQ 4.1 and newer need twice that. */
 import { connect } from 'amqplib'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { rabbitmq } from '../../../src/drivers/rabbitmq/index.ts'
+import { rabbitmq } from '../../../src/api/drivers/rabbitmq.ts'
+import { queue } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, rabbitmqServer } from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, rabbitmqServer } from '../../../src/testing/engines/index.ts'
 import { patience, quickly } from './fixture.ts'
 
 engineSuiteWith(describe, { controlled: true })(

@@ -3,13 +3,13 @@ import { setTimeout } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { describe, expect, test } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { cutter, engineSuiteWith, redisServer } from '../../../src/api/testing/engines.ts'
 import {
   createRedisConnection,
   type RedisClient,
   type RedisConnection,
 } from '../../../src/drivers/redis/client.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { cutter, engineSuiteWith, redisServer } from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const clients: Readonly<Record<string, (url: string) => RedisClient>> = {

@@ -1,15 +1,15 @@
 /** Every port on a Redis Cluster: where the data lies, and what happens while a slot migrates. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
-import { pendingMigrations } from '../../../src/migrations/index.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { queue, topic } from '../../../src/api/messaging.ts'
+import { pendingMigrations } from '../../../src/api/migrations.ts'
 import {
   engineSuiteWith,
   type RedisClusterGroup,
   redisCluster,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
 import { redisCommand } from '../../../src/testing/engines/redis/redis-command.ts'
 import { nodeOn, numbers, problemsOf, sendCommand } from './fixture.ts'
 import { clients, conformsOn } from './profiles.ts'

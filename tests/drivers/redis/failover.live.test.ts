@@ -1,10 +1,10 @@
 /** A Redis failover under a running node: what the replicas had is not lost, and the node goes on by itself. */
 import { Redis } from 'ioredis'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { redis } from '../../../src/drivers/redis/index.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { queue } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, redisSentinel, redisServer } from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, redisSentinel, redisServer } from '../../../src/testing/engines/index.ts'
 import { losesPartition } from '../lost-partition.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

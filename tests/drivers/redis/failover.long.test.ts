@@ -2,15 +2,15 @@
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
 import { describe, expect, test } from 'vitest'
-import { createRedisConnection, type RedisClient } from '../../../src/drivers/redis/client.ts'
-import { redisLeases } from '../../../src/drivers/redis/leases.ts'
-import type { Lease } from '../../../src/ports/lease-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   engineSuiteWith,
   type RedisSentinelGroup,
   redisSentinel,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { Lease } from '../../../src/core/ports/lease-store.ts'
+import { createRedisConnection, type RedisClient } from '../../../src/drivers/redis/client.ts'
+import { redisLeases } from '../../../src/drivers/redis/leases.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 

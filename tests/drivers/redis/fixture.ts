@@ -1,7 +1,7 @@
 /** Nodes on Redis that keep their events, and stop with the test. */
-import { redis } from '../../../src/drivers/redis/index.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import { holdfast } from '../../../src/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
 import { redisCommand } from '../../../src/testing/engines/redis/redis-command.ts'
 
 export function nodeOn(client, namespace = 'test') {

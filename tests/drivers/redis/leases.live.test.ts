@@ -2,24 +2,24 @@
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import {
-  createRedisConnection,
-  type RedisClient,
-  type RedisConnection,
-} from '../../../src/drivers/redis/client.ts'
-import { redisLeases } from '../../../src/drivers/redis/leases.ts'
-import type { LeaseStore } from '../../../src/ports/lease-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
-import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   type Cutter,
   cutter,
   type EngineServer,
   engineSuiteWith,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { LeaseStore } from '../../../src/core/ports/lease-store.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import {
+  createRedisConnection,
+  type RedisClient,
+  type RedisConnection,
+} from '../../../src/drivers/redis/client.ts'
+import { redisLeases } from '../../../src/drivers/redis/leases.ts'
+import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
+import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const clients: Readonly<Record<string, (url: string) => RedisClient>> = {

@@ -1,10 +1,10 @@
 /** One Redis in the states that production has: demoted, half-open, emptied, full, restricted, and shared by key prefix. */
 import { describe, expect, test, vi } from 'vitest'
-import { schedule } from '../../../src/compute/index.ts'
-import { lock } from '../../../src/coordination/index.ts'
+import { schedule } from '../../../src/api/compute.ts'
+import { lock } from '../../../src/api/coordination.ts'
+import { queue, topic } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, redisProfile, redisServer } from '../../../src/api/testing/engines.ts'
 import { minimalAclRules } from '../../../src/drivers/redis/server/permissions.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, redisProfile, redisServer } from '../../../src/testing/engines/index.ts'
 import { nodeOn, numbers, problemsOf, sendCommand } from './fixture.ts'
 import { clients } from './profiles.ts'
 

@@ -1,5 +1,5 @@
 /** Every conformance case of every port on each production profile of Redis. */
-import { redisProfile } from '../../../src/testing/engines/index.ts'
+import { redisProfile } from '../../../src/api/testing/engines.ts'
 import { conformsOn } from './profiles.ts'
 
 for (const client of ['ioredis', 'node-redis']) {

@@ -3,10 +3,11 @@
 import { Cluster, Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { tellAll } from '../../../src/observability/observer.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { cutter, engineSuiteWith, type RedisProfile } from '../../../src/api/testing/engines.ts'
+import { tellAll } from '../../../src/core/observability/observer.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { cacheStoreCases } from '../../../src/testing/conformance/cache/cache.conformance.ts'
 import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
 import { jobStoreCases } from '../../../src/testing/conformance/jobs/jobs.conformance.ts'
@@ -16,7 +17,6 @@ import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-s
 import { rateStoreCases } from '../../../src/testing/conformance/rates/rates.conformance.ts'
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
 import { registryCases } from '../../../src/testing/conformance/registry/registry.conformance.ts'
-import { cutter, engineSuiteWith, type RedisProfile } from '../../../src/testing/engines/index.ts'
 
 export const casesByPort = {
   leases: leaseStoreCases,

@@ -4,19 +4,19 @@
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { createRedisConnection, type RedisClient } from '../../../src/drivers/redis/client.ts'
-import { redisQueues } from '../../../src/drivers/redis/queues.ts'
-import type { ClosableQueueStore } from '../../../src/drivers/shared/pull-consumer/pull-consumers.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
-import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   cutter,
   type EngineServer,
   engineSuiteWith,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { createRedisConnection, type RedisClient } from '../../../src/drivers/redis/client.ts'
+import { redisQueues } from '../../../src/drivers/redis/queues.ts'
+import type { ClosableQueueStore } from '../../../src/drivers/shared/pull-consumer/pull-consumers.ts'
+import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
+import { queueStoreCases } from '../../../src/testing/conformance/queues/queue-store.conformance.ts'
 
 const engineSuite = engineSuiteWith(describe)
 

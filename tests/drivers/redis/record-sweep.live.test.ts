@@ -1,11 +1,11 @@
 /** What has expired leaves Redis with the next writes. */
 import { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, redisServer } from '../../../src/api/testing/engines.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { createRedisConnection } from '../../../src/drivers/redis/client.ts'
 import { redisRecords } from '../../../src/drivers/redis/records.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { engineSuiteWith, redisServer } from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 

@@ -1,15 +1,15 @@
 /** The stored format of Redisson's locks. `redisson.long.test.ts` contends with Redisson itself. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { lock, readWriteLock, semaphore } from '../../../src/coordination/index.ts'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { zookeeper } from '../../../src/drivers/zookeeper/index.ts'
-import { holdfast } from '../../../src/index.ts'
+import { lock, readWriteLock, semaphore } from '../../../src/api/coordination.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { zookeeper } from '../../../src/api/drivers/zookeeper.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { holdfast } from '../../../src/index.ts'
 import { heldKeys } from '../shared/existing-locks/cases.ts'
 
 const javaThread = '0b5f7c3e-55d1-4c0a-9d56-7e2f8a1b9c44:1'

@@ -2,24 +2,24 @@
 
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { lock } from '../../../src/coordination/lock/lock.ts'
-import { createRedisConnection, type RedisConnection } from '../../../src/drivers/redis/client.ts'
-import { redlock, redlockLeases } from '../../../src/drivers/redis/redlock.ts'
-import { holdfast } from '../../../src/node/index.ts'
-import type { LeaseStore } from '../../../src/ports/lease-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
-import { waitFor } from '../../../src/testing/conformance/leases/lease-fixture.ts'
-import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
-import type { FaultyNetwork } from '../../../src/testing/conformance/network-fixture.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   type Cutter,
   cutter,
   type EngineServer,
   engineSuiteWith,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import type { LeaseStore } from '../../../src/core/ports/lease-store.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { createRedisConnection, type RedisConnection } from '../../../src/drivers/redis/client.ts'
+import { redlock, redlockLeases } from '../../../src/drivers/redis/redlock.ts'
+import { lock } from '../../../src/features/coordination/lock/lock.ts'
+import { holdfast } from '../../../src/node/index.ts'
+import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
+import { waitFor } from '../../../src/testing/conformance/leases/lease-fixture.ts'
+import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
+import type { FaultyNetwork } from '../../../src/testing/conformance/network-fixture.ts'
 import { recordedEvents } from '../../scenarios/recorded-events.sim.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -2,12 +2,12 @@
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, redisSentinel } from '../../../src/api/testing/engines.ts'
 import { createRedisConnection, type RedisClient } from '../../../src/drivers/redis/client.ts'
-import { redis } from '../../../src/drivers/redis/index.ts'
 import { driverOutages } from '../../../src/drivers/shared/connection/outages.ts'
 import { holdfast } from '../../../src/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { engineSuiteWith, redisSentinel } from '../../../src/testing/engines/index.ts'
 import { redisCommand } from '../../../src/testing/engines/redis/redis-command.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -1,14 +1,14 @@
 /** Redis set up in ways that cannot work: each is refused when the node starts, by a typed error that says what to do. */
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { holdfast } from '../../../src/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { queue } from '../../../src/api/messaging.ts'
 import {
   engineSuiteWith,
   type RedisServerOptions,
   redisServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { holdfast } from '../../../src/index.ts'
 import { redisClients } from '../live-conformance.ts'
 import { startWith } from '../refused-start.ts'
 

@@ -1,5 +1,6 @@
 /** Every lease case on a real object store, over the AWS client, and what the driver refuses at start. */
 import { describe, expect, it } from 'vitest'
+import { cutter, engineSuiteWith, s3Server } from '../../../src/api/testing/engines.ts'
 import { type S3Client, s3Objects } from '../../../src/drivers/s3/client.ts'
 import { s3 } from '../../../src/drivers/s3/driver.ts'
 import { fencedObject } from '../../../src/drivers/s3/fenced-object.ts'
@@ -7,7 +8,6 @@ import { s3Leases } from '../../../src/drivers/s3/leases.ts'
 import { holdfast } from '../../../src/index.ts'
 import type { LeaseCase } from '../../../src/testing/conformance/leases/lease-fixture.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
-import { cutter, engineSuiteWith, s3Server } from '../../../src/testing/engines/index.ts'
 import { conformsLive } from '../../../tests/drivers/live-conformance.ts'
 import { s3Client } from './client.ts'
 

@@ -3,13 +3,13 @@
  * documents it: this tries the protocol, not a real bucket.
  */
 import { describe, expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { type S3Client, s3Objects } from '../../../src/drivers/s3/client.ts'
 import { s3Leases } from '../../../src/drivers/s3/leases.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import { formatTitle } from '../../../src/testing/conformance/conformance.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 
 const failure = (httpStatusCode: number, name: string): Error =>
   Object.assign(new Error(name), { name, $metadata: { httpStatusCode } })

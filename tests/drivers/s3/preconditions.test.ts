@@ -1,6 +1,6 @@
 /** Every user of conditional writes refuses an SDK that drops a precondition, or a store that ignores it. */
 import { describe, expect, it } from 'vitest'
-import { fencedObject, s3 } from '../../../src/drivers/s3/index.ts'
+import { fencedObject, s3 } from '../../../src/api/drivers/s3.ts'
 
 interface Put {
   readonly Key: string

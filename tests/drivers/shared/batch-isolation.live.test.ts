@@ -5,22 +5,22 @@ import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { mariadb } from '../../../src/drivers/mariadb/driver.ts'
-import { postgres } from '../../../src/drivers/postgres/driver.ts'
-import { sqlite } from '../../../src/drivers/sqlite/driver.ts'
-import { holdfast } from '../../../src/index.ts'
-import { silentObserver } from '../../../src/observability/observer.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { Delivery } from '../../../src/ports/queue-store.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
   postgresServer,
-} from '../../../src/testing/engines/index.ts'
-import { saga } from '../../../src/transactions/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { saga } from '../../../src/api/transactions.ts'
+import { silentObserver } from '../../../src/core/observability/observer.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { Delivery } from '../../../src/core/ports/queue-store.ts'
+import { mariadb } from '../../../src/drivers/mariadb/driver.ts'
+import { postgres } from '../../../src/drivers/postgres/driver.ts'
+import { sqlite } from '../../../src/drivers/sqlite/driver.ts'
+import { holdfast } from '../../../src/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

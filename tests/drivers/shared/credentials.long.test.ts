@@ -1,19 +1,19 @@
 /** Logging in and TLS of the drivers that open their own connections, on real servers. */
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { etcd } from '../../../src/drivers/etcd/index.ts'
-import type { Credentials } from '../../../src/drivers/shared/credentials.ts'
-import { zookeeper } from '../../../src/drivers/zookeeper/index.ts'
-import { ConfigurationError, isHoldfastError } from '../../../src/errors.ts'
-import { silentObserver } from '../../../src/observability/observer.ts'
-import type { Driver, DriverStores } from '../../../src/ports/driver.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { etcdServerWithTls } from '../../../src/testing/engines/etcd-server.ts'
+import { etcd } from '../../../src/api/drivers/etcd.ts'
+import { zookeeper } from '../../../src/api/drivers/zookeeper.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
   certificateAuthority,
   engineSuiteWith,
   etcdServer,
   zookeeperServer,
-} from '../../../src/testing/engines/index.ts'
+} from '../../../src/api/testing/engines.ts'
+import { ConfigurationError, isHoldfastError } from '../../../src/core/errors/errors.ts'
+import { silentObserver } from '../../../src/core/observability/observer.ts'
+import type { Driver, DriverStores } from '../../../src/core/ports/driver.ts'
+import type { Credentials } from '../../../src/drivers/shared/credentials.ts'
+import { etcdServerWithTls } from '../../../src/testing/engines/etcd-server.ts'
 import { freePort } from '../../../src/testing/engines/ports.ts'
 import { until } from '../../../src/testing/engines/until.ts'
 import { zookeeperServerWithTls } from '../../../src/testing/engines/zookeeper-server.ts'

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createServer } from 'node:tls'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { certificateAuthority } from '../../../src/testing/engines/index.ts'
+import { certificateAuthority } from '../../../src/api/testing/engines.ts'
 
 const authority = certificateAuthority()
 const { ca, ...own } = authority.issue(['order'])

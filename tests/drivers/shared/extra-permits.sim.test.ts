@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { acquirePoolPermit } from '../../../src/drivers/shared/branches/pool-permits.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
 test(

@@ -1,7 +1,7 @@
 // A consumer for the tests to kill and to stop. It runs the built package, as a user's process would.
 import { writeSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import { nodeRuntime } from '../../../dist/runtime/nodejs/index.js'
+import { nodeRuntime } from '../../../dist/api/runtime/nodejs.js'
 
 const [engine, url, queue, count, ttlMs] = process.argv.slice(2)
 const runtime = nodeRuntime()

@@ -10,6 +10,19 @@ import { Redis } from 'ioredis'
 import mysql from 'mysql2/promise'
 import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import {
+  cutter,
+  type EngineServer,
+  engineSuiteWith,
+  mariadbServer,
+  postgresServer,
+  redisServer,
+} from '../../../src/api/testing/engines.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Delivery, QueueStore } from '../../../src/core/ports/queue-store.ts'
+import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { createMysqlConnection } from '../../../src/drivers/mysql-family/client.ts'
 import { mysqlQueues } from '../../../src/drivers/mysql-family/queues.ts'
 import { mysqlSchemas } from '../../../src/drivers/mysql-family/schema.ts'
@@ -18,19 +31,6 @@ import { postgresQueues } from '../../../src/drivers/postgres/queues.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
 import { createRedisConnection } from '../../../src/drivers/redis/client.ts'
 import { redisQueues } from '../../../src/drivers/redis/queues.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import type { Delivery, QueueStore } from '../../../src/ports/queue-store.ts'
-import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import {
-  cutter,
-  type EngineServer,
-  engineSuiteWith,
-  mariadbServer,
-  postgresServer,
-  redisServer,
-} from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

@@ -5,6 +5,11 @@
 import { Redis } from 'ioredis'
 import { Pool } from 'pg'
 import { describe, expect, test } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, postgresServer, redisServer } from '../../../src/api/testing/engines.ts'
+import type { QueueStore } from '../../../src/core/ports/queue-store.ts'
+import { schemaStatements } from '../../../src/core/runtime/migrations/sql-statements.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import {
   createPostgresConnection,
   type PostgresConnection,
@@ -13,11 +18,6 @@ import { postgresQueues } from '../../../src/drivers/postgres/queues.ts'
 import { postgresStoreSchema } from '../../../src/drivers/postgres/server/schema.ts'
 import { createRedisConnection } from '../../../src/drivers/redis/client.ts'
 import { redisQueues } from '../../../src/drivers/redis/queues.ts'
-import type { QueueStore } from '../../../src/ports/queue-store.ts'
-import { schemaStatements } from '../../../src/runtime/migrations/sql-statements.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { engineSuiteWith, postgresServer, redisServer } from '../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe)
 const runtime = nodeRuntime()

@@ -1,6 +1,6 @@
 // A process that works off records, for the tests to kill and to stop. It runs the built package, as a user's would.
 import { writeSync } from 'node:fs'
-import { nodeRuntime } from '../../../dist/runtime/nodejs/index.js'
+import { nodeRuntime } from '../../../dist/api/runtime/nodejs.js'
 
 const [engine, url, mode] = process.argv.slice(2)
 const { timers } = nodeRuntime()

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import {
   keepSessionAlive,
   type LiveSession,
 } from '../../../src/drivers/shared/session-keep-alive.ts'
-import { UnavailableError } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 
 const ttlMs = 3_000
 

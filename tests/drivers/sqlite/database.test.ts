@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { sleep } from '../../../src/api/runtime.ts'
 import { sqlite } from '../../../src/drivers/sqlite/driver.ts'
-import { sleep } from '../../../src/runtime/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { conforms } from '../../scenarios/conforms.sim.ts'
 import { userDatabase } from '../../scenarios/user-database.sim.ts'

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { openSqliteStores, type SqliteStores } from '../../../src/drivers/sqlite/stores.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 
 const hourMs = 3_600_000

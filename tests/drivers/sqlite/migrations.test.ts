@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
 import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 
 const options = { namespace: 'test', path: '/shop.db', durability: 'full' } as const
 

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { SqlDatabase } from '../../../src/core/ports/sql-database.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { openDatabase, sqliteDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
-import { UnavailableError } from '../../../src/errors.ts'
-import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import { CheckFailed } from '../../../src/testing/conformance/assertions.ts'
 import { type ConformanceCase, formatTitle } from '../../../src/testing/conformance/conformance.ts'
 import { sqlDatabaseConformance } from '../../../src/testing/conformance/sql-database.conformance.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 
 async function runCase(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { expectClean, simulate } from '../../../src/testing/index.ts'
+import { expectClean, simulate } from '../../../src/api/testing.ts'
 import { seedBudget } from '../../scenarios/seed-budget.sim.ts'
 import {
   type SqliteScenarioOptions,

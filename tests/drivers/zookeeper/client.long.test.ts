@@ -1,5 +1,16 @@
 /** The client of ZooKeeper on a real one: what the cases of the ports do not reach. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import {
+  type Cutter,
+  cutter,
+  type EngineServer,
+  engineSuiteWith,
+  zookeeperServer,
+} from '../../../src/api/testing/engines.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { type ZookeeperClient, zookeeperClient } from '../../../src/drivers/zookeeper/client.ts'
 import { zookeeperLeases } from '../../../src/drivers/zookeeper/leases.ts'
 import { createBelow, rootOf } from '../../../src/drivers/zookeeper/names.ts'
@@ -9,17 +20,6 @@ import {
   type ZookeeperSessions,
   zookeeperSessions,
 } from '../../../src/drivers/zookeeper/sessions.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import {
-  type Cutter,
-  cutter,
-  type EngineServer,
-  engineSuiteWith,
-  zookeeperServer,
-} from '../../../src/testing/engines/index.ts'
 import { until } from '../../../src/testing/engines/until.ts'
 
 const engineSuite = engineSuiteWith(describe)

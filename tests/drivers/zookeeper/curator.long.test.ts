@@ -1,7 +1,7 @@
 /** Locks that are shared with the real Curator. */
 import { describe } from 'vitest'
-import { zookeeper } from '../../../src/drivers/zookeeper/index.ts'
-import { engineSuiteWith, zookeeperServer } from '../../../src/testing/engines/index.ts'
+import { zookeeper } from '../../../src/api/drivers/zookeeper.ts'
+import { engineSuiteWith, zookeeperServer } from '../../../src/api/testing/engines.ts'
 import { existingLockCases } from '../shared/existing-locks/cases.ts'
 import { javaPeer } from '../shared/existing-locks/peers.ts'
 

@@ -1,12 +1,15 @@
 /** Chroots, users, permissions, quotas and sweeps on real ZooKeeper servers. */
 import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { unreported } from '../../../src/drivers/shared/connection/outages.ts'
+import { type Credentials, zookeeper, zookeeperClient } from '../../../src/api/drivers/zookeeper.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import {
-  type Credentials,
-  zookeeper,
-  zookeeperClient,
-} from '../../../src/drivers/zookeeper/index.ts'
+  type EngineServer,
+  engineSuiteWith,
+  zookeeperServer,
+} from '../../../src/api/testing/engines.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { unreported } from '../../../src/drivers/shared/connection/outages.ts'
 import { createBelow } from '../../../src/drivers/zookeeper/names.ts'
 import { requireEnsemble } from '../../../src/drivers/zookeeper/protocol/addresses.ts'
 import {
@@ -17,13 +20,6 @@ import {
 } from '../../../src/drivers/zookeeper/protocol/requests.ts'
 import { ZookeeperSession } from '../../../src/drivers/zookeeper/protocol/session.ts'
 import { recordExpiry } from '../../../src/drivers/zookeeper/record-expiry.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import {
-  type EngineServer,
-  engineSuiteWith,
-  zookeeperServer,
-} from '../../../src/testing/engines/index.ts'
 import {
   failure,
   openedDriver,

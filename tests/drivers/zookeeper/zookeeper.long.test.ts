@@ -1,5 +1,6 @@
 /** Every case of the ports that ZooKeeper serves, on a real one. */
 
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import { zookeeperLeases } from '../../../src/drivers/zookeeper/leases.ts'
 import { zookeeperRecords } from '../../../src/drivers/zookeeper/records.ts'
 import { zookeeperRegistry } from '../../../src/drivers/zookeeper/registry.ts'
@@ -7,7 +8,6 @@ import {
   type ZookeeperSessions,
   zookeeperSessions,
 } from '../../../src/drivers/zookeeper/sessions.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { leaseStoreCases } from '../../../src/testing/conformance/leases/leases.conformance.ts'
 import { recordStoreCases } from '../../../src/testing/conformance/records/records.conformance.ts'
 import { registryCases } from '../../../src/testing/conformance/registry/registry.conformance.ts'

@@ -4,14 +4,14 @@
 import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { keepPicture, openBrowser, openPage } from '../../console/browser.ts'
 import { type InstalledPackage, installedPackage } from '../../package/installed-package.ts'
+import { keepPicture, openBrowser, openPage } from '../../tools/console/browser.ts'
 import { isAlive, type RunningShop, shops, until } from './running-shop.ts'
 import { searchProducts } from './search-steps.ts'
 
 const house = shops()
 const command = ['npx', '--no-install', 'holdfast', 'demo']
-const main = 'node_modules/holdfast/dist/cli/main.js'
+const main = 'node_modules/holdfast/dist/tools/cli/main.js'
 let app: InstalledPackage
 let shop: RunningShop
 

@@ -1,5 +1,5 @@
 import { beforeAll, describe } from 'vitest'
-import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
+import { engineSuiteWith, postgresServer } from '../../../src/api/testing/engines.ts'
 import { officeCases } from './office-cases.ts'
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'refunds and exports', () => {

@@ -4,7 +4,7 @@ import { DatabaseSync } from '@photostructure/sqlite'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { InvariantReport } from '../../../examples/shop/audit/books.ts'
-import { keepPicture, openBrowser, openPage } from '../../console/browser.ts'
+import { keepPicture, openBrowser, openPage } from '../../tools/console/browser.ts'
 import { type RunningShop, shops, until } from './running-shop.ts'
 
 const house = shops()

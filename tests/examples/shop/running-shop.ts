@@ -101,7 +101,7 @@ export function shops(): Shops {
 
   function startUp(start: ShopStart & { readonly plan: string }): UpProcess {
     const { dataFolder = freshFolder(), flags = [], environment = {}, plan } = start
-    const cli = join(projectFolder, 'dist/cli/main.js')
+    const cli = join(projectFolder, 'dist/tools/cli/main.js')
     const [file = '', ...words] = start.command ?? [process.execPath, cli, 'up', plan]
     const child = spawn(file, [...words, '--port', '0', '--data', dataFolder, ...flags], {
       cwd: start.cwd ?? projectFolder,

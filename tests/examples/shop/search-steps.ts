@@ -1,7 +1,7 @@
 /** A customer uses the search on the shop's page, in the browser of another test. */
 import type { Page } from 'playwright-core'
 import { expect } from 'vitest'
-import { keepPicture } from '../../console/browser.ts'
+import { keepPicture } from '../../tools/console/browser.ts'
 
 export async function searchProducts(page: Page): Promise<void> {
   const panel = page.getByRole('region', { name: 'Search' })

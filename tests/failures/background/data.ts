@@ -1,12 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { agent, autoscaler, customLoad, supervisor, workload } from '../../../src/compute/index.ts'
-import { cache } from '../../../src/data/index.ts'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { agent, autoscaler, customLoad, supervisor, workload } from '../../../src/api/compute.ts'
+import { cache } from '../../../src/api/data.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { alert } from '../../../src/api/observability.ts'
 import { holdfast } from '../../../src/index.ts'
-import { alert } from '../../../src/observability/index.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
 const nothing = async () => {}

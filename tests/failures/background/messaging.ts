@@ -1,4 +1,4 @@
-import { queue } from '../../../src/messaging/index.ts'
+import { queue } from '../../../src/api/messaging.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
 const ignore = () => {}

@@ -7,10 +7,10 @@ import {
   membership,
   sequence,
   swim,
-} from '../../../src/coordination/index.ts'
+} from '../../../src/api/coordination.ts'
+import { discovery, dnsServer, registration } from '../../../src/api/services.ts'
+import { followSplit } from '../../../src/features/services/rollout/split-follower.ts'
 import type { HoldfastNode } from '../../../src/index.ts'
-import { discovery, dnsServer, registration } from '../../../src/services/index.ts'
-import { followSplit } from '../../../src/services/rollout/split-follower.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
 const ttl = { ttlMs: 6_000 }

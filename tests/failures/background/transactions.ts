@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Pool } from 'pg'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { responseTables } from '../../../src/transactions/idempotency/response-table.ts'
-import { idempotency, saga } from '../../../src/transactions/index.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { idempotency, saga } from '../../../src/api/transactions.ts'
+import { responseTables } from '../../../src/features/transactions/idempotency/response-table.ts'
 import type { BackgroundRow } from '../background-row.ts'
 
 const aborted = ({ signal }: { readonly signal: AbortSignal }) =>

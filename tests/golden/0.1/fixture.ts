@@ -6,7 +6,7 @@ import { gunzipSync } from 'node:zlib'
 import { lock } from 'holdfast/coordination'
 import { idempotency, saga } from 'holdfast/transactions'
 import { expect } from 'vitest'
-import { refuse } from '../../../src/errors.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
 
 export const namespace = 'shop 🐙'
 

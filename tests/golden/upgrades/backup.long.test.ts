@@ -2,15 +2,19 @@
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { files } from '../../../src/drivers/files/index.ts'
-import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { type Ledger, postgresLedger, sqliteLedger } from '../../data/backup/databases.ts'
-import { backupProcess, defined, windows, writer } from '../../data/backup/fixture.ts'
+import { files } from '../../../src/api/drivers/files.ts'
+import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
+import {
+  type Ledger,
+  postgresLedger,
+  sqliteLedger,
+} from '../../features/recovery/backup/databases.ts'
+import { backupProcess, defined, windows, writer } from '../../features/recovery/backup/fixture.ts'
 import { builtRelease, previousRelease, releases } from '../stores.mjs'
 
 function archiverOf(commit: string): string {
   const program = join(builtRelease(commit), 'archiver.mjs')
-  copyFileSync('tests/data/backup/backup.live-child.mjs', program)
+  copyFileSync('tests/features/recovery/backup/backup.live-child.mjs', program)
   return program
 }
 

@@ -3,13 +3,13 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
-import { temporaryFolder } from '../../compute/map-reduce/fixture.ts'
+import { temporaryFolder } from '../../features/batch/map-reduce/fixture.ts'
 import { builtRelease, previousRelease, project, releases } from '../stores.mjs'
 
 const program = `
   const [root, role] = process.argv.slice(1)
   const { holdfast } = await import(root + '/dist/index.js')
-  const { jsonLines, mapReduce } = await import(root + '/dist/compute/index.js')
+  const { jsonLines, mapReduce } = await import(root + '/dist/api/compute.js')
   const node = holdfast({ namespace: 'releases', observe: [] })
   let calls = 0
   function map({ at }) {

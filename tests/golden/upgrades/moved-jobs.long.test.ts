@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { engineSuiteWith } from 'holdfast/testing/engines'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { neverMs } from '../../../src/ports/jobs/stored-job.ts'
-import { callsOn, end, fillStates, odd, statuses } from '../../move/jobs/sample.ts'
-import { contentsOf, copy, newContext, serverOf, sideOf } from '../../move/jobs/sides.ts'
+import { neverMs } from '../../../src/core/ports/jobs/stored-job.ts'
+import { callsOn, end, fillStates, odd, statuses } from '../../tools/move/jobs/sample.ts'
+import { contentsOf, copy, newContext, serverOf, sideOf } from '../../tools/move/jobs/sides.ts'
 import { builtRelease, project, releases } from '../stores.mjs'
 
 async function storeOf(build: string, engine: string, url: string, context) {

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import pg from 'pg'
 import { describe, onTestFinished, test } from 'vitest'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { topic } from '../../../src/api/messaging.ts'
+import { engineSuiteWith, postgresProfile } from '../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../src/index.ts'
-import { topic } from '../../../src/messaging/index.ts'
-import { engineSuiteWith, postgresProfile } from '../../../src/testing/engines/index.ts'
 import { eventually } from '../../drivers/postgres/fixture.ts'
 import { builtRelease, previousRelease, releases } from '../stores.mjs'
 

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import { nodeRuntime } from '../../../src/runtime/nodejs/index.ts'
-import { engineSuiteWith, redisServer } from '../../../src/testing/engines/index.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, redisServer } from '../../../src/api/testing/engines.ts'
 import { builtRelease, releases } from '../stores.mjs'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
@@ -14,7 +14,7 @@ const end = (inMs: number) => ({ to: 'end', inMs, status: 'failed', result: '' }
 const tags = { customer: 'c/7 "ä😀"', 0: '1' }
 
 async function openBoth() {
-  const released = await import(join(builtRelease(releases['0.3']), 'dist/drivers/redis/index.js'))
+  const released = await import(join(builtRelease(releases['0.3']), 'dist/api/drivers/redis.js'))
   const [server, runtime] = [await redisServer(), nodeRuntime()]
   const admin = new Redis(server.url)
   onTestFinished(async () => {

@@ -2,12 +2,12 @@
 import { pathToFileURL } from 'node:url'
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
-import { redis } from '../../../src/drivers/redis/index.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
-import { migrate, pendingMigrations } from '../../../src/migrations/index.ts'
-import { engineSuiteWith, redisCluster, redisServer } from '../../../src/testing/engines/index.ts'
+import { redis } from '../../../src/api/drivers/redis.ts'
+import { queue, topic } from '../../../src/api/messaging.ts'
+import { migrate, pendingMigrations } from '../../../src/api/migrations.ts'
+import { engineSuiteWith, redisCluster, redisServer } from '../../../src/api/testing/engines.ts'
 import { nodeOn, sendCommand } from '../../drivers/redis/fixture.ts'
-import { holdfastCommand } from '../../migrations/servers.ts'
+import { holdfastCommand } from '../../tools/migrations/servers.ts'
 import { builtRelease, releases } from '../stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -21,7 +21,12 @@ const balance = async (shop: RunningShop) => (await shop.get('/api/accounts/u2')
 it('finishes the orders and the gift card transfer of the last release', async () => {
   const release = builtRelease(Object.values(releases).at(-1))
   const dataFolder = house.freshFolder()
-  const command = [process.execPath, join(release, 'dist/cli/main.js'), 'up', 'build/shop/plan.js']
+  const command = [
+    process.execPath,
+    join(release, 'dist/tools/cli/main.js'),
+    'up',
+    'build/shop/plan.js',
+  ]
   const old = await house.startShop({ command, cwd: release, dataFolder, flags, readyMaxMs })
   const pause = (name: string) => old.post(`/api/processes/${name}/kill`, { signal: 'SIGSTOP' })
   const opening = await balance(old)

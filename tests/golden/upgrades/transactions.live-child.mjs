@@ -1,12 +1,17 @@
 // A program for 0.4, which later builds run too. With `isStuck`, a transfer stops where its id says, until the gate opens.
-import { record, serve, settings, untilOpen } from '../../jobs/disturbances/process-kit.mjs'
+import {
+  record,
+  serve,
+  settings,
+  untilOpen,
+} from '../../features/jobs/disturbances/process-kit.mjs'
 import {
   createNode,
   defineWithLocalSteps,
   openEast,
   openWest,
   sharedCommands,
-} from '../../transactions/disturbances/service-kit.mjs'
+} from '../../features/transactions/disturbances/service-kit.mjs'
 
 async function checkpoint(phase, text) {
   const [id, stopsAt] = /(?:saga|tcc|2pc)-([a-z]+)/.exec(text)

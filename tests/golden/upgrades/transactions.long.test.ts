@@ -1,22 +1,22 @@
 /** One build finishes the transactions that another has left, on one log and the same databases. */
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { engineSuiteWith } from '../../../src/testing/engines/index.ts'
-import { ofType } from '../../jobs/disturbances/history.ts'
-import { deployment, type TestProcess } from '../../jobs/disturbances/processes.ts'
-import { build } from '../../jobs/disturbances/run.ts'
-import { check } from '../../transactions/disturbances/checker.ts'
+import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
+import { ofType } from '../../features/jobs/disturbances/history.ts'
+import { deployment, type TestProcess } from '../../features/jobs/disturbances/processes.ts'
+import { build } from '../../features/jobs/disturbances/run.ts'
+import { check } from '../../features/transactions/disturbances/checker.ts'
 import {
   query,
   startDatabases,
   type WestEngine,
-} from '../../transactions/disturbances/databases.ts'
+} from '../../features/transactions/disturbances/databases.ts'
 import {
   accounts,
   createTransfer,
   legNames,
   type Protocol,
   type Transfer,
-} from '../../transactions/disturbances/workload.ts'
+} from '../../features/transactions/disturbances/workload.ts'
 import { builtRelease, previousRelease, releases } from '../stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -1,13 +1,13 @@
 /** Encryption at rest in virtual time: the format, key rotation, and somebody who can write to the store. */
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { counter } from '../../../src/coordination/index.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { outbox, queue, topic } from '../../../src/messaging/index.ts'
+import { counter } from '../../../src/api/coordination.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { outbox, queue, topic } from '../../../src/api/messaging.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import type { EncryptedRecords } from '../../../src/node/encryption/records.ts'
 import { holdfast } from '../../../src/node/holdfast.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import { userDatabase } from '../../scenarios/user-database.sim.ts'
 

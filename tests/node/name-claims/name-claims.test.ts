@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import { gaplessSequence } from '../../../src/coordination/ids/gapless-sequence.ts'
-import { auditLog } from '../../../src/data/audit-log/audit-log.ts'
-import { inbox } from '../../../src/messaging/inbox/inbox.ts'
-import { outbox } from '../../../src/messaging/outbox/outbox.ts'
+import { gaplessSequence } from '../../../src/features/coordination/ids/gapless-sequence.ts'
+import { auditLog } from '../../../src/features/events/audit-log/audit-log.ts'
+import { inbox } from '../../../src/features/messaging/inbox/inbox.ts'
+import { outbox } from '../../../src/features/messaging/outbox/outbox.ts'
+import { participant } from '../../../src/features/transactions/participant/node-participant.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
-import { participant } from '../../../src/transactions/participant/node-participant.ts'
 
 for (const feature of [outbox, inbox, auditLog, gaplessSequence, participant]) {
   it(

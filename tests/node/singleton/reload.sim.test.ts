@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { mapReduce, schedule } from '../../../src/compute/index.ts'
-import { configuration, election, lock } from '../../../src/coordination/index.ts'
-import { cache, sessions, store } from '../../../src/data/index.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { UnavailableError } from '../../../src/errors.ts'
-import { job, schedules, workflow } from '../../../src/jobs/index.ts'
-import { queue, topic, transactionalMessage, webhook } from '../../../src/messaging/index.ts'
-import { addressOf } from '../../../src/messaging/outbox/destination.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { fixedWindow, limiter } from '../../../src/resilience/index.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import { client, procedure, serve, service, upstream } from '../../../src/services/index.ts'
+import { mapReduce, schedule } from '../../../src/api/compute.ts'
+import { configuration, election, lock } from '../../../src/api/coordination.ts'
+import { cache, sessions, store } from '../../../src/api/data.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { job, schedules, workflow } from '../../../src/api/jobs.ts'
+import { queue, topic, transactionalMessage, webhook } from '../../../src/api/messaging.ts'
+import { fixedWindow, limiter } from '../../../src/api/resilience.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { client, procedure, serve, service, upstream } from '../../../src/api/services.ts'
+import { saga, tcc } from '../../../src/api/transactions.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { addressOf } from '../../../src/features/messaging/outbox/destination.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
-import { saga, tcc } from '../../../src/transactions/index.ts'
 
 const singleton = (body: Parameters<typeof withNode>[0]) => withNode(body, { singleton: true })
 const pass = (node: HoldfastNode, ms: number) => sleep(node.runtime.timers, ms)
@@ -180,10 +180,10 @@ it('copies of a module recognize the values that they pass to each other', async
     Promise.all(
       ['a', 'b'].map((copy) => import(`${import.meta.dirname}/../../../src/${path}?${copy}`)),
     )
-  const [coordinator, branch] = await copies('transactions/remote/wire.ts')
+  const [coordinator, branch] = await copies('features/transactions/remote/wire.ts')
   expect(branch.toBody).not.toBe(coordinator.toBody)
   expect(branch.toBody(new coordinator.JsonText('1'))).toBe('1')
-  const [feature, adapter] = await copies('ports/schema.ts')
+  const [feature, adapter] = await copies('core/values/schema.ts')
   const mismatch = await feature.parseForApplication(z.string(), 1, 'a').catch(adapter.mismatchOf)
   expect(mismatch).toMatchObject({ value: 1 })
 })

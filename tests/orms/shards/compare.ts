@@ -3,7 +3,7 @@
  * "error" must fail on the twin, and every other call must succeed there.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Shop } from '../../sharding/pool/shop.ts'
+import type { Shop } from '../../features/sharding/pool/shop.ts'
 
 export const ormNames = ['prisma', 'drizzle', 'typeorm', 'kysely', 'knex', 'sequelize']
 

@@ -7,10 +7,10 @@
  *   stays-old   After healing, no near tier of a process that has lived through the faults does.
  *   lost-write  After healing, the source has each write-behind that returned, or a later one.
  */
-import { type Cache, type CacheOptions, cache, lru } from '../../../src/data/index.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { type Cache, type CacheOptions, cache, lru } from '../../../src/api/data.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import type { World } from '../../../src/testing/world.ts'
 
 const endMs = 4_000

@@ -13,14 +13,14 @@
  *   stuck       After healing every item gets its effect and the checkpoint reaches the end.
  */
 
-import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
+import { type Runtime, type SqlFile, sleep } from '../../../src/api/runtime.ts'
 import {
   type Checkpoint,
   type Checkpoints,
   checkpoints,
-} from '../../../src/primitives/checkpoint/checkpoint.ts'
-import { lowWatermark } from '../../../src/primitives/checkpoint/low-watermark.ts'
-import { type Runtime, type SqlFile, sleep } from '../../../src/runtime/index.ts'
+} from '../../../src/core/primitives/checkpoint/checkpoint.ts'
+import { lowWatermark } from '../../../src/core/primitives/checkpoint/low-watermark.ts'
+import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 

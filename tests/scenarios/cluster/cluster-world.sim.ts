@@ -3,6 +3,10 @@
  * in for everybody else. There are no untrusted clients, so nobody has credentials.
  */
 
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import type { RaftHostStatus } from '../../../src/core/protocols/hosts/raft/types.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { type ClusterStores, openStores } from '../../../src/drivers/cluster/cluster.ts'
 import type { Link } from '../../../src/drivers/cluster/connection/client-connection.ts'
 import {
@@ -16,10 +20,6 @@ import {
   type ClusterMachine,
   clusterMachine,
 } from '../../../src/drivers/cluster/state-machine/state-machine.ts'
-import { isHoldfastError } from '../../../src/errors.ts'
-import type { RaftHostStatus } from '../../../src/protocol-hosts/raft/types.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import type { SimulatedDriver } from '../../../src/testing/driver-conformance.ts'
 import type { EngineClientOptions } from '../../../src/testing/engine-models/embedded-engine.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'

@@ -10,10 +10,10 @@
  *   agreement                           in the end all members hold the same state, to the letter
  *   hung disk                           after that, the leader's disk hangs, and a write and a read must succeed
  */
-import { errorMessage } from '../../../src/errors/describe-error.ts'
-import { isHoldfastError } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { errorMessage } from '../../../src/core/errors/describe-error.ts'
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { type ClusterWorld, type ClusterWorldOptions, clusterWorld } from './cluster-world.sim.ts'

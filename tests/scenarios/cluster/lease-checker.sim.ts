@@ -7,7 +7,7 @@
  *   exclusion  at one instant no more leases are valid than the name allows
  *   fence      while the only holder's lease is valid, the resource accepts its writes
  */
-import type { Lease } from '../../../src/ports/lease-store.ts'
+import type { Lease } from '../../../src/core/ports/lease-store.ts'
 
 export interface LeaseChecker {
   /** Call before asking. */

@@ -2,11 +2,11 @@
  * Processes of several machines want one lock and a semaphore of two, in lines fair and unfair, and pass them on within
  * the process. Whoever has the lock writes to a resource that refuses old tokens.
  */
-import { isHoldfastError, outcomeOf } from '../../../src/errors.ts'
-import type { Lease, LeaseRequest, LeaseStore } from '../../../src/ports/lease-store.ts'
-import { notifier } from '../../../src/runtime/notifier.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { isHoldfastError, outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Lease, LeaseRequest, LeaseStore } from '../../../src/core/ports/lease-store.ts'
+import { notifier } from '../../../src/core/runtime/notifier.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { type LeaseChecker, leaseChecker } from './lease-checker.sim.ts'
 

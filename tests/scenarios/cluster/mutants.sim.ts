@@ -2,6 +2,8 @@
  * Mistakes that are easily made in a replicated machine and its clock, each as a small change of the real
  * parts, to show that the checkers would find them.
  */
+
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import type { LeaderClock } from '../../../src/drivers/cluster/leader-clock.ts'
 import type { MemberOverrides } from '../../../src/drivers/cluster/member.ts'
 import {
@@ -10,7 +12,6 @@ import {
   encodeCommand,
 } from '../../../src/drivers/cluster/state-machine/command.ts'
 import type { ClusterMachine } from '../../../src/drivers/cluster/state-machine/state-machine.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { ClusterScenarioOptions } from './cluster.sim.ts'
 

@@ -2,7 +2,7 @@
  * What one record, or one counter, may answer: the model by which the histories of the scenario are checked.
  * Versions only grow. Of a write whose end nobody saw the version is not known until somebody reads it.
  */
-import type { Model } from '../../../src/verification/index.ts'
+import type { Model } from '../../../src/api/verification.ts'
 
 export type RecordInput =
   | { readonly type: 'get'; readonly key: string }

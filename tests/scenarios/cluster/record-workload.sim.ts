@@ -1,10 +1,11 @@
 /** Clients that read, write, delete and add to the same few records: the checker asks whether there is one copy. */
-import type { RecordStore, RecordWrite } from '../../../src/ports/record-store.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+
+import { linearizable } from '../../../src/api/verification.ts'
+import type { RecordStore, RecordWrite } from '../../../src/core/ports/record-store.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { History } from '../../../src/testing/simulator/timeline/history.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
-import { linearizable } from '../../../src/verification/index.ts'
 import { settled } from './lease-workload.sim.ts'
 import { type RecordInput, type RecordOutput, recordModel } from './record-model.sim.ts'
 

@@ -5,9 +5,9 @@
  *   order   a watch never goes back to an older incarnation of a key
  *   news    in the end the watcher believes what the registry lists
  */
-import type { Registry, RegistryEntry, Session } from '../../../src/ports/registry.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import type { Registry, RegistryEntry, Session } from '../../../src/core/ports/registry.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { settled } from './lease-workload.sim.ts'
 

@@ -2,9 +2,18 @@
  * A model of a database with prepared transactions, for the simulator: a journal of bookings behind a slow connection.
  * It keeps the contract of `BranchStore` and has no row locks; the live tests prove the drivers.
  */
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
-import type { BranchDatabase, BranchId, BranchOutcome } from '../../../src/ports/database-store.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../src/core/errors/errors.ts'
+import type {
+  BranchDatabase,
+  BranchId,
+  BranchOutcome,
+} from '../../../src/core/ports/database-store.ts'
 
 export interface Booking {
   readonly id: string

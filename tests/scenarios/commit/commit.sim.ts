@@ -8,9 +8,10 @@
  *   two-ends   Everybody hears the same end.
  *   ends       After healing, every transfer ends.
  */
-import { isHoldfastError } from '../../../src/errors.ts'
-import type { End } from '../../../src/ports/durable.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import type { End } from '../../../src/core/ports/durable.ts'
 import type { Process } from '../../../src/testing/simulator/world.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started } from '../outbox/outbox.sim.ts'

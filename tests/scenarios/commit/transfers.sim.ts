@@ -2,15 +2,7 @@
  * A fixture: transfers between two banks in each way to commit, with a fail point around every durable write, and the
  * checker of their books. TCC and the last resource run on real SQLite databases.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../../src/errors.ts'
-import type { BranchDatabase, LastResource } from '../../../src/ports/database-store.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { Durable, End } from '../../../src/ports/durable.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { indexSpace } from '../../../src/primitives/decision/status-index/format.ts'
-import type { World } from '../../../src/testing/world.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
 import {
   type OperatorActions,
   participant,
@@ -18,7 +10,15 @@ import {
   tcc,
   threePhaseCommit,
   twoPhaseCommit,
-} from '../../../src/transactions/index.ts'
+} from '../../../src/api/transactions.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
+import type { BranchDatabase, LastResource } from '../../../src/core/ports/database-store.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { Durable, End } from '../../../src/core/ports/durable.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import { indexSpace } from '../../../src/core/primitives/decision/status-index/format.ts'
+import type { World } from '../../../src/testing/world.ts'
 import { type UserDatabase, userDatabase } from '../user-database.sim.ts'
 import { BankModel, type Booking, type FailPoint } from './bank-model.sim.ts'
 

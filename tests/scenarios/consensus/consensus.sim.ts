@@ -7,18 +7,18 @@
  *   agreement     All who propose a key get the same value.
  *   progress      After healing, the change of members ends, and each member can write.
  */
-import { consensus, type raft, stateMachine } from '../../../src/coordination/index.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { consensus, type raft, stateMachine } from '../../../src/api/coordination.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { SimulateOptions } from '../../../src/testing/simulator/world.ts'
-import type { Scenario, World } from '../../../src/testing/world.ts'
-import { linearizable } from '../../../src/verification/checker.ts'
+import { linearizable } from '../../../src/testing/verification/checker.ts'
 import {
   type CounterInput,
   type CounterOutput,
   counter,
-} from '../../../src/verification/models/counter.ts'
+} from '../../../src/testing/verification/models/counter.ts'
+import type { Scenario, World } from '../../../src/testing/world.ts'
 
 const endMs = 10_000
 const successors = ['b', 'c', 'd']

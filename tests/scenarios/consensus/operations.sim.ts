@@ -8,11 +8,11 @@
  *   unsafe-change A change that leaves no live majority is carried out.
  *   progress      The members that should work do not.
  */
-import { raft, stateMachine } from '../../../src/coordination/index.ts'
-import { cluster, clusterMember, clusterOperator } from '../../../src/drivers/cluster/index.ts'
-import { errorMessage } from '../../../src/errors/describe-error.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { raft, stateMachine } from '../../../src/api/coordination.ts'
+import { cluster, clusterMember, clusterOperator } from '../../../src/api/drivers/cluster.ts'
+import { errorMessage } from '../../../src/core/errors/describe-error.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { Process } from '../../../src/testing/simulator/world.ts'
 import type { Scenario, World } from '../../../src/testing/world.ts'
 

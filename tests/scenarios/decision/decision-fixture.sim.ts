@@ -1,14 +1,15 @@
 /**
  * Fixture of decisions: a store whose answers can get lost, and ownerships without a runner that keeps them.
  */
-import { OutcomeUnknownError } from '../../../src/errors.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { writeDocument } from '../../../src/primitives/decision/conditional-write.ts'
-import { decisions } from '../../../src/primitives/decision/decision.ts'
-import { DecisionOwnership } from '../../../src/primitives/decision/decision-ownership.ts'
-import type { Decisions } from '../../../src/primitives/decision/types.ts'
-import type { Runtime } from '../../../src/runtime/index.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
+
+import type { Runtime } from '../../../src/api/runtime.ts'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { OutcomeUnknownError } from '../../../src/core/errors/errors.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import { writeDocument } from '../../../src/core/primitives/decision/conditional-write.ts'
+import { decisions } from '../../../src/core/primitives/decision/decision.ts'
+import { DecisionOwnership } from '../../../src/core/primitives/decision/decision-ownership.ts'
+import type { Decisions } from '../../../src/core/primitives/decision/types.ts'
 import { openUnreliableRecords } from './unreliable-store.sim.ts'
 
 export interface DecisionFixture {

@@ -11,18 +11,18 @@
  *   no-progress    After healing, everything that was opened is taken up and settled.
  */
 
-import { HoldfastError } from '../../../src/errors.ts'
-import { silentObserver } from '../../../src/observability/observer.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { decisions } from '../../../src/primitives/decision/decision.ts'
-import type { ManagedOwnership } from '../../../src/primitives/decision/decision-ownership.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { HoldfastError } from '../../../src/core/errors/errors.ts'
+import { silentObserver } from '../../../src/core/observability/observer.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import { decisions } from '../../../src/core/primitives/decision/decision.ts'
+import type { ManagedOwnership } from '../../../src/core/primitives/decision/decision-ownership.ts'
 import {
   type DecisionKind,
   type DecisionRunner,
   decisionRunner,
-} from '../../../src/primitives/decision/decision-runner.ts'
-import type { Decision, Decisions, Ownership } from '../../../src/primitives/decision/types.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+} from '../../../src/core/primitives/decision/decision-runner.ts'
+import type { Decision, Decisions, Ownership } from '../../../src/core/primitives/decision/types.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
 import { openUnreliableRecords, type RecordFaults } from './unreliable-store.sim.ts'

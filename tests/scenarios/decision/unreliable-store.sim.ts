@@ -3,12 +3,13 @@
  * answers that get lost, and requests that arrive long after their sender gave up. Nothing here
  * invents an answer.
  */
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
 import { script as counterTable } from '../../../src/drivers/sqlite/migrations/002-counter.sql'
 import { script as recordTables } from '../../../src/drivers/sqlite/migrations/002-records.sql'
 import { sqliteRecords } from '../../../src/drivers/sqlite/records/records.ts'
-import { OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 
 export interface RecordFaults {
   /** Share of writes that meet trouble, 0 to 1. */

@@ -7,19 +7,23 @@
  * back to it; without the registry the list does not change; expiries alone never empty it. Progress: some seconds after the healing every
  * list equals the instances that stand, and it outlives an outage of the registry.
  */
-import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
-import { silentObserver } from '../../../src/observability/observer.ts'
-import type { Registry } from '../../../src/ports/registry.ts'
+
+import { silentObserver } from '../../../src/core/observability/observer.ts'
+import type { Registry } from '../../../src/core/ports/registry.ts'
 import {
   type SharedSession,
   sharedSession,
-} from '../../../src/primitives/registration/shared-session.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { roundRobinPicker } from '../../../src/services/balancing/round-robin.ts'
-import { registerInstance } from '../../../src/services/discovery/instance-registration.ts'
-import { type ServiceView, serviceView } from '../../../src/services/discovery/service-view.ts'
-import type { Endpoint } from '../../../src/services/endpoint.ts'
+} from '../../../src/core/primitives/registration/shared-session.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
+import { roundRobinPicker } from '../../../src/features/services/balancing/round-robin.ts'
+import { registerInstance } from '../../../src/features/services/discovery/instance-registration.ts'
+import {
+  type ServiceView,
+  serviceView,
+} from '../../../src/features/services/discovery/service-view.ts'
+import type { Endpoint } from '../../../src/features/services/endpoint.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { partitionableRuntime } from './partitioned-store.sim.ts'

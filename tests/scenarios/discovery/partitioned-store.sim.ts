@@ -2,9 +2,9 @@
  * A runtime whose way to the store can be cut, as if the store were on the far side of a network: what
  * is asked while it is cut is refused before it leaves, and hints do not arrive.
  */
-import { UnavailableError } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import type { SqlFile } from '../../../src/runtime/sql.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import type { SqlFile } from '../../../src/core/runtime/sql.ts'
 
 export interface PartitionableRuntime {
   readonly runtime: Runtime

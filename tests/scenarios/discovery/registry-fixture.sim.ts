@@ -1,27 +1,28 @@
 /**
  * The fixture of discovery's tests: a registry in virtual time, and clients of it whose way there can be cut.
  */
-import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
-import { type Observer, silentObserver } from '../../../src/observability/observer.ts'
-import type { Registry } from '../../../src/ports/registry.ts'
+
+import { inVirtualTime } from '../../../src/api/testing/simulator/node.ts'
+import { type Observer, silentObserver } from '../../../src/core/observability/observer.ts'
+import type { Registry } from '../../../src/core/ports/registry.ts'
 import {
   type SharedSession,
   sharedSession,
-} from '../../../src/primitives/registration/shared-session.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+} from '../../../src/core/primitives/registration/shared-session.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
 import {
   type InstanceRegistration,
   type InstanceRegistrationOptions,
   registerInstance,
-} from '../../../src/services/discovery/instance-registration.ts'
+} from '../../../src/features/services/discovery/instance-registration.ts'
 import {
   type ServiceView,
   type ServiceViewOptions,
   serviceView,
-} from '../../../src/services/discovery/service-view.ts'
-import type { EndpointSource } from '../../../src/services/endpoint.ts'
-import { inVirtualTime } from '../../../src/testing/simulator/node/index.ts'
+} from '../../../src/features/services/discovery/service-view.ts'
+import type { EndpointSource } from '../../../src/features/services/endpoint.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { partitionableRuntime } from './partitioned-store.sim.ts'
 

@@ -9,11 +9,11 @@ import {
   type Projection,
   type ProjectionOptions,
   projection,
-} from '../../../src/data/index.ts'
-import { type Refusal, refuse } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { Database, Transaction } from '../../../src/ports/transaction.ts'
-import { join } from '../../../src/primitives/index.ts'
+} from '../../../src/api/data.ts'
+import { join } from '../../../src/api/primitives.ts'
+import { type Refusal, refuse } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Database, Transaction } from '../../../src/core/ports/transaction.ts'
 
 /** A booking, and also the sum of all so far. */
 export interface Booking {

@@ -8,11 +8,11 @@
  *   stale        After `wait` the read model has the command, and it never goes back.
  *   no-progress  After healing, the read model equals the aggregates.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { OutcomeUnknownError, outcomeOf } from '../../../src/errors.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import type { SyncSqlite } from '../../../src/runtime/sqlite/sqlite.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { SyncSqlite } from '../../../src/core/runtime/sqlite/sqlite.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started, unreliable } from '../outbox/outbox.sim.ts'
 import { userDatabase } from '../user-database.sim.ts'

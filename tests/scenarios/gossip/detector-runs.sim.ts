@@ -13,9 +13,9 @@ import {
   type FailureDetector,
   isPresent,
   type MemberView,
-} from '../../../src/protocols/failure-detection/types.ts'
-import { PhiAccrual } from '../../../src/protocols/phi-accrual/phi-accrual.ts'
-import { Swim } from '../../../src/protocols/swim/swim.ts'
+} from '../../../src/core/protocols/failure-detection/types.ts'
+import { PhiAccrual } from '../../../src/core/protocols/phi-accrual/phi-accrual.ts'
+import { Swim } from '../../../src/core/protocols/swim/swim.ts'
 import { MachineNetwork } from './machine-network.sim.ts'
 
 type Network = MachineNetwork<FailureDetector<unknown>, unknown, DetectorEvent>

@@ -1,14 +1,17 @@
 /** Experiments with the pure machines in large groups. Tests run them small, and `bench/gossip/run.mjs` at full size. */
-import { OrSetReplica } from '../../../src/protocols/crdt/crdts.ts'
-import type { DetectorEvent, MemberView } from '../../../src/protocols/failure-detection/types.ts'
+import { OrSetReplica } from '../../../src/core/protocols/crdt/crdts.ts'
+import type {
+  DetectorEvent,
+  MemberView,
+} from '../../../src/core/protocols/failure-detection/types.ts'
 import {
   Gossip,
   type GossipEvent,
   type GossipMessage,
-} from '../../../src/protocols/gossip/gossip.ts'
-import { PhiAccrual } from '../../../src/protocols/phi-accrual/phi-accrual.ts'
-import type { SwimMessage, Update } from '../../../src/protocols/swim/message.ts'
-import { Swim } from '../../../src/protocols/swim/swim.ts'
+} from '../../../src/core/protocols/gossip/gossip.ts'
+import { PhiAccrual } from '../../../src/core/protocols/phi-accrual/phi-accrual.ts'
+import type { SwimMessage, Update } from '../../../src/core/protocols/swim/message.ts'
+import { Swim } from '../../../src/core/protocols/swim/swim.ts'
 import { createDraws, seedKey } from '../../../src/testing/simulator/seeded-random.ts'
 import { MachineNetwork } from './machine-network.sim.ts'
 

@@ -6,13 +6,17 @@
  *   counter  the value is the sum of the additions.
  * After healing, all show the same, and it is right for all operations that any of them has.
  */
-import { LwwMapReplica, OrSetReplica, PnCounterReplica } from '../../../src/protocols/crdt/crdts.ts'
-import type { Replica } from '../../../src/protocols/crdt/replica.ts'
+import {
+  LwwMapReplica,
+  OrSetReplica,
+  PnCounterReplica,
+} from '../../../src/core/protocols/crdt/crdts.ts'
+import type { Replica } from '../../../src/core/protocols/crdt/replica.ts'
 import {
   Gossip,
   type GossipEvent,
   type GossipMessage,
-} from '../../../src/protocols/gossip/gossip.ts'
+} from '../../../src/core/protocols/gossip/gossip.ts'
 import { MachineNetwork } from './machine-network.sim.ts'
 
 /** Sets of operations are bit masks. */

@@ -8,12 +8,12 @@
  *   miscounted   All have the same count: at least what running processes have added, at most what all have.
  *   members      By both detectors, all list the latest start of each process as alive.
  */
-import { membership, phiAccrual, swim } from '../../../src/coordination/index.ts'
-import { gossip, orSet, pnCounter } from '../../../src/data/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { membership, phiAccrual, swim } from '../../../src/api/coordination.ts'
+import { gossip, orSet, pnCounter } from '../../../src/api/data.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { checkConvergence } from '../../../src/testing/verification/checks/convergence.ts'
 import type { World } from '../../../src/testing/world.ts'
-import { checkConvergence } from '../../../src/verification/checks/convergence.ts'
 
 const everyMs = 200
 const names = ['a', 'b', 'c']

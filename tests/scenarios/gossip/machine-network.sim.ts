@@ -1,5 +1,5 @@
 /** A network for pure machines, in steps of a millisecond: it loses, doubles and reorders, and its members crash and pause. */
-import type { Machine } from '../../../src/protocols/machine.ts'
+import type { Machine } from '../../../src/core/protocols/machine.ts'
 import { createDraws, seedKey } from '../../../src/testing/simulator/seeded-random.ts'
 
 export interface Station<Hosted> {

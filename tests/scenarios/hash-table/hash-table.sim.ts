@@ -6,9 +6,10 @@
  *   lost      after healing, each confirmed value is found
  *   diverged  after healing, all read the same from the key that all have written
  */
-import { type Dht, dht } from '../../../src/data/hash-table/dht.ts'
-import { isHoldfastError } from '../../../src/errors.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { type Dht, dht } from '../../../src/features/peer-to-peer/hash-table/dht.ts'
 import type { SimulateOptions } from '../../../src/testing/simulator/world.ts'
 import type { World } from '../../../src/testing/world.ts'
 

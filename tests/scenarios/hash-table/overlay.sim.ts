@@ -3,13 +3,13 @@
  * on its way, so a member that is reachable is never too slow.
  */
 
-import { kademlia } from '../../../src/protocols/kademlia/kademlia.ts'
+import { kademlia } from '../../../src/core/protocols/kademlia/kademlia.ts'
 import type {
   Kademlia,
   KademliaEvent,
   KademliaMessage,
   KademliaOptions,
-} from '../../../src/protocols/kademlia/types.ts'
+} from '../../../src/core/protocols/kademlia/types.ts'
 import {
   createDraws,
   type Draws,

@@ -9,7 +9,7 @@
  *   table        no bucket is too large or has a contact of another bucket
  *   no-answer, answered-twice
  */
-import type { KademliaView } from '../../../src/protocols/kademlia/types.ts'
+import type { KademliaView } from '../../../src/core/protocols/kademlia/types.ts'
 import { createDraws } from '../../../src/testing/simulator/seeded-random.ts'
 import { Overlay } from './overlay.sim.ts'
 

@@ -8,16 +8,16 @@
  *   no-progress   After healing, every key gets its answer.
  */
 
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { HoldfastError } from '../../../src/core/errors/errors.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import type { SqlDatabase } from '../../../src/core/ports/sql-database.ts'
 import { openDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
-import { HoldfastError } from '../../../src/errors.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { createIdempotentKeys } from '../../../src/features/transactions/idempotency/idempotent-keys.ts'
+import type { KeyAttempt } from '../../../src/features/transactions/idempotency/key-attempt.ts'
+import { markerTable } from '../../../src/features/transactions/participant/batch-marker.ts'
+import { participant } from '../../../src/features/transactions/participant/participant.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
-import { createIdempotentKeys } from '../../../src/transactions/idempotency/idempotent-keys.ts'
-import type { KeyAttempt } from '../../../src/transactions/idempotency/key-attempt.ts'
-import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
-import { participant } from '../../../src/transactions/participant/participant.ts'
 import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { untilSuccess } from '../retries.sim.ts'
 

@@ -9,10 +9,10 @@
  *   no-progress   After healing there are ids, and every buyer has an answer.
  */
 
-import { snowflakeIds } from '../../../src/coordination/ids/snowflake.ts'
-import { OutcomeUnknownError } from '../../../src/errors.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError } from '../../../src/core/errors/errors.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import { snowflakeIds } from '../../../src/features/coordination/ids/snowflake.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'

@@ -3,16 +3,16 @@
  * transactions back, under faults. The isolation checker reads what they saw, and what a last recovery finds.
  */
 
-import { isHoldfastError, refuse } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import type { Scenario, World } from '../../../src/testing/world.ts'
-import { type ConcurrencyControl, transactionalStore } from '../../../src/transactions/index.ts'
+import { type ConcurrencyControl, transactionalStore } from '../../../src/api/transactions.ts'
+import { isHoldfastError, refuse } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import {
   type IsolationLevel,
   isolated,
   type ListStep,
-} from '../../../src/verification/isolation/index.ts'
+} from '../../../src/testing/verification/isolation/index.ts'
+import type { Scenario, World } from '../../../src/testing/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 export const storeFaultsMs = 1_500

@@ -1,12 +1,15 @@
 /**
  * The calls on a keyspace, translated for the checkers of `verification`. Every written value is unique.
  */
-import type { CallResult } from '../../../src/protocols/keyspace/types.ts'
-import { checkCausal } from '../../../src/verification/checks/causal.ts'
-import { checkSession } from '../../../src/verification/checks/session.ts'
-import type { Operation, Value } from '../../../src/verification/history.ts'
-import { checkLinearizability } from '../../../src/verification/linearizability/checker.ts'
-import { type CasRegisterInput, casRegister } from '../../../src/verification/models/register.ts'
+import type { CallResult } from '../../../src/core/protocols/keyspace/types.ts'
+import { checkCausal } from '../../../src/testing/verification/checks/causal.ts'
+import { checkSession } from '../../../src/testing/verification/checks/session.ts'
+import type { Operation, Value } from '../../../src/testing/verification/history.ts'
+import { checkLinearizability } from '../../../src/testing/verification/linearizability/checker.ts'
+import {
+  type CasRegisterInput,
+  casRegister,
+} from '../../../src/testing/verification/models/register.ts'
 
 export interface RecordedCall {
   readonly process: string

@@ -3,7 +3,7 @@
  * outlive their senders; a crash loses the write that was under way.
  */
 
-import { foundingState, keyspaceMachine } from '../../../src/protocols/keyspace/keyspace.ts'
+import { foundingState, keyspaceMachine } from '../../../src/core/protocols/keyspace/keyspace.ts'
 import type {
   CallResult,
   Header,
@@ -13,7 +13,7 @@ import type {
   Request,
   Stored,
   Version,
-} from '../../../src/protocols/keyspace/types.ts'
+} from '../../../src/core/protocols/keyspace/types.ts'
 
 export interface Participant {
   readonly name: string

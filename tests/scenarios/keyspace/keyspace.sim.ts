@@ -2,11 +2,14 @@
  * Whole processes call a linearizable and a causal keyspace while they, their disks, the network and the registry fail.
  * With even seeds the fourth process is a member, too, and the keys are sharded.
  */
-import { type Keyspace, keyspace } from '../../../src/data/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { type Keyspace, keyspace } from '../../../src/api/data.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import {
+  checkConvergence,
+  type Replica,
+} from '../../../src/testing/verification/checks/convergence.ts'
 import type { World } from '../../../src/testing/world.ts'
-import { checkConvergence, type Replica } from '../../../src/verification/checks/convergence.ts'
 import {
   causalViolation,
   linearizabilityViolation,

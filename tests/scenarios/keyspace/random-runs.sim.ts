@@ -2,10 +2,14 @@
  * Random runs of the pure keyspace machine: calls under splits, delays, crashes and lost disks, and then a healed
  * network. The history must keep its consistency, all copies must converge, and every tombstone must go.
  */
-import type { CallResult, Request } from '../../../src/protocols/keyspace/types.ts'
-import { covers } from '../../../src/protocols/keyspace/vector.ts'
-import { nextRandom, seedRandom, toFraction } from '../../../src/protocols/raft/seeded-random.ts'
-import { checkConvergence } from '../../../src/verification/checks/convergence.ts'
+import type { CallResult, Request } from '../../../src/core/protocols/keyspace/types.ts'
+import { covers } from '../../../src/core/protocols/keyspace/vector.ts'
+import {
+  nextRandom,
+  seedRandom,
+  toFraction,
+} from '../../../src/core/protocols/raft/seeded-random.ts'
+import { checkConvergence } from '../../../src/testing/verification/checks/convergence.ts'
 import {
   causalViolation,
   linearizabilityViolation,

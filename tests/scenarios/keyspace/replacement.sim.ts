@@ -3,10 +3,10 @@
  * is too slow for a copy to be filled at once. The operator goes on after `node.start()` has returned (`started`), or as
  * soon as the others have heard of the new member (`hasty`). No confirmed key may be lost.
  */
-import { type Keyspace, keyspace } from '../../../src/data/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { type Keyspace, keyspace } from '../../../src/api/data.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { Scenario, World } from '../../../src/testing/world.ts'
 
 const members = ['a', 'b']

@@ -2,18 +2,19 @@
  * The fixture of the lease primitive's unit tests: virtual time, the real SQLite store, and a bad connection to it. The
  * store can be out of reach, and its answers can get lost after the request took effect. Nothing here invents an answer.
  */
-import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
-import { OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
-import type { LeaseStore } from '../../../src/ports/lease-store.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { inVirtualTime } from '../../../src/api/testing/simulator/node.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { LeaseStore } from '../../../src/core/ports/lease-store.ts'
 import {
   type HeldLease,
   type LeaseHolder,
   type LeaseHolderOptions,
   leaseHolder,
   type TryAcquireOptions,
-} from '../../../src/primitives/lease/lease-holder.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import { inVirtualTime } from '../../../src/testing/simulator/node/index.ts'
+} from '../../../src/core/primitives/lease/lease-holder.ts'
+import { openSqliteStores } from '../../../src/drivers/sqlite/stores.ts'
 
 export interface LeaseFixture {
   readonly runtime: Runtime

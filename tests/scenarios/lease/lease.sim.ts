@@ -14,11 +14,11 @@
  *   no-progress    After healing the work goes on.
  */
 
-import { acceptFence, fenceTable } from '../../../src/coordination/lock/fence.ts'
+import { type Runtime, type SqlFile, type SqlStatement, sleep } from '../../../src/api/runtime.ts'
+import type { LeaseStore } from '../../../src/core/ports/lease-store.ts'
+import { type HeldLease, leaseHolder } from '../../../src/core/primitives/lease/lease-holder.ts'
 import { openSqliteStores, type SqliteStores } from '../../../src/drivers/sqlite/stores.ts'
-import type { LeaseStore } from '../../../src/ports/lease-store.ts'
-import { type HeldLease, leaseHolder } from '../../../src/primitives/lease/lease-holder.ts'
-import { type Runtime, type SqlFile, type SqlStatement, sleep } from '../../../src/runtime/index.ts'
+import { acceptFence, fenceTable } from '../../../src/features/coordination/lock/fence.ts'
 import type { Machine, Process, World } from '../../../src/testing/simulator/world.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 

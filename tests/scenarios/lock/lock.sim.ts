@@ -12,14 +12,14 @@
  *   no-progress Nobody waits for ever: after healing, transfers go on between all pairs (no deadlock).
  */
 
-import { acceptFence, fenceTable } from '../../../src/coordination/lock/fence.ts'
-import type { Held } from '../../../src/coordination/lock/held.ts'
-import type { HeldTogether } from '../../../src/coordination/lock/held-together.ts'
-import { type Lock, lock } from '../../../src/coordination/lock/lock.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { ClosedError } from '../../../src/errors.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { type Runtime, type SqlFile, type SqlRow, sleep } from '../../../src/api/runtime.ts'
+import { ClosedError } from '../../../src/core/errors/errors.ts'
+import { acceptFence, fenceTable } from '../../../src/features/coordination/lock/fence.ts'
+import type { Held } from '../../../src/features/coordination/lock/held.ts'
+import type { HeldTogether } from '../../../src/features/coordination/lock/held-together.ts'
+import { type Lock, lock } from '../../../src/features/coordination/lock/lock.ts'
 import { holdfast } from '../../../src/node/index.ts'
-import { type Runtime, type SqlFile, type SqlRow, sleep } from '../../../src/runtime/index.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
 import { attempt, untilSuccess } from '../retries.sim.ts'
 

@@ -3,12 +3,12 @@
  * reads it back. Whoever holds the lock need not ask the store what it says: he wrote it himself. That is
  * right only as long as he does hold it, and a process that was stopped for long enough does not.
  */
-import { lock } from '../../../src/coordination/index.ts'
-import { UnavailableError } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { lock } from '../../../src/api/coordination.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { RegisterInput } from '../../../src/api/verification.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import type { History } from '../../../src/testing/simulator/timeline/history.ts'
-import type { RegisterInput } from '../../../src/verification/index.ts'
 
 export interface UnderLockOptions {
   /** Plants the bug: reads its own copy without asking whether it still holds the lock. */

@@ -6,10 +6,10 @@
  *   lost, twice   After healing, the store has each line exactly once.
  *   order         The lines of one file are found in their order.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { logs } from '../../../src/log-collector/logs.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import type { FaultKind } from '../../../src/testing/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import type { FaultKind } from '../../../src/api/testing.ts'
+import { logs } from '../../../src/features/logs/logs.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started } from '../outbox/outbox.sim.ts'
 import { append, contentOf, textsOf, truncate } from './log-files.sim.ts'

@@ -1,8 +1,9 @@
 /**
  * Log files on a simulated disk, as an application and logrotate treat them.
  */
-import type { Logs } from '../../../src/log-collector/logs.ts'
-import type { Disk } from '../../../src/runtime/disk.ts'
+
+import type { Disk } from '../../../src/core/runtime/disk.ts'
+import type { Logs } from '../../../src/features/logs/logs.ts'
 
 export async function append(disk: Disk, path: string, text: string | Uint8Array): Promise<void> {
   const file = await disk.open(path, 'create')

@@ -1,8 +1,8 @@
 /**
  * What tests of jobs share: input files, results as a list, and what a job has left in the store.
  */
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 
 export const asLines = (records: readonly unknown[]): string =>
   records.map((record) => JSON.stringify(record)).join('\n')

@@ -7,10 +7,10 @@
  *   wrong-model   The regression finds the line that the textbook formula gives.
  *   no-progress   Both jobs end, and after `retainMs` no object and no record is left.
  */
-import { jsonLines, linearRegression, mapReduce, training } from '../../../src/compute/index.ts'
-import type { FileSource, ObjectStore } from '../../../src/ports/data/object-store.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { jsonLines, linearRegression, mapReduce, training } from '../../../src/api/compute.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import type { FileSource, ObjectStore } from '../../../src/core/ports/data/object-store.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { asLines, grouped, listed, recordKeys } from './fixture.sim.ts'
 

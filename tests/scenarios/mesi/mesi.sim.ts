@@ -6,13 +6,13 @@
  *   progress      After healing, each process can write.
  */
 
-import { rethrowInvalid } from '../../../src/data/cache/shared-tier.ts'
-import { cache, lru } from '../../../src/data/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { cache, lru } from '../../../src/api/data.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { rethrowInvalid } from '../../../src/features/caches/shared-tier.ts'
 import type { SimulateOptions } from '../../../src/testing/simulator/world.ts'
+import { linearizable } from '../../../src/testing/verification/checker.ts'
+import type { Model } from '../../../src/testing/verification/linearizability/model.ts'
 import type { World } from '../../../src/testing/world.ts'
-import { linearizable } from '../../../src/verification/checker.ts'
-import type { Model } from '../../../src/verification/linearizability/model.ts'
 
 const endMs = 5_000
 const miss = 0

@@ -7,10 +7,17 @@ import {
   MesiCache,
   type MesiCacheState,
   type MesiCacheView,
-} from '../../../src/protocols/mesi/cache.ts'
-import { MesiDirectory, type MesiDirectoryState } from '../../../src/protocols/mesi/directory.ts'
-import { findIncoherence } from '../../../src/protocols/mesi/invariants.ts'
-import type { CacheEvent, DirectoryEvent, MesiMessage } from '../../../src/protocols/mesi/types.ts'
+} from '../../../src/core/protocols/mesi/cache.ts'
+import {
+  MesiDirectory,
+  type MesiDirectoryState,
+} from '../../../src/core/protocols/mesi/directory.ts'
+import { findIncoherence } from '../../../src/core/protocols/mesi/invariants.ts'
+import type {
+  CacheEvent,
+  DirectoryEvent,
+  MesiMessage,
+} from '../../../src/core/protocols/mesi/types.ts'
 import type { Action, Exploration } from '../../../src/testing/simulator/exploration/explore.ts'
 
 export type Member = MesiCache<string> | MesiDirectory<string>

@@ -9,11 +9,11 @@
  *   used-closed  No lock of a node uses the engine after the node has closed it.
  *   left-open    A node that was stopped has closed what it opened.
  */
-import { lock } from '../../../src/coordination/index.ts'
+import { lock } from '../../../src/api/coordination.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import type { LeaseStore } from '../../../src/core/ports/lease-store.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import { outcomeOf } from '../../../src/index.ts'
-import type { LeaseStore } from '../../../src/ports/lease-store.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 import type { EmbeddedEngine } from '../../../src/testing/engine-models/embedded-engine.ts'
 import type { Process } from '../../../src/testing/simulator/world.ts'
 import type { World } from '../../../src/testing/world.ts'

@@ -9,12 +9,12 @@
  *   twice        The effect of a message is there at most once.
  *   no-progress  After healing, every committed message takes effect.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
-import { inbox, outbox, queue } from '../../../src/messaging/index.ts'
-import type { DatabaseStore } from '../../../src/ports/database-store.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { inbox, outbox, queue } from '../../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { DatabaseStore } from '../../../src/core/ports/database-store.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { type UserDatabase, userDatabase } from '../user-database.sim.ts'
 

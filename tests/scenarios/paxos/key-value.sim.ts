@@ -1,5 +1,5 @@
 /** The store under test: texts by key, to be put, appended to and got. */
-import type { PaxosMachine } from '../../../src/protocol-hosts/paxos/types.ts'
+import type { PaxosMachine } from '../../../src/core/protocols/hosts/paxos/types.ts'
 
 export type StoreCommand =
   | { readonly type: 'get'; readonly key: string }

@@ -1,10 +1,10 @@
 /**
  * The wrong Paxoses of the protocol, on a host, and one more that only a host can have.
  */
-import { decode, encode } from '../../../src/protocol-hosts/paxos/codec.ts'
-import type { PaxosHostOptions } from '../../../src/protocol-hosts/paxos/types.ts'
-import { step, take } from '../../../src/protocols/paxos/paxos.ts'
-import type { PaxosInput } from '../../../src/protocols/paxos/types.ts'
+import { decode, encode } from '../../../src/core/protocols/hosts/paxos/codec.ts'
+import type { PaxosHostOptions } from '../../../src/core/protocols/hosts/paxos/types.ts'
+import { step, take } from '../../../src/core/protocols/paxos/paxos.ts'
+import type { PaxosInput } from '../../../src/core/protocols/paxos/types.ts'
 import type { PaxosScenarioOptions } from './paxos.sim.ts'
 import { type Mutant, mutants } from './protocol/mutants.sim.ts'
 

@@ -6,31 +6,32 @@
  * clients' history is that of one copy, in which each command happened once, and the members agree. Then the
  * leader's disk hangs, and another member must take over.
  */
-import { outcomeOf } from '../../../src/errors.ts'
-import { paxosClient } from '../../../src/protocol-hosts/paxos/client.ts'
-import { paxosHost } from '../../../src/protocol-hosts/paxos/host.ts'
-import type { PaxosStorage } from '../../../src/protocol-hosts/paxos/storage.ts'
-import type {
-  PaxosHost,
-  PaxosHostOptions,
-  PaxosMachine,
-  PaxosProtocol,
-} from '../../../src/protocol-hosts/paxos/types.ts'
-import type { Configuration } from '../../../src/protocols/paxos/entry.ts'
-import { type PaxosState, step, take } from '../../../src/protocols/paxos/paxos.ts'
-import { type Quorums, quorums } from '../../../src/protocols/paxos/quorum.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
-import type { Scenario } from '../../../src/testing/simulator/simulate.ts'
-import type { Process, World } from '../../../src/testing/simulator/world.ts'
+
 import {
   checkLinearizability,
   type KeyValueInput,
   type KeyValueOutput,
   keyValue,
   type Operation,
-} from '../../../src/verification/index.ts'
+} from '../../../src/api/verification.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import { paxosClient } from '../../../src/core/protocols/hosts/paxos/client.ts'
+import { paxosHost } from '../../../src/core/protocols/hosts/paxos/host.ts'
+import type { PaxosStorage } from '../../../src/core/protocols/hosts/paxos/storage.ts'
+import type {
+  PaxosHost,
+  PaxosHostOptions,
+  PaxosMachine,
+  PaxosProtocol,
+} from '../../../src/core/protocols/hosts/paxos/types.ts'
+import type { Configuration } from '../../../src/core/protocols/paxos/entry.ts'
+import { type PaxosState, step, take } from '../../../src/core/protocols/paxos/paxos.ts'
+import { type Quorums, quorums } from '../../../src/core/protocols/paxos/quorum.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
+import type { Scenario } from '../../../src/testing/simulator/simulate.ts'
+import type { Process, World } from '../../../src/testing/simulator/world.ts'
 import { keyValueMachine, type StoreCommand } from './key-value.sim.ts'
 
 /** The seeds that find the mutants depend on this list. */

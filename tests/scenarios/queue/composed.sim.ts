@@ -12,12 +12,16 @@
  *   taken-back  what was taken back does not come
  *   no-loss     every message that was stored comes, unless it was taken back
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../src/errors.ts'
-import { composedQueues } from '../../../src/messaging/composed/queue-store.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import type { QueueStore } from '../../../src/ports/queue-store.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import {
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../src/core/errors/errors.ts'
+import type { QueueStore } from '../../../src/core/ports/queue-store.ts'
+import { composedQueues } from '../../../src/features/messaging/composed/queue-store.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 
 export type ComposedBug = 'tombstone-expires-with-id'

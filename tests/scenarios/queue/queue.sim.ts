@@ -14,18 +14,18 @@
  *   order         effects of one key are in the order sent
  */
 
+import { type Delivery, queue } from '../../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Inflow, QueueStore } from '../../../src/core/ports/queue-store.ts'
+import type { SqlDatabase } from '../../../src/core/ports/sql-database.ts'
 import { openDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
-import { OutcomeUnknownError, outcomeOf } from '../../../src/errors.ts'
-import { type Delivery, queue } from '../../../src/messaging/index.ts'
+import { markerTable } from '../../../src/features/transactions/participant/batch-marker.ts'
+import { participant } from '../../../src/features/transactions/participant/participant.ts'
 import { holdfast } from '../../../src/node/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { Inflow, QueueStore } from '../../../src/ports/queue-store.ts'
-import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 import { changedQueues } from '../../../src/testing/changed-queues.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
-import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
-import { participant } from '../../../src/transactions/participant/participant.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 export interface QueueScenarioOptions {

@@ -3,10 +3,10 @@
  * that is sent again is carried out once. It notices when it is not fed each index once, in order.
  */
 
-import type { ReplicatedMachine } from '../../../src/protocol-hosts/raft/types.ts'
-import { clientSessions } from '../../../src/protocols/sessions/sessions.ts'
-import type { Model } from '../../../src/verification/linearizability/model.ts'
-import { hashText } from '../../../src/verification/models/value.ts'
+import type { ReplicatedMachine } from '../../../src/core/protocols/hosts/raft/types.ts'
+import { clientSessions } from '../../../src/core/protocols/sessions/sessions.ts'
+import type { Model } from '../../../src/testing/verification/linearizability/model.ts'
+import { hashText } from '../../../src/testing/verification/models/value.ts'
 
 export type KvInput =
   | { readonly type: 'get'; readonly key: string; readonly by: 'quorum' | 'lease' }

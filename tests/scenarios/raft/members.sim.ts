@@ -1,13 +1,16 @@
 /**
  * Members of a small cluster, each on a machine of its own, for tests of one thing at a time.
  */
-import { silentObserver } from '../../../src/observability/observer.ts'
-import type { RaftHostOptions } from '../../../src/protocol-hosts/raft/options.ts'
-import { type RaftHostParts, startRaftHost } from '../../../src/protocol-hosts/raft/raft-host.ts'
-import type { RaftHost, ReplicatedMachine } from '../../../src/protocol-hosts/raft/types.ts'
-import type { Configuration, MemberId } from '../../../src/protocols/raft/log/entry.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { silentObserver } from '../../../src/core/observability/observer.ts'
+import type { RaftHostOptions } from '../../../src/core/protocols/hosts/raft/options.ts'
+import {
+  type RaftHostParts,
+  startRaftHost,
+} from '../../../src/core/protocols/hosts/raft/raft-host.ts'
+import type { RaftHost, ReplicatedMachine } from '../../../src/core/protocols/hosts/raft/types.ts'
+import type { Configuration, MemberId } from '../../../src/core/protocols/raft/log/entry.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
 
 /** Keeps the commands it was given, as texts; answers how many there are. */

@@ -1,7 +1,7 @@
 /**
  * A file that is nowhere: what another member's disk would hold, for snapshots that come from outside a scenario.
  */
-import type { DiskFile } from '../../../src/runtime/disk.ts'
+import type { DiskFile } from '../../../src/core/runtime/disk.ts'
 
 export interface FileInMemory {
   readonly file: DiskFile

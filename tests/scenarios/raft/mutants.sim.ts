@@ -2,11 +2,11 @@
  * Bugs that a host of Raft can have although its machine is right, each planted in one place. The checkers of
  * the scenario must find them all.
  */
-import { raftStorage } from '../../../src/protocol-hosts/raft/storage/storage.ts'
-import type { RaftStorage } from '../../../src/protocol-hosts/raft/storage/types.ts'
-import type { RaftOutputs, RaftWrite } from '../../../src/protocols/raft/types.ts'
-import type { Disk, DiskFile } from '../../../src/runtime/disk.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
+import { raftStorage } from '../../../src/core/protocols/hosts/raft/storage/storage.ts'
+import type { RaftStorage } from '../../../src/core/protocols/hosts/raft/storage/types.ts'
+import type { RaftOutputs, RaftWrite } from '../../../src/core/protocols/raft/types.ts'
+import type { Disk, DiskFile } from '../../../src/core/runtime/disk.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { Bug } from './raft-contract.sim.ts'
 

@@ -2,11 +2,11 @@
  * What the members and the operator of the Raft scenario share.
  */
 
-import type { RaftHostParts } from '../../../src/protocol-hosts/raft/raft-host.ts'
-import type { RaftHost } from '../../../src/protocol-hosts/raft/types.ts'
-import type { MemberId } from '../../../src/protocols/raft/log/entry.ts'
-import type { RaftState } from '../../../src/protocols/raft/state.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
+import type { RaftHostParts } from '../../../src/core/protocols/hosts/raft/raft-host.ts'
+import type { RaftHost } from '../../../src/core/protocols/hosts/raft/types.ts'
+import type { MemberId } from '../../../src/core/protocols/raft/log/entry.ts'
+import type { RaftState } from '../../../src/core/protocols/raft/state.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import type { History } from '../../../src/testing/simulator/timeline/history.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import type { KvInput, KvMachine, KvOutput } from './kv-machine.sim.ts'

@@ -3,13 +3,13 @@
  * work on it; and an operator who acts while it leads.
  */
 
-import { isHoldfastError, outcomeOf } from '../../../src/errors.ts'
-import { type Observer, silentObserver } from '../../../src/observability/observer.ts'
-import { startRaftHost } from '../../../src/protocol-hosts/raft/raft-host.ts'
-import type { MemberId } from '../../../src/protocols/raft/log/entry.ts'
-import type { Disk } from '../../../src/runtime/disk.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { isHoldfastError, outcomeOf } from '../../../src/core/errors/errors.ts'
+import { type Observer, silentObserver } from '../../../src/core/observability/observer.ts'
+import { startRaftHost } from '../../../src/core/protocols/hosts/raft/raft-host.ts'
+import type { MemberId } from '../../../src/core/protocols/raft/log/entry.ts'
+import type { Disk } from '../../../src/core/runtime/disk.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { decodeReply, encodeCommand, type KvInput, kvMachine } from './kv-machine.sim.ts'
 import type { RunningMember, ScenarioContext } from './raft-contract.sim.ts'

@@ -2,10 +2,10 @@
  * The operator of the scenario: exchanges members, hands leadership over, takes snapshots, wherever his member
  * happens to lead. He knows which disks are lost, and never removes so many that the rest cannot decide.
  */
-import { isHoldfastError } from '../../../src/errors.ts'
-import type { Configuration, MemberId } from '../../../src/protocols/raft/log/entry.ts'
-import type { ConfigurationChange } from '../../../src/protocols/raft/types.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import type { Configuration, MemberId } from '../../../src/core/protocols/raft/log/entry.ts'
+import type { ConfigurationChange } from '../../../src/core/protocols/raft/types.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { RunningMember, ScenarioContext } from './raft-contract.sim.ts'
 
 export async function operate(member: RunningMember): Promise<void> {

@@ -13,14 +13,14 @@
  *   progress          after healing every member serves again, and all agree on the state.
  *   hung disk         after that, the leader's disk hangs, and another member must commit a command.
  */
-import { raftInvariants } from '../../../src/protocols/raft/invariants.ts'
-import { lastIndexOf } from '../../../src/protocols/raft/log/log.ts'
-import type { RaftState } from '../../../src/protocols/raft/state.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { raftInvariants } from '../../../src/core/protocols/raft/invariants.ts'
+import { lastIndexOf } from '../../../src/core/protocols/raft/log/log.ts'
+import type { RaftState } from '../../../src/core/protocols/raft/state.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
-import { linearizable } from '../../../src/verification/checker.ts'
+import { linearizable } from '../../../src/testing/verification/checker.ts'
 import { encodeCommand, type KvInput, type KvOutput, kvModel } from './kv-machine.sim.ts'
 import type { Bug, LiveMember, ScenarioContext } from './raft-contract.sim.ts'
 import { memberProgram } from './raft-member.sim.ts'

@@ -9,15 +9,23 @@
  *   picture    The snapshot is there, newest first, and says what it said.
  *   refused    It starts: no crash may look like damage.
  */
-import { outcomeOf } from '../../../src/errors.ts'
-import { writeSnapshot } from '../../../src/protocol-hosts/raft/storage/snapshot-format.ts'
-import { raftStorage } from '../../../src/protocol-hosts/raft/storage/storage.ts'
-import type { RaftStorage, StoredSnapshot } from '../../../src/protocol-hosts/raft/storage/types.ts'
-import type { Configuration, Entry, SnapshotMark } from '../../../src/protocols/raft/log/entry.ts'
-import type { RaftWrite } from '../../../src/protocols/raft/types.ts'
-import type { Disk } from '../../../src/runtime/disk.ts'
-import type { Runtime } from '../../../src/runtime/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+
+import type { Runtime } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import { writeSnapshot } from '../../../src/core/protocols/hosts/raft/storage/snapshot-format.ts'
+import { raftStorage } from '../../../src/core/protocols/hosts/raft/storage/storage.ts'
+import type {
+  RaftStorage,
+  StoredSnapshot,
+} from '../../../src/core/protocols/hosts/raft/storage/types.ts'
+import type {
+  Configuration,
+  Entry,
+  SnapshotMark,
+} from '../../../src/core/protocols/raft/log/entry.ts'
+import type { RaftWrite } from '../../../src/core/protocols/raft/types.ts'
+import type { Disk } from '../../../src/core/runtime/disk.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { fileInMemory } from './memory-file.sim.ts'
 

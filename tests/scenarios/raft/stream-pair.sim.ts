@@ -2,7 +2,7 @@
  * Two ends of a connection in memory, with somebody in the middle: for tests of what streams carry, where
  * each byte must be under the test's hand. Bytes arrive in a later microtask, cut as `cut` says.
  */
-import type { ByteStream, StreamReceiver } from '../../../src/runtime/network.ts'
+import type { ByteStream, StreamReceiver } from '../../../src/core/runtime/network.ts'
 
 /** May change, drop, repeat or hold what passes. `pass` hands bytes to the other side. */
 export type Middle = (

@@ -6,11 +6,12 @@
  *   lost     The last primary has every order that was acknowledged, or reported as a duplicate.
  *   phantom  It has no order of which every attempt was reported as not applied.
  */
-import { mostAdvanced, newestTerm } from '../../../src/data/replication/quorum.ts'
-import { createReplicatedDatabase } from '../../../src/data/replication/replicated-database.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { mostAdvanced, newestTerm } from '../../../src/features/recovery/replication/quorum.ts'
+import { createReplicatedDatabase } from '../../../src/features/recovery/replication/replicated-database.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { duplicate, modelMember, ServerModel } from './server-model.sim.ts'
 

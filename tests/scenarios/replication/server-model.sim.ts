@@ -2,9 +2,17 @@
  * A model of streaming replication, with the hazards of Postgres: a commit is visible and answered before any standby
  * has it, a standby that has diverged still reports its position, and a command can arrive late.
  */
-import type { ReplicatedServer, ServerStatus } from '../../../src/data/replication/server.ts'
-import { LeaseLostError, OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import {
+  LeaseLostError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../src/core/errors/errors.ts'
+import type {
+  ReplicatedServer,
+  ServerStatus,
+} from '../../../src/features/recovery/replication/server.ts'
 
 export interface Entry {
   readonly term: number

@@ -8,14 +8,14 @@
  *   stale   A query gives each user once, at least as new as when it began.
  *   placed  After each resharding each row is there once, in a database that the last committed one named.
  */
-import { byHash, type Shards, shards } from '../../../src/data/index.ts'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { OutcomeUnknownError, outcomeOf } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { Database } from '../../../src/ports/transaction.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import type { SyncSqlite } from '../../../src/runtime/sqlite/sqlite.ts'
-import { loadBuilder } from '../../../src/sharding/query/builder.ts'
+import { byHash, type Shards, shards } from '../../../src/api/data.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Database } from '../../../src/core/ports/transaction.ts'
+import type { SyncSqlite } from '../../../src/core/runtime/sqlite/sqlite.ts'
+import { loadBuilder } from '../../../src/features/sharding/query/builder.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { type UserDatabase, userDatabase } from '../user-database.sim.ts'
 

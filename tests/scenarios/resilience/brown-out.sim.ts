@@ -4,10 +4,10 @@
  * a shared budget the load stays near the rate of requests; without, it multiplies, and the service
  * which only had a bad minute is kept down by those who want it back.
  */
-import { UnavailableError } from '../../../src/errors.ts'
-import { retryExecutor } from '../../../src/resilience/retry.ts'
-import { retryBudget } from '../../../src/resilience/retry-budget.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import { retryExecutor } from '../../../src/core/resilience/retry.ts'
+import { retryBudget } from '../../../src/core/resilience/retry-budget.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 
 export interface BrownOut {

@@ -8,9 +8,9 @@
  *   no-progress  After healing it gives again.
  */
 
-import { limiter, tokenBucket } from '../../../src/resilience/index.ts'
-import type { Outage } from '../../../src/resilience/limiter/outage.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { limiter, tokenBucket } from '../../../src/api/resilience.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { Outage } from '../../../src/core/resilience/limiter/outage.ts'
 import type { World } from '../../../src/testing/world.ts'
 
 const rate = { count: 20, everyMs: 1_000, burst: 5 }

@@ -7,19 +7,20 @@
  *   wrong-split      A rollout that has ended has no canary, and at last the users are with the last committed release.
  *   no-progress      After healing, all rollouts end.
  */
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
-import { releaseOf } from '../../../src/services/endpoint.ts'
-import { healthyPicker } from '../../../src/services/health/healthy-picker.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
 import {
   discovery,
   type RolloutOptions,
   registration,
   rollout,
   roundRobin,
-} from '../../../src/services/index.ts'
-import { releasePicker } from '../../../src/services/rollout/release-picker.ts'
-import { readSplit } from '../../../src/services/rollout/traffic-split.ts'
+} from '../../../src/api/services.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { releaseOf } from '../../../src/features/services/endpoint.ts'
+import { healthyPicker } from '../../../src/features/services/health/healthy-picker.ts'
+import { releasePicker } from '../../../src/features/services/rollout/release-picker.ts'
+import { readSplit } from '../../../src/features/services/rollout/traffic-split.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started } from '../outbox/outbox.sim.ts'
 

@@ -1,8 +1,12 @@
 /** What the tests of this folder share: a balancer that takes turns, a list that can change, a tally. */
-import { type Labels, type Observer, silentObserver } from '../../../src/observability/observer.ts'
-import type { Picker } from '../../../src/services/balancing/picker.ts'
-import type { Endpoint, EndpointSource } from '../../../src/services/endpoint.ts'
-import type { RetryPolicy } from '../../../src/services/rpc/client/retry-policy.ts'
+import {
+  type Labels,
+  type Observer,
+  silentObserver,
+} from '../../../src/core/observability/observer.ts'
+import type { Picker } from '../../../src/features/services/balancing/picker.ts'
+import type { Endpoint, EndpointSource } from '../../../src/features/services/endpoint.ts'
+import type { RetryPolicy } from '../../../src/features/services/rpc/client/retry-policy.ts'
 
 export function endpointAt(address: string, id: string = address): Endpoint {
   return { id, address, weight: 100, instance: id, metadata: {} }

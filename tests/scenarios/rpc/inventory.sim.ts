@@ -1,22 +1,22 @@
 /** A small service, and a server and a client of it in one simulated process, for the tests here. */
 import { z } from 'zod'
-import { HoldfastError } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { type RpcClientOptions, rpcClient } from '../../../src/services/rpc/client.ts'
-import type { RpcCall } from '../../../src/services/rpc/server/server-call.ts'
+import { inVirtualTime } from '../../../src/api/testing/simulator/node.ts'
+import { HoldfastError } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { type RpcClientOptions, rpcClient } from '../../../src/features/services/rpc/client.ts'
+import type { RpcCall } from '../../../src/features/services/rpc/server/server-call.ts'
 import {
   type Handlers,
   type RpcServerOptions,
   rpcServer,
-} from '../../../src/services/rpc/server.ts'
+} from '../../../src/features/services/rpc/server.ts'
 import {
   type Procedure,
   procedure,
   type Service,
   service,
-} from '../../../src/services/rpc/service.ts'
-import { inVirtualTime } from '../../../src/testing/simulator/node/index.ts'
+} from '../../../src/features/services/rpc/service.ts'
 import { changingSource, endpointAt, rotation, tally } from './fixture.sim.ts'
 
 export const inventory: Service<{

@@ -8,9 +8,10 @@
  *   overlap      A handler never ends normally, with its signal intact, after the next one has started.
  *   not-applied  A call that was reported as not applied never starts.
  */
-import { outcomeOf } from '../../../src/errors.ts'
-import { sleep } from '../../../src/runtime/index.ts'
-import { client, procedure, roundRobin, serve, service } from '../../../src/services/index.ts'
+
+import { sleep } from '../../../src/api/runtime.ts'
+import { client, procedure, roundRobin, serve, service } from '../../../src/api/services.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started } from '../outbox/outbox.sim.ts'
 

@@ -5,17 +5,17 @@
  * The checker asks two things. Did a call that was reported `not-applied` ever execute? And did a call of
  * a procedure that is not idempotent execute twice? Whatever else happens, both must be never.
  */
-import { outcomeOf } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { type RpcClient, rpcClient } from '../../../src/services/rpc/client.ts'
-import { rpcServer } from '../../../src/services/rpc/server.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { type RpcClient, rpcClient } from '../../../src/features/services/rpc/client.ts'
+import { rpcServer } from '../../../src/features/services/rpc/server.ts'
 import {
   type Procedure,
   procedure,
   type Service,
   service,
-} from '../../../src/services/rpc/service.ts'
+} from '../../../src/features/services/rpc/service.ts'
 import type { Scenario } from '../../../src/testing/simulator/simulate.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { changingSource, endpointAt, plainRetry, rotation } from './fixture.sim.ts'

@@ -2,13 +2,13 @@
  * Streams under faults: callers send numbered items up, or up and down again, while servers are killed and connections
  * break. Each reader checks that it gets 0, 1, 2, … and that an iteration which ends without an error had all of them.
  */
-import { outcomeOf } from '../../../src/errors.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
-import { rpcClient } from '../../../src/services/rpc/client.ts'
-import { rpcServer } from '../../../src/services/rpc/server.ts'
-import { procedure, service } from '../../../src/services/rpc/service.ts'
-import { streamOf } from '../../../src/services/rpc/streaming/stream-schema.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { rpcClient } from '../../../src/features/services/rpc/client.ts'
+import { rpcServer } from '../../../src/features/services/rpc/server.ts'
+import { procedure, service } from '../../../src/features/services/rpc/service.ts'
+import { streamOf } from '../../../src/features/services/rpc/streaming/stream-schema.ts'
 import type { Scenario } from '../../../src/testing/simulator/simulate.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { changingSource, endpointAt, plainRetry, rotation } from './fixture.sim.ts'

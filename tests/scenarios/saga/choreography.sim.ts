@@ -6,14 +6,14 @@
  *   repeated   No event is among its steps twice.
  */
 
-import { UnavailableError } from '../../../src/errors.ts'
-import { topic } from '../../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { topic } from '../../../src/api/messaging.ts'
+import { choreography } from '../../../src/api/transactions.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import { faultKinds } from '../../../src/testing/simulator/faults/fault-plan.ts'
 import type { Scenario, World } from '../../../src/testing/world.ts'
-import { choreography } from '../../../src/transactions/index.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 /** A step of the wall clock moves the timeout by as much. */

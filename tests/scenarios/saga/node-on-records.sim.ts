@@ -1,11 +1,12 @@
 /**
  * A node on a record store that a scenario has prepared, with its faults.
  */
+
+import type { Runtime } from '../../../src/api/runtime.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
 import { type HoldfastOptions, holdfast } from '../../../src/node/index.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import type { Runtime } from '../../../src/runtime/index.ts'
 
 export function nodeOnRecords(
   runtime: Runtime,

@@ -3,13 +3,16 @@
  * database, asked over streams that break. Every effect leaves a row, so that doing it twice shows.
  */
 
+import { type Runtime, type SqlRow, type SqlStatement, sleep } from '../../../src/api/runtime.ts'
+import { OutcomeUnknownError } from '../../../src/core/errors/errors.ts'
+import type { SqlDatabase } from '../../../src/core/ports/sql-database.ts'
 import { openDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
-import { OutcomeUnknownError } from '../../../src/errors.ts'
-import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
-import { type Runtime, type SqlRow, type SqlStatement, sleep } from '../../../src/runtime/index.ts'
+import { markerTable } from '../../../src/features/transactions/participant/batch-marker.ts'
+import {
+  type Participant,
+  participant,
+} from '../../../src/features/transactions/participant/participant.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
-import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
-import { type Participant, participant } from '../../../src/transactions/participant/participant.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 export const initialStock = 4

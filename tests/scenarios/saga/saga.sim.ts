@@ -12,6 +12,8 @@
  *   conservation    Shelf plus reservations, account plus charges, are what they were.
  */
 
+import { type Runtime, type SqlRow, sleep } from '../../../src/api/runtime.ts'
+import { type Saga, type SagaStep, type StepContext, saga } from '../../../src/api/transactions.ts'
 import {
   HoldfastError,
   InvalidArgumentError,
@@ -19,19 +21,12 @@ import {
   outcomeOf,
   refuse,
   UnavailableError,
-} from '../../../src/errors.ts'
-import type { End } from '../../../src/ports/durable.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { type Runtime, type SqlRow, sleep } from '../../../src/runtime/index.ts'
+} from '../../../src/core/errors/errors.ts'
+import type { End } from '../../../src/core/ports/durable.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import { callOf } from '../../../src/features/transactions/steps/step-context.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
-import {
-  type Saga,
-  type SagaStep,
-  type StepContext,
-  saga,
-} from '../../../src/transactions/index.ts'
-import { callOf } from '../../../src/transactions/steps/step-context.ts'
 import { openUnreliableRecords } from '../decision/unreliable-store.sim.ts'
 import { untilSuccess } from '../retries.sim.ts'
 import { nodeOnRecords } from './node-on-records.sim.ts'

@@ -4,9 +4,10 @@
  * ever meet the moment between a write and its answer, which is the only one at which it shows that something
  * was done before it was durable.
  */
-import { UnavailableError } from '../../../src/errors.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
 import type { Process } from '../../../src/testing/simulator/world.ts'
 
 const crashShare = 0.1

@@ -8,8 +8,8 @@
  *   early        Nothing begins before it is due.
  *   no-progress  After healing it catches up with the present.
  */
-import { schedule } from '../../../src/compute/index.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { schedule } from '../../../src/api/compute.ts'
+import { sleep } from '../../../src/api/runtime.ts'
 import type { World } from '../../../src/testing/world.ts'
 
 const everyMs = 2_000

@@ -2,10 +2,10 @@
  * What a shop's search box and listing page find. The answers are the same on every engine.
  */
 import { expect } from 'vitest'
-import type { FindOptions, Found } from '../../../src/data/search/find.ts'
-import { searchIndex } from '../../../src/data/search/search-index.ts'
-import type { SearchIndex } from '../../../src/data/search/types.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { FindOptions, Found } from '../../../src/features/search/find.ts'
+import { searchIndex } from '../../../src/features/search/search-index.ts'
+import type { SearchIndex } from '../../../src/features/search/types.ts'
 
 type Row = Record<string, unknown>
 

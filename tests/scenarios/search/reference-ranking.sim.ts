@@ -3,8 +3,8 @@
  */
 import { expect } from 'vitest'
 import { z } from 'zod'
-import { searchIndex } from '../../../src/data/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+import { searchIndex } from '../../../src/api/data.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 
 /** Few words are common and many rare, so that the statistics of shards differ. */
 function corpus(): readonly (readonly string[])[] {

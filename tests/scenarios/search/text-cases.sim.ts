@@ -2,10 +2,10 @@
  * What a search finds for the texts that people type. The answers are the same on every engine.
  */
 import { expect } from 'vitest'
-import { tokenize } from '../../../src/data/search/analyzer.ts'
-import type { Found } from '../../../src/data/search/find.ts'
-import { searchIndex } from '../../../src/data/search/search-index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { tokenize } from '../../../src/features/search/analyzer.ts'
+import type { Found } from '../../../src/features/search/find.ts'
+import { searchIndex } from '../../../src/features/search/search-index.ts'
 
 const slow = { timeoutMs: 60_000 }
 const idsOf = ({ hits }: Found<unknown>): string =>

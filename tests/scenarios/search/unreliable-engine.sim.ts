@@ -1,9 +1,9 @@
 /**
  * Fault injection for search: an SQLite file whose every batch passes a function that may delay, lose or refuse it.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { SqlBatch, SqlOpenOptions, SqlOutcome } from '../../../src/runtime/sql.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { SqlBatch, SqlOpenOptions, SqlOutcome } from '../../../src/core/runtime/sql.ts'
 
 export type Interference = (run: () => Promise<SqlOutcome>, batch: SqlBatch) => Promise<SqlOutcome>
 

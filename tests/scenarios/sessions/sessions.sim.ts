@@ -14,9 +14,9 @@ import {
   type SessionStore,
   type Sessions,
   sessions,
-} from '../../../src/data/index.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+} from '../../../src/api/data.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { keepRunning } from '../keyspace/keyspace.sim.ts'
 

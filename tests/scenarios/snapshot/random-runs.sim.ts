@@ -6,8 +6,8 @@
 import type {
   GlobalSnapshot,
   SnapshotMessage,
-} from '../../../src/protocols/chandy-lamport/messages.ts'
-import { SnapshotMachine } from '../../../src/protocols/chandy-lamport/snapshot-machine.ts'
+} from '../../../src/core/protocols/chandy-lamport/messages.ts'
+import { SnapshotMachine } from '../../../src/core/protocols/chandy-lamport/snapshot-machine.ts'
 import { createDraws, seedKey } from '../../../src/testing/simulator/seeded-random.ts'
 
 type Name = 'a' | 'b' | 'c'

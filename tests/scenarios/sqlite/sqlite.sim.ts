@@ -6,12 +6,12 @@
  *   job       every job was done once
  *   record    every record is linearizable
  */
-import { type SqliteOptions, sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { silentObserver } from '../../../src/observability/index.ts'
-import type { Delivery, QueueStore } from '../../../src/ports/queue-store.ts'
-import type { RecordStore } from '../../../src/ports/record-store.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { type SqliteOptions, sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { silentObserver } from '../../../src/api/observability.ts'
+import type { Delivery, QueueStore } from '../../../src/core/ports/queue-store.ts'
+import type { RecordStore } from '../../../src/core/ports/record-store.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { FaultKind } from '../../../src/testing/simulator/faults/fault-kind.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 import { settled } from '../cluster/lease-workload.sim.ts'

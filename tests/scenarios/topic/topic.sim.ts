@@ -13,19 +13,19 @@
  *   order         effects of one key are in the order sent
  */
 
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { type Delivery, topic } from '../../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { LogStore, Partition } from '../../../src/core/ports/log-store.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { SqlDatabase } from '../../../src/core/ports/sql-database.ts'
 import { openDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import { type Delivery, topic } from '../../../src/messaging/index.ts'
+import { markerTable } from '../../../src/features/transactions/participant/batch-marker.ts'
+import { participant } from '../../../src/features/transactions/participant/participant.ts'
 import { holdfast } from '../../../src/node/index.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { LogStore, Partition } from '../../../src/ports/log-store.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import type { SqlDatabase } from '../../../src/ports/sql-database.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
-import { markerTable } from '../../../src/transactions/participant/batch-marker.ts'
-import { participant } from '../../../src/transactions/participant/participant.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
 export interface TopicScenarioOptions {

@@ -7,11 +7,11 @@
  *   phantom      What arrives was committed.
  *   lost         After healing, every committed message arrives.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { isHoldfastError } from '../../../src/errors.ts'
-import { type HalfMessage, queue, transactionalMessage } from '../../../src/messaging/index.ts'
-import type { SyncTransaction } from '../../../src/ports/transaction.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { type HalfMessage, queue, transactionalMessage } from '../../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import type { SyncTransaction } from '../../../src/core/ports/transaction.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started, unreliable } from '../outbox/outbox.sim.ts'
 import { type UserDatabase, userDatabase } from '../user-database.sim.ts'

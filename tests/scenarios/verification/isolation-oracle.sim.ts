@@ -8,7 +8,7 @@ import type {
   RegisterTransaction,
   Scalar,
   Transaction,
-} from '../../../src/verification/isolation/transaction.ts'
+} from '../../../src/testing/verification/isolation/transaction.ts'
 
 type State = ReadonlyMap<Scalar, readonly Scalar[]>
 

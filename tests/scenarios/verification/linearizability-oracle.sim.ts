@@ -2,8 +2,8 @@
  * The definition, taken at its word: tries every order of every choice of open operations. For histories of
  * up to eight operations; its only use is to be right where the search could be wrong.
  */
-import type { History } from '../../../src/verification/history.ts'
-import type { Model } from '../../../src/verification/linearizability/model.ts'
+import type { History } from '../../../src/testing/verification/history.ts'
+import type { Model } from '../../../src/testing/verification/linearizability/model.ts'
 
 export function linearizableByDefinition<State, Input, Output>(
   history: History<Input, Output>,

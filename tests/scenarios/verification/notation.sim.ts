@@ -11,7 +11,7 @@ import type {
   RegisterTransaction,
   Transaction,
   TransactionStatus,
-} from '../../../src/verification/isolation/transaction.ts'
+} from '../../../src/testing/verification/isolation/transaction.ts'
 
 const status = { '!': 'aborted', '?': 'unknown', '': 'committed' } as const
 

@@ -2,8 +2,8 @@
  * Random histories of queues and stacks whose values are all different: most answers come from a true object,
  * some are drawn blindly, some calls never hear an answer. Used to set the checker without a search beside the search.
  */
-import type { Operation, Value } from '../../../src/verification/history.ts'
-import { mixBits } from '../../../src/verification/linearizability/model.ts'
+import type { Operation, Value } from '../../../src/testing/verification/history.ts'
+import { mixBits } from '../../../src/testing/verification/linearizability/model.ts'
 
 export interface ContainerShape {
   readonly seed: number

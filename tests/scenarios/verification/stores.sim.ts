@@ -14,7 +14,7 @@ import type {
   ListStep,
   Scalar,
   Transaction,
-} from '../../../src/verification/isolation/transaction.ts'
+} from '../../../src/testing/verification/isolation/transaction.ts'
 
 export type StoreKind =
   | 'serializable'

@@ -8,12 +8,13 @@
  *   invented  What is there was appended, in that order, without a gap.
  *   refused   The log opens: no crash may look like damage.
  */
-import { outcomeOf } from '../../../src/errors.ts'
-import { openLog } from '../../../src/protocol-hosts/wal/log.ts'
-import type { WriteAheadLog } from '../../../src/protocol-hosts/wal/types.ts'
-import type { Disk } from '../../../src/runtime/disk.ts'
-import type { Runtime } from '../../../src/runtime/index.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+
+import type { Runtime } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import { openLog } from '../../../src/core/protocols/hosts/wal/log.ts'
+import type { WriteAheadLog } from '../../../src/core/protocols/hosts/wal/types.ts'
+import type { Disk } from '../../../src/core/runtime/disk.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import type { World } from '../../../src/testing/simulator/world.ts'
 
 export interface LogScenarioOptions {

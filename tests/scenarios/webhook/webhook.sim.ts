@@ -6,8 +6,8 @@
  *   premature    What is called delivered was answered with 2xx before.
  *   no-progress  After healing, every webhook that was stored is delivered.
  */
-import { webhook } from '../../../src/messaging/index.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { webhook } from '../../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { started } from '../outbox/outbox.sim.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The oracle for windows: sums by the definition, from all events at once. It shares no code with the operator.
  */
-import type { Window, WindowResult } from '../../../src/compute/index.ts'
+import type { Window, WindowResult } from '../../../src/api/compute.ts'
 
 export interface Sale {
   readonly id: string

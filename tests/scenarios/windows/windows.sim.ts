@@ -14,13 +14,13 @@ import {
   sum,
   tumbling,
   type Window,
-} from '../../../src/compute/index.ts'
-import { readPagesAfter } from '../../../src/compute/windows/outputs.ts'
-import { topic } from '../../../src/messaging/index.ts'
-import type { Driver } from '../../../src/ports/driver.ts'
-import type { LogStore, StoredEntry } from '../../../src/ports/log-store.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+} from '../../../src/api/compute.ts'
+import { topic } from '../../../src/api/messaging.ts'
+import type { Driver } from '../../../src/core/ports/driver.ts'
+import type { LogStore, StoredEntry } from '../../../src/core/ports/log-store.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { readPagesAfter } from '../../../src/features/windows/outputs.ts'
 import { createDraws, type Draws } from '../../../src/testing/simulator/seeded-random.ts'
 import type { Process, SimulateOptions } from '../../../src/testing/simulator/world.ts'
 import type { World } from '../../../src/testing/world.ts'

@@ -1,12 +1,12 @@
 /**
  * A fixture for tests of workflows in virtual time: processes on one SQLite file that can be deployed, stopped and killed.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { Fields } from '../../../src/core/observability/observer.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import type { HoldfastOptions } from '../../../src/node/index.ts'
-import type { Fields } from '../../../src/observability/observer.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
 import { inVirtualTime } from '../../../src/testing/world.ts'
 
 export interface Deployed<App> {

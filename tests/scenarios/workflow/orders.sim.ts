@@ -2,16 +2,17 @@
  * The workflows of the scenario, and the world outside them. Steps note their effects in a `Ledger` that no crash takes, and check
  * what can be checked at that moment.
  */
-import { refuse } from '../../../src/errors.ts'
+
 import {
   type Flow,
   job,
   type Workflow,
   type WorkflowStepContext,
   workflow,
-} from '../../../src/jobs/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+} from '../../../src/api/jobs.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import { refuse } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import type { World } from '../../../src/testing/world.ts'
 
 export type OrderKind = 'plain' | 'refused' | 'cancelled' | 'pivot'

@@ -12,11 +12,11 @@
  *   signals      Each signal is read once and in order, through aborted waits and `continueAsNew`.
  *   no-progress  After healing, every run ends.
  */
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { isHoldfastError } from '../../../src/errors.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
-import type { Runtime } from '../../../src/runtime/runtime.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import { isHoldfastError } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import type { Runtime } from '../../../src/core/runtime/runtime.ts'
 import type { World } from '../../../src/testing/world.ts'
 import { defineShop, itemCount, type Ledger, type OrderKind, type Shop } from './orders.sim.ts'
 

@@ -1,10 +1,10 @@
 /**
  * A test fixture: agents with modelled processes, in virtual time on one store.
  */
-import { type AgentOptions, agent } from '../../../src/compute/index.ts'
-import type { Fields } from '../../../src/observability/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { sleep } from '../../../src/runtime/index.ts'
+import { type AgentOptions, agent } from '../../../src/api/compute.ts'
+import type { Fields } from '../../../src/api/observability.ts'
+import { sleep } from '../../../src/api/runtime.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
 import { eventRecorder } from '../../../src/testing/event-recorder.ts'
 import { withNode } from '../../../src/testing/with-node.ts'
 import {

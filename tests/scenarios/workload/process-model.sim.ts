@@ -2,13 +2,14 @@
  * A model of child processes, so that the real agent runs in the simulator. The live tests show that real processes keep
  * the same contract.
  */
-import { UnavailableError } from '../../../src/errors.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
 import type {
   ChildProcesses,
   Program,
   Usage,
-} from '../../../src/runtime/processes/child-processes.ts'
+} from '../../../src/core/runtime/processes/child-processes.ts'
 
 export interface Behaviour {
   /** SIGTERM. Absent: it exits at once. */

@@ -8,12 +8,12 @@
  *   effects        Each task has taken effect, and only once.
  *   no-progress    After healing exactly the wanted copies run.
  */
-import { agent, workload } from '../../../src/compute/index.ts'
-import { readStatus } from '../../../src/compute/workload/status.ts'
-import { outcomeOf } from '../../../src/errors.ts'
-import { queue } from '../../../src/messaging/index.ts'
-import type { HoldfastNode } from '../../../src/ports/node.ts'
-import { type Runtime, sleep } from '../../../src/runtime/index.ts'
+import { agent, workload } from '../../../src/api/compute.ts'
+import { queue } from '../../../src/api/messaging.ts'
+import { type Runtime, sleep } from '../../../src/api/runtime.ts'
+import { outcomeOf } from '../../../src/core/errors/errors.ts'
+import type { HoldfastNode } from '../../../src/core/ports/node.ts'
+import { readStatus } from '../../../src/features/workloads/workload/status.ts'
 import type { World } from '../../../src/testing/world.ts'
 import {
   type Behaviour,

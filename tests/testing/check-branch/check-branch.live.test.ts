@@ -1,12 +1,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { UnavailableError } from '../../../src/errors.ts'
+import { UnavailableError } from '../../../src/core/errors/errors.ts'
 import type {
   BranchProtocol,
   BranchRequest,
   BranchResponse,
   RemoteBranch,
-} from '../../../src/primitives/remote-branch/types.ts'
+} from '../../../src/core/primitives/remote-branch/types.ts'
 import { checkBranch } from '../../../src/testing/check-branch/check-branch.ts'
 
 const done = { status: 'done', result: undefined } as const

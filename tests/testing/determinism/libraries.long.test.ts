@@ -10,7 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 
 const here = dirname(fileURLToPath(import.meta.url))
-const simulator = pathToFileURL(join(here, '../../../dist/testing/simulator/node/index.js')).href
+const simulator = pathToFileURL(join(here, '../../../dist/api/testing/simulator/node.js')).href
 const libraries = ['express@5.3.0', 'ioredis@5.11.1', 'ws@8.23.0']
 const newerNodes = ['22.23.3', '24.21.0']
 const nodePackage = `node-${process.platform}-${process.arch}`

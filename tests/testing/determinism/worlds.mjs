@@ -4,11 +4,11 @@
  * promises, sorting, maps, numbers in words, abort signals. The large ones are the scenarios of whole members of
  * Raft and Paxos: storage, links, clients, checkers.
  */
-import { sleep } from '../../../dist/runtime/index.js'
-import { roundRobinPicker } from '../../../dist/services/balancing/round-robin.js'
-import { rpcClient } from '../../../dist/services/rpc/client.js'
-import { rpcServer } from '../../../dist/services/rpc/server.js'
-import { procedure, service } from '../../../dist/services/rpc/service.js'
+import { sleep } from '../../../dist/api/runtime.js'
+import { roundRobinPicker } from '../../../dist/features/services/balancing/round-robin.js'
+import { rpcClient } from '../../../dist/features/services/rpc/client.js'
+import { rpcServer } from '../../../dist/features/services/rpc/server.js'
+import { procedure, service } from '../../../dist/features/services/rpc/service.js'
 import {
   paxosScenario,
   paxosScenarioFaults,

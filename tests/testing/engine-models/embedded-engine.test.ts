@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { OutcomeUnknownError, UnavailableError } from '../../../src/errors.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
+import { inVirtualTime } from '../../../src/api/testing.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../src/core/errors/errors.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { embeddedEngine } from '../../../src/testing/engine-models/embedded-engine.ts'
-import { inVirtualTime } from '../../../src/testing/index.ts'
 import { conforms } from '../../scenarios/conforms.sim.ts'
 
 describe('embedded behind a network', () => {

@@ -8,7 +8,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { engineSuiteWith } from '../../../src/testing/engines/engine-suite.ts'
 import { hasEnded, processTree } from '../../../src/testing/engines/process-tree.ts'
 
-const engines = fileURLToPath(new URL('../../../dist/testing/engines/index.js', import.meta.url))
+const engines = fileURLToPath(new URL('../../../dist/api/testing/engines.js', import.meta.url))
 
 const program = `
 import { postgresServer, redisServer } from ${JSON.stringify(engines)}

@@ -1,9 +1,9 @@
 import { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { postgres } from '../../../src/drivers/postgres/index.ts'
-import { engineSuiteWith, postgresServer } from '../../../src/testing/engines/index.ts'
-import { crashAtEveryStep, type TestNode } from '../../../src/testing/index.ts'
-import { branch, remoteBranch, twoPhaseCommit } from '../../../src/transactions/index.ts'
+import { postgres } from '../../../src/api/drivers/postgres.ts'
+import { engineSuiteWith, postgresServer } from '../../../src/api/testing/engines.ts'
+import { crashAtEveryStep, type TestNode } from '../../../src/api/testing.ts'
+import { branch, remoteBranch, twoPhaseCommit } from '../../../src/api/transactions.ts'
 
 engineSuiteWith(describe)('postgres', 'crashAtEveryStep', () => {
   test('virtual time waits for the server of an XA branch', async () => {

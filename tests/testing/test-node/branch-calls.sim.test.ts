@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { sqlite } from '../../../src/drivers/sqlite/index.ts'
-import { transactionalMessage } from '../../../src/messaging/index.ts'
-import { crashAtEveryStep, type TestNode } from '../../../src/testing/index.ts'
-import { branch, remoteBranch, saga, tcc } from '../../../src/transactions/index.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { transactionalMessage } from '../../../src/api/messaging.ts'
+import { crashAtEveryStep, type TestNode } from '../../../src/api/testing.ts'
+import { branch, remoteBranch, saga, tcc } from '../../../src/api/transactions.ts'
 import { userDatabase } from '../../scenarios/user-database.sim.ts'
 
 const quiet = { observe: [] }

@@ -1,6 +1,6 @@
 import { beforeAll, expect, it } from 'vitest'
-import { workflow } from '../../../src/jobs/index.ts'
-import { queue } from '../../../src/messaging/index.ts'
+import { workflow } from '../../../src/api/jobs.ts'
+import { queue } from '../../../src/api/messaging.ts'
 import { checkReplay } from '../../../src/testing/test-node/check-replay.ts'
 import { testNode } from '../../../src/testing/test-node/test-node.ts'
 

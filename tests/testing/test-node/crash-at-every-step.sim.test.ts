@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import { job, workflow } from '../../../src/api/jobs.ts'
+import { queue, topic } from '../../../src/api/messaging.ts'
+import { saga } from '../../../src/api/transactions.ts'
 import { refuse } from '../../../src/index.ts'
-import { job, workflow } from '../../../src/jobs/index.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
 import { crashAtEveryStep } from '../../../src/testing/test-node/crash-at-every-step.ts'
-import { saga } from '../../../src/transactions/index.ts'
 
 const features = {
   workflow: (node, charge) => {

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { schedule } from '../../../src/compute/index.ts'
-import { job, schedules, workflow } from '../../../src/jobs/index.ts'
+import { schedule } from '../../../src/api/compute.ts'
+import { job, schedules, workflow } from '../../../src/api/jobs.ts'
+import { saga, tcc } from '../../../src/api/transactions.ts'
 import { crashAtEveryStep } from '../../../src/testing/test-node/crash-at-every-step.ts'
 import { testNode } from '../../../src/testing/test-node/test-node.ts'
-import { saga, tcc } from '../../../src/transactions/index.ts'
 
 const now = new Date('2027-01-04T08:59:30Z')
 

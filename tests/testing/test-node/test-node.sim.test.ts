@@ -1,14 +1,14 @@
 import { afterEach, expect, it } from 'vitest'
-import { schedule } from '../../../src/compute/index.ts'
-import { election, lock } from '../../../src/coordination/index.ts'
-import { aggregate, cache } from '../../../src/data/index.ts'
+import { schedule } from '../../../src/api/compute.ts'
+import { election, lock } from '../../../src/api/coordination.ts'
+import { aggregate, cache } from '../../../src/api/data.ts'
+import { job, schedules, workflow } from '../../../src/api/jobs.ts'
+import { queue, topic } from '../../../src/api/messaging.ts'
+import { saga } from '../../../src/api/transactions.ts'
+import { lazyModule } from '../../../src/core/runtime/lazy-module.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { refuse } from '../../../src/index.ts'
-import { job, schedules, workflow } from '../../../src/jobs/index.ts'
-import { queue, topic } from '../../../src/messaging/index.ts'
-import { lazyModule } from '../../../src/runtime/lazy-module.ts'
-import { sleep } from '../../../src/runtime/sleep.ts'
 import { testNode } from '../../../src/testing/test-node/test-node.ts'
-import { saga } from '../../../src/transactions/index.ts'
 
 const hour = 3_600_000
 const day = 24 * hour

@@ -3,7 +3,7 @@
  * cookies and `Cache-Control: no-store` are restored after every such change.
  */
 import type { ServerResponse } from 'node:http'
-import { overridesCacheControl } from '../../../runtime/http/shared-caches.ts'
+import { overridesCacheControl } from '../../../core/runtime/http/shared-caches.ts'
 import { setHeadHeaders } from './server-response.ts'
 
 /** Every `Set-Cookie` line that was issued for a response, oldest first. The last of each name counts. */

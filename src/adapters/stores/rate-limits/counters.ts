@@ -2,10 +2,14 @@
  * The hit counters behind the stores for rate limit libraries, which accept any key and any number.
  */
 import { createHash } from 'node:crypto'
-import { requireNode, requireText } from '../../../ports/arguments.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import { type HitCount, type HitPenalty, rateDurationMaxMs } from '../../../ports/rate-store.ts'
-import { getRates } from '../../../resilience/limiter/guarded-rates.ts'
+import { requireNode, requireText } from '../../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import {
+  type HitCount,
+  type HitPenalty,
+  rateDurationMaxMs,
+} from '../../../core/ports/rate-store.ts'
+import { getRates } from '../../../core/resilience/limiter/guarded-rates.ts'
 
 export interface Counters {
   hit(key: string, windowMs: number, penalty?: HitPenalty): Promise<HitCount>

@@ -1,8 +1,8 @@
 /**
  * A store for express-rate-limit.
  */
-import type { HoldfastNode } from '../../../ports/node.ts'
-import type { HitCount } from '../../../ports/rate-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { HitCount } from '../../../core/ports/rate-store.ts'
 import { hitCounters } from './counters.ts'
 
 /** The `Store` of express-rate-limit. */

@@ -1,8 +1,8 @@
 /**
  * A store for @fastify/rate-limit.
  */
-import type { HoldfastNode } from '../../../ports/node.ts'
-import type { HitCount } from '../../../ports/rate-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { HitCount } from '../../../core/ports/rate-store.ts'
 import { type Counters, hitCounters } from './counters.ts'
 
 type Callback = (error: Error | null, result?: { current: number; ttl: number }) => void

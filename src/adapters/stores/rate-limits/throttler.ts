@@ -1,7 +1,7 @@
 /**
  * A storage for @nestjs/throttler.
  */
-import type { HoldfastNode } from '../../../ports/node.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { hitCounters } from './counters.ts'
 
 /** The storage interface of `@nestjs/throttler`. It takes milliseconds and returns seconds. */

@@ -3,7 +3,7 @@
  * which session objects it has loaded or saved, and only replaces those.
  */
 import type { SessionData, Store } from 'express-session'
-import type { HoldfastNode } from '../../../ports/node.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { loadPackage } from '../packages.ts'
 import {
   type Callback,

@@ -1,7 +1,7 @@
 /**
  * A store for `@fastify/session`. From version 11.2 it creates a session with `set`, and changes it with `compareAndSet`.
  */
-import type { HoldfastNode } from '../../../ports/node.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 import {
   type Callback,
   type CookieSession,

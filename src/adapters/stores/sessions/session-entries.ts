@@ -6,13 +6,13 @@
  */
 
 import { createHash } from 'node:crypto'
-import { store } from '../../../data/store/store.ts'
-import { errorFields } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError } from '../../../errors.ts'
-import { requireInteger, requireObject } from '../../../ports/arguments.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import { isNestingError, stringifyJson } from '../../../ports/values/nesting.ts'
+import { errorFields } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireObject } from '../../../core/options/arguments.ts'
+import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { isNestingError, stringifyJson } from '../../../core/values/nesting.ts'
+import { store } from '../../../features/stores/store/store.ts'
 import { roundTtl } from '../ttl.ts'
 
 export interface SessionStoreOptions {

@@ -2,10 +2,10 @@
  * A Socket.IO adapter. Socket.IO's own base class implements the protocol between servers; this supplies the transport.
  */
 import type { Adapter, BroadcastOptions, ClusterMessage, ClusterResponse } from 'socket.io-adapter'
-import { ConfigurationError, UnavailableError } from '../../../errors.ts'
-import { requireNode, requireText } from '../../../ports/arguments.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
+import { requireNode, requireText } from '../../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { loadPackage } from '../packages.ts'
 import { type Channel, createChannel } from './channel.ts'
 

@@ -5,9 +5,9 @@
  *
  * It does not use a log, because on Postgres any open transaction that has written holds back the readers of all logs.
  */
-import type { HoldfastNode } from '../../../ports/node.ts'
-import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
-import type { RetryOptions } from '../../../runtime/lifecycle/retry-loop.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { RetryOptions } from '../../../core/runtime/lifecycle/retry-loop.ts'
 
 export interface Fragment {
   readonly index: number

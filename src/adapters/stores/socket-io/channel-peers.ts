@@ -2,8 +2,8 @@
  * Discovery of the other servers. Socket.IO knows only those that it has recently heard from, so a new adapter knows none, and
  * neither does one in an outage. A ping follows the adapter's greeting, so each pong follows that process's reply to it.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 
 export type PeerMessage =
   | { readonly ping: string }

@@ -1,12 +1,12 @@
 /**
  * Reads the batches of every other sender of a broadcast channel: in that sender's order, and at most once.
  */
-import { ConfigurationError } from '../../../errors.ts'
-import type { TolerantPage } from '../../../ports/data/encryption.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import type { RecordStore } from '../../../ports/record-store.ts'
-import { repeatUntilStopped } from '../../../runtime/lifecycle/retry-loop.ts'
-import { notifier } from '../../../runtime/notifier.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { TolerantPage } from '../../../core/ports/data/encryption.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
+import { repeatUntilStopped } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
 import { batchKey, batchSpace, type Fragment, headSpace, retryOptions } from './channel-format.ts'
 
 export interface ReceiverOptions {

@@ -1,11 +1,11 @@
 /**
  * Writes this process's messages to a broadcast channel, in order. Every write is safe to repeat.
  */
-import { InvalidArgumentError, StoreBusyError } from '../../../errors.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import type { RecordStore } from '../../../ports/record-store.ts'
-import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
-import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
+import { InvalidArgumentError, StoreBusyError } from '../../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
+import { withoutContext } from '../../../core/runtime/lifecycle/continuation.ts'
+import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import {
   batchKey,
   batchSpace,

@@ -2,11 +2,11 @@
  * The part that connects a node's Socket.IO adapters of one name with each other, and with those of other nodes.
  */
 import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter'
-import { errorFields } from '../../../errors/describe-error.ts'
-import type { HoldfastNode, Part } from '../../../ports/node.ts'
-import { withoutContext } from '../../../runtime/lifecycle/continuation.ts'
-import { createLifecycle } from '../../../runtime/lifecycle/lifecycle.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { errorFields } from '../../../core/errors/describe-error.ts'
+import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
+import { withoutContext } from '../../../core/runtime/lifecycle/continuation.ts'
+import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { type ChannelPeers, createChannelPeers, type PeerMessage } from './channel-peers.ts'
 import { startChannelReceiver } from './channel-receiver.ts'
 import { createChannelSender } from './channel-sender.ts'

@@ -1,7 +1,7 @@
 /**
  * Socket.IO's messages as JSON, with binary values in base64. A marker tells these from strings.
  */
-import { requireDepth } from '../../../ports/values/nesting.ts'
+import { requireDepth } from '../../../core/values/nesting.ts'
 
 const marker = '\u0001'
 const markerInJson = '\\u0001'

@@ -1,10 +1,10 @@
 /**
  * A backup file: a header line, the text of a snapshot, and a line with the CRC-32C of both. It is written and read in pieces.
  */
-import { CorruptDataError } from '../../../errors.ts'
-import { parentOf } from '../../../protocol-hosts/raft/storage/recovery.ts'
-import { crc32c } from '../../../protocol-hosts/wal/checksum.ts'
-import type { Disk, DiskFile } from '../../../runtime/disk.ts'
+import { CorruptDataError } from '../../../core/errors/errors.ts'
+import { parentOf } from '../../../core/protocols/hosts/raft/storage/recovery.ts'
+import { crc32c } from '../../../core/protocols/hosts/wal/checksum.ts'
+import type { Disk, DiskFile } from '../../../core/runtime/disk.ts'
 
 const header = 'holdfast-backup 1\n'
 const readBytes = 262_144

@@ -1,11 +1,11 @@
 /**
  * A backup from the folder of a stopped member, for a cluster that has lost its majority.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { requireObject, requireRuntime, requireText } from '../../../ports/arguments.ts'
-import { replayFolder } from '../../../protocol-hosts/raft/storage/replay-folder.ts'
-import type { MemberId } from '../../../protocols/raft/log/entry.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireObject, requireRuntime, requireText } from '../../../core/options/arguments.ts'
+import { replayFolder } from '../../../core/protocols/hosts/raft/storage/replay-folder.ts'
+import type { MemberId } from '../../../core/protocols/raft/log/entry.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { raftFolder, upgradeCode } from '../member.ts'
 import { clusterMachine } from '../state-machine/state-machine.ts'
 import { withSavedAt } from './backup-age.ts'

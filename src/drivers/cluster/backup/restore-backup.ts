@@ -1,11 +1,11 @@
 /**
  * The operator's side of a restore. It reads the file twice: to verify it before the cluster is touched, and to send it.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { DiskFile } from '../../../runtime/disk.ts'
-import { lazyModule } from '../../../runtime/lazy-module.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { isHoldfastError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type { DiskFile } from '../../../core/runtime/disk.ts'
+import { lazyModule } from '../../../core/runtime/lazy-module.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type CommandReply, unwrapReply } from '../state-machine/command.ts'
 import { pieceOrderError } from '../state-machine/restore.ts'
 import { parseLine } from '../state-machine/snapshot.ts'

@@ -2,9 +2,9 @@
  * Subscriptions that survive a lost connection. After it resubscribes, the client tells the listener that it may have missed
  * notifications.
  */
-import { isHoldfastError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { isHoldfastError } from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { Link } from './client-connection.ts'
 
 const resubscribeMs = 250

@@ -4,11 +4,16 @@
  *
  * Concurrent calls may complete in any order.
  */
-import { asError, errorMessage } from '../../../errors/describe-error.ts'
-import { ClosedError, OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { ByteStream } from '../../../runtime/network.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { asError, errorMessage } from '../../../core/errors/describe-error.ts'
+import {
+  ClosedError,
+  OutcomeUnknownError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { ByteStream } from '../../../core/runtime/network.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { fromWireError, movedCode, type WireError } from './error-codec.ts'
 import { messageReader, pingMethod } from './frame-format.ts'
 import { type FrameWriter, frameWriter } from './frame-writer.ts'

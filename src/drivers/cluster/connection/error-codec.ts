@@ -17,7 +17,7 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 
 /** Redirects the client, which must connect to another member. */
 export const movedCode: string = 'moved'

@@ -3,8 +3,8 @@
  * JSON, with 64-bit integers (see `marked-json.ts`). Every frame says which version of this format
  * it is. Written by `frame-writer.ts`, read here.
  */
-import { LimitExceededError } from '../../../errors.ts'
-import { type FrameReader, frameReader } from '../../../runtime/framing/frame-reader.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
+import { type FrameReader, frameReader } from '../../../core/runtime/framing/frame-reader.ts'
 import { parseMarkedJson } from './marked-json.ts'
 
 export const linkVersion: number = 1

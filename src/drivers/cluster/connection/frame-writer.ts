@@ -2,8 +2,8 @@
  * Batches the frames of one tick into one write. A system call, a buffer and a TLS record for each response would dominate the
  * cost.
  */
-import { LimitExceededError } from '../../../errors.ts'
-import type { ByteStream } from '../../../runtime/network.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
+import type { ByteStream } from '../../../core/runtime/network.ts'
 import { frameBytesMax, linkVersion } from './frame-format.ts'
 import { toMarkedJson } from './marked-json.ts'
 

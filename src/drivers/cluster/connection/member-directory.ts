@@ -2,10 +2,14 @@
  * A client's knowledge of where its cluster is. It tries the members that it has learned of, and falls back on the addresses
  * that it was given. It stays with the cluster that it reached first, because another one may take over any address.
  */
-import { ConfigurationError, isHoldfastError, UnavailableError } from '../../../errors.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import {
+  ConfigurationError,
+  isHoldfastError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { createLink, type Link, type LinkOptions } from './client-connection.ts'
 import { type Membership, membershipMethod } from './membership.ts'
 

@@ -2,9 +2,9 @@
  * What a member tells its clients about the cluster: its identity, and the addresses of its members. A client subscribes first
  * on every connection.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { RaftHost, RaftHostStatus } from '../../../protocol-hosts/raft/types.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { RaftHost, RaftHostStatus } from '../../../core/protocols/hosts/raft/types.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { LinkNotifier, LinkSource } from './server-connection.ts'
 
 export const membershipMethod: string = 'members'

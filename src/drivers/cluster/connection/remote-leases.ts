@@ -10,9 +10,9 @@ import type {
   LeaseInspection,
   LeaseRequest,
   LeaseStore,
-} from '../../../ports/lease-store.ts'
-import { overtakingMsMax } from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/lease-store.ts'
+import { overtakingMsMax } from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   requireAttempt,
   requireLeaseName,

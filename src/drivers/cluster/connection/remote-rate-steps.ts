@@ -2,9 +2,9 @@
  * Refunds, resets, blocks and hit counters in the cluster. The client applies them with compare-and-swap, so that they work
  * with members of every release. A block or a counter is stored as `[end, hits, end of the window if frozen, 1]`.
  */
-import { OutcomeUnknownError, StoreBusyError } from '../../../errors.ts'
-import { type RateAsk, rateDurationMaxMs } from '../../../ports/rate-store.ts'
-import type { RecordStore } from '../../../ports/record-store.ts'
+import { OutcomeUnknownError, StoreBusyError } from '../../../core/errors/errors.ts'
+import { type RateAsk, rateDurationMaxMs } from '../../../core/ports/rate-store.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
 import type { RateEngine } from '../../shared/rates/rate-store.ts'
 import { noCounter, type RateStep, type StepResult } from '../../shared/rates/steps.ts'
 import { refundRate, type StoredRate } from '../../shared/rates/stored-rate.ts'

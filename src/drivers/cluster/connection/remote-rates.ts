@@ -2,8 +2,8 @@
  * Rate limits in the cluster. Members of different releases must apply a command alike, so it is the client that converts
  * a limit written under another rule. It also enforces blocks. That takes two parallel reads for each key of a batch.
  */
-import type { RateAsk } from '../../../ports/rate-store.ts'
-import type { RecordStore, RecordWrite, StoredRecord } from '../../../ports/record-store.ts'
+import type { RateAsk } from '../../../core/ports/rate-store.ts'
+import type { RecordStore, RecordWrite, StoredRecord } from '../../../core/ports/record-store.ts'
 import type { RateEngine, RateTakeResult } from '../../shared/rates/rate-store.ts'
 import { availableShares, type RateState } from '../../shared/rates/remaining.ts'
 import { blockKeyOf } from '../../shared/rates/steps.ts'

@@ -5,8 +5,8 @@ import type {
   RecordStore,
   StoredRecord,
   Taken,
-} from '../../../ports/record-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/record-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { requireName } from '../../shared/names.ts'
 import {
   requireAddition,

@@ -1,8 +1,8 @@
 /**
  * Registry over a connection: the server keeps the sessions, and their owners keep them alive from here.
  */
-import type { Registry, RegistryCapabilities, RegistryEntry } from '../../../ports/registry.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Registry, RegistryCapabilities, RegistryEntry } from '../../../core/ports/registry.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
 import { subscribeToWakes } from './change-notifications.ts'
 import type { Link } from './client-connection.ts'

@@ -2,9 +2,9 @@
  * The server side of a connection. A call gets one response, and a subscription gets notifications until either side ends it.
  * Requests run concurrently, so the service must order them if it needs to.
  */
-import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
-import type { ByteStream, Listener } from '../../../runtime/network.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { InvalidArgumentError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { ByteStream, Listener } from '../../../core/runtime/network.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { toWireError } from './error-codec.ts'
 import { messageReader, pingMethod } from './frame-format.ts'
 import { frameWriter } from './frame-writer.ts'

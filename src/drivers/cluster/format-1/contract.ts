@@ -2,7 +2,7 @@
  * The state of a cluster of release 0.1.
  */
 
-import type { ClientSessions } from '../../../protocols/sessions/sessions.ts'
+import type { ClientSessions } from '../../../core/protocols/sessions/sessions.ts'
 import type { OrderedMap } from '../state-machine/ordered-map.ts'
 import type { Keyspace } from './keyspace.ts'
 

@@ -3,7 +3,7 @@
  * that record versions share, so a replay must grant and refuse exactly as 0.1 did.
  */
 
-import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
+import { requireInteger, requireLength, requireText } from '../../../core/options/arguments.ts'
 import { createExpiryIndex } from '../state-machine/expiry-index.ts'
 import { type OrderedMap, orderedMap } from '../state-machine/ordered-map.ts'
 

@@ -2,8 +2,8 @@
  * The records and counters of a cluster of release 0.1, as far as replaying its log needs them.
  */
 
-import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
-import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
+import { InvalidArgumentError, LimitExceededError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireLength, requireText } from '../../../core/options/arguments.ts'
 import { createExpiryIndex, type ExpiryIndex } from '../state-machine/expiry-index.ts'
 import { type OrderedMap, orderedMap } from '../state-machine/ordered-map.ts'
 

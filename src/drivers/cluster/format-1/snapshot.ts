@@ -2,8 +2,8 @@
  * Snapshots of format 1. They are also written, because a member may take a snapshot while it replays the log of 0.1.
  */
 
-import { CorruptDataError } from '../../../errors.ts'
-import type { SessionPicture } from '../../../protocols/sessions/sessions.ts'
+import { CorruptDataError } from '../../../core/errors/errors.ts'
+import type { SessionPicture } from '../../../core/protocols/sessions/sessions.ts'
 import { encodeLines, parseLine, splitLines } from '../state-machine/snapshot.ts'
 import type { State } from './contract.ts'
 import { keyspace } from './keyspace.ts'

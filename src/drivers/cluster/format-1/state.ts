@@ -2,8 +2,8 @@
  * Replays the commands of release 0.1. Their answers went to clients that have stopped, so none is computed.
  */
 
-import { requireText } from '../../../ports/arguments.ts'
-import { clientSessions } from '../../../protocols/sessions/sessions.ts'
+import { requireText } from '../../../core/options/arguments.ts'
+import { clientSessions } from '../../../core/protocols/sessions/sessions.ts'
 import { parseMarkedJson } from '../connection/marked-json.ts'
 import type { Command } from '../state-machine/command.ts'
 import { orderedMap } from '../state-machine/ordered-map.ts'

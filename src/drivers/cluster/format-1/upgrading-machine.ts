@@ -4,7 +4,7 @@
  * format: the same log index on all of them.
  */
 
-import type { MachineRestore, ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
+import type { MachineRestore, ReplicatedMachine } from '../../../core/protocols/hosts/raft/types.ts'
 import { decodeChunks, encodeChunks } from '../state-machine/snapshot.ts'
 import type { ClusterMachine } from '../state-machine/state-machine.ts'
 import { convertedSnapshot } from './convert.ts'

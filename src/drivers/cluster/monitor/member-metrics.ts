@@ -5,10 +5,10 @@ import {
   noLabels,
   type PrometheusRegistry,
   register,
-} from '../../../observability/metrics/registry.ts'
-import type { RaftHostStatus } from '../../../protocol-hosts/raft/types.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+} from '../../../core/observability/metrics/registry.ts'
+import type { RaftHostStatus } from '../../../core/protocols/hosts/raft/types.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 
 export interface MonitoredStatus extends RaftHostStatus {
   readonly stateBytes: number

@@ -2,16 +2,16 @@
  * A member's HTTP endpoint for probes and Prometheus. It listens before the member reads its folder, so that a liveness probe
  * passes during a long recovery.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { CapabilityMissingError, isHoldfastError } from '../../../errors.ts'
-import { levelOf } from '../../../observability/event-catalogue.ts'
-import { prometheus } from '../../../observability/metrics/prometheus.ts'
-import { textContentType, textRegistry } from '../../../observability/metrics/text-registry.ts'
-import { type Observer, tellAll } from '../../../observability/observer.ts'
-import { requireText } from '../../../ports/arguments.ts'
-import type { RaftHost } from '../../../protocol-hosts/raft/types.ts'
-import type { HttpExchange } from '../../../runtime/http/exchange.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { CapabilityMissingError, isHoldfastError } from '../../../core/errors/errors.ts'
+import { levelOf } from '../../../core/observability/event-catalogue.ts'
+import { prometheus } from '../../../core/observability/metrics/prometheus.ts'
+import { textContentType, textRegistry } from '../../../core/observability/metrics/text-registry.ts'
+import { type Observer, tellAll } from '../../../core/observability/observer.ts'
+import { requireText } from '../../../core/options/arguments.ts'
+import type { RaftHost } from '../../../core/protocols/hosts/raft/types.ts'
+import type { HttpExchange } from '../../../core/runtime/http/exchange.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type MonitoredStatus, registerMemberGauges } from './member-metrics.ts'
 
 export interface Monitor {

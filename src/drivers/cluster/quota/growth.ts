@@ -2,8 +2,8 @@
  * Predicts by how much a command would grow the state. Commands that are not listed never count as growing: releases,
  * renewals, deregistrations, and the opening of a client session, without which a client could not delete.
  */
-import type { RateAsk } from '../../../ports/rate-store.ts'
-import type { Addition, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
+import type { RateAsk } from '../../../core/ports/rate-store.ts'
+import type { Addition, RecordWrite, TakeOptions } from '../../../core/ports/record-store.ts'
 import type { WireLeaseRequest } from '../connection/remote-leases.ts'
 import type { Keyspace } from '../state-machine/keyspace.ts'
 import { rateSpace } from '../state-machine/rate-limits.ts'

@@ -2,9 +2,9 @@
  * Derives the quota from the heap limit. A member holds its state twice while it installs a snapshot, and up to twice while
  * it writes a snapshot or a backup of rows that are being replaced.
  */
-import { ConfigurationError } from '../../../errors.ts'
-import { requireInteger } from '../../../ports/arguments.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import { requireInteger } from '../../../core/options/arguments.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 export interface HeapBudget {
   readonly stateBytesMax: number

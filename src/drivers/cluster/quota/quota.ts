@@ -2,10 +2,10 @@
  * The leader's check of the quota. It refuses a command before the command is proposed, so members with different quotas, or
  * with none, still apply the same log alike.
  */
-import { isHoldfastError, LimitExceededError, outcomeOf } from '../../../errors.ts'
-import type { Observer } from '../../../observability/observer.ts'
-import type { RaftHost } from '../../../protocol-hosts/raft/types.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { isHoldfastError, LimitExceededError, outcomeOf } from '../../../core/errors/errors.ts'
+import type { Observer } from '../../../core/observability/observer.ts'
+import type { RaftHost } from '../../../core/protocols/hosts/raft/types.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type ClockStamp, type Command, encodeCommand } from '../state-machine/command.ts'
 import type { ClusterMachine } from '../state-machine/state-machine.ts'
 import { type GrowthRule, growthRules } from './growth.ts'

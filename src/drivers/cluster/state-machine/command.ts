@@ -2,7 +2,7 @@
  * The versioned JSON format of commands in the Raft log and of their results. A command carries the leader's timestamp, so
  * that members never read a clock while they apply it.
  */
-import type { CommandNumber } from '../../../protocols/sessions/sessions.ts'
+import type { CommandNumber } from '../../../core/protocols/sessions/sessions.ts'
 import { fromWireError, type WireError } from '../connection/error-codec.ts'
 import { parseMarkedJson, toMarkedJson } from '../connection/marked-json.ts'
 

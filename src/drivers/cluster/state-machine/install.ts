@@ -1,8 +1,8 @@
 /**
  * Replaces the state with a snapshot, which is loaded beside it and put in place at the end.
  */
-import type { MachineRestore } from '../../../protocol-hosts/raft/types.ts'
-import type { SessionPicture } from '../../../protocols/sessions/sessions.ts'
+import type { MachineRestore } from '../../../core/protocols/hosts/raft/types.ts'
+import type { SessionPicture } from '../../../core/protocols/sessions/sessions.ts'
 import { pendingRestore } from './restore.ts'
 import { type KeyspaceFactory, snapshotLoader } from './snapshot-loader.ts'
 import type { MachineState, PendingRestore } from './state.ts'

@@ -1,6 +1,11 @@
 /** What one namespace holds: its leases, its registry and its records. */
-import type { RateAsk } from '../../../ports/rate-store.ts'
-import type { Addition, DuePage, RecordWrite, TakeOptions } from '../../../ports/record-store.ts'
+import type { RateAsk } from '../../../core/ports/rate-store.ts'
+import type {
+  Addition,
+  DuePage,
+  RecordWrite,
+  TakeOptions,
+} from '../../../core/ports/record-store.ts'
 import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
 import { overheadBytes } from '../quota/sizes.ts'
 import { type LeaseTable, leaseTable } from './lease-table.ts'

@@ -4,14 +4,14 @@
  *
  * Rows are immutable, because open snapshots share them.
  */
-import { LimitExceededError } from '../../../errors.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
 import {
   requireInteger,
   requireLength,
   requireOneOf,
   requireText,
-} from '../../../ports/arguments.ts'
-import type { LeaseInfo } from '../../../ports/lease-store.ts'
+} from '../../../core/options/arguments.ts'
+import type { LeaseInfo } from '../../../core/ports/lease-store.ts'
 import type { LeaseReply } from '../../shared/lease-replies.ts'
 import type { LeaseIdentity, WireLeaseRequest } from '../connection/remote-leases.ts'
 import { type Meter, overheadBytes, textBytes } from '../quota/sizes.ts'

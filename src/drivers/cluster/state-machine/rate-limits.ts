@@ -2,8 +2,8 @@
  * Rate limits in the replicated state. A limit that is not full is a record, which ends when the limit is full again; so
  * snapshots and backups need no table for them. Windows begin by the cluster's clock, not at the full hour.
  */
-import { LimitExceededError } from '../../../errors.ts'
-import type { RateAsk } from '../../../ports/rate-store.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
+import type { RateAsk } from '../../../core/ports/rate-store.ts'
 import { type RateTakeResult, requireRateRules } from '../../shared/rates/rate-store.ts'
 import { availableShares } from '../../shared/rates/remaining.ts'
 import { type StoredRate, stateAt } from '../../shared/rates/stored-rate.ts'

@@ -1,8 +1,8 @@
 /**
  * The replicated table of versioned records, with their due and expiry times. Callers pass the time.
  */
-import { InvalidArgumentError, LimitExceededError } from '../../../errors.ts'
-import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
+import { InvalidArgumentError, LimitExceededError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireLength, requireText } from '../../../core/options/arguments.ts'
 import type {
   Addition,
   DuePage,
@@ -11,8 +11,8 @@ import type {
   StoredRecord,
   Taken,
   TakeOptions,
-} from '../../../ports/record-store.ts'
-import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
+} from '../../../core/ports/record-store.ts'
+import { utf8SortKey } from '../../../core/runtime/text/utf8-order.ts'
 import { type Meter, overheadBytes, textBytes } from '../quota/sizes.ts'
 import { createExpiryIndex, type ExpiryIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'

@@ -1,9 +1,9 @@
 /**
  * The replicated table of registry sessions and their entries. Callers pass the time.
  */
-import { LimitExceededError } from '../../../errors.ts'
-import { requireInteger, requireLength, requireText } from '../../../ports/arguments.ts'
-import type { RegistryEntry } from '../../../ports/registry.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireLength, requireText } from '../../../core/options/arguments.ts'
+import type { RegistryEntry } from '../../../core/ports/registry.ts'
 import { type Meter, overheadBytes, textBytes } from '../quota/sizes.ts'
 import { createExpiryIndex } from './expiry-index.ts'
 import { clusterLimits } from './limits.ts'

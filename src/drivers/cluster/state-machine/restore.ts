@@ -8,7 +8,7 @@
  * These rules are part of the format, because all members must apply a log alike: a malformed piece fails only
  * the final command, and a snapshot holds a pending restore as equivalent text in the same number of pieces.
  */
-import { CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
+import { CorruptDataError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { toMarkedJson } from '../connection/marked-json.ts'
 import { keyspaceLines, type Line, snapshotFormat } from './snapshot.ts'
 import { type KeyspaceFactory, type LoadedState, snapshotLoader } from './snapshot-loader.ts'

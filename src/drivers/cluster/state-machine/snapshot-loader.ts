@@ -2,8 +2,8 @@
  * Builds a state from the text of a snapshot or a backup as it arrives, so that the whole text is never in memory and no
  * step takes longer than its piece.
  */
-import { CorruptDataError, FormatTooNewError } from '../../../errors.ts'
-import type { SessionPicture } from '../../../protocols/sessions/sessions.ts'
+import { CorruptDataError, FormatTooNewError } from '../../../core/errors/errors.ts'
+import type { SessionPicture } from '../../../core/protocols/sessions/sessions.ts'
 import type { Keyspace } from './keyspace.ts'
 import { type Line, parseLine, snapshotFormat } from './snapshot.ts'
 import type { MachineHeader } from './state.ts'

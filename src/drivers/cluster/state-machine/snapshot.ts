@@ -4,9 +4,9 @@
  *
  * Taking a snapshot copies no rows, because the tables use copy-on-write.
  */
-import { CorruptDataError } from '../../../errors.ts'
-import type { RegistryEntry } from '../../../ports/registry.ts'
-import type { SessionPicture } from '../../../protocols/sessions/sessions.ts'
+import { CorruptDataError } from '../../../core/errors/errors.ts'
+import type { RegistryEntry } from '../../../core/ports/registry.ts'
+import type { SessionPicture } from '../../../core/protocols/sessions/sessions.ts'
 import { parseMarkedJson, toMarkedJson } from '../connection/marked-json.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { LeaseRow } from './lease-table.ts'

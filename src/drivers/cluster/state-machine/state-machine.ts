@@ -7,15 +7,19 @@
  * lengthen a lease. Commands stamped by a former leader are rejected.
  */
 
-import { InvalidArgumentError, isHoldfastError, LimitExceededError } from '../../../errors.ts'
-import { requireText } from '../../../ports/arguments.ts'
-import type { MachineRestore, ReplicatedMachine } from '../../../protocol-hosts/raft/types.ts'
-import { clientSessions } from '../../../protocols/sessions/sessions.ts'
+import {
+  InvalidArgumentError,
+  isHoldfastError,
+  LimitExceededError,
+} from '../../../core/errors/errors.ts'
+import { requireText } from '../../../core/options/arguments.ts'
+import type { MachineRestore, ReplicatedMachine } from '../../../core/protocols/hosts/raft/types.ts'
+import { clientSessions } from '../../../core/protocols/sessions/sessions.ts'
 import {
   subscribers as newSubscribers,
   type TopicSubscribers,
   topicSubscribers,
-} from '../../../runtime/notifier.ts'
+} from '../../../core/runtime/notifier.ts'
 import { toWireError } from '../connection/error-codec.ts'
 import { overheadBytes, textBytes } from '../quota/sizes.ts'
 import { type Command, type CommandReply, decodeCommand, encodeReply } from './command.ts'

@@ -1,7 +1,7 @@
 /**
  * The state that the members of a cluster replicate.
  */
-import type { ClientSessions } from '../../../protocols/sessions/sessions.ts'
+import type { ClientSessions } from '../../../core/protocols/sessions/sessions.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { OrderedMap } from './ordered-map.ts'
 

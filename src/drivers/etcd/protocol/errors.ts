@@ -11,7 +11,7 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 
 export interface EtcdFailure {
   readonly error: HoldfastError

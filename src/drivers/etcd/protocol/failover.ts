@@ -2,15 +2,15 @@
  * Failover between etcd servers. All calls and streams use one server, and move together when it stops responding. A frozen
  * server keeps its streams open, so the client probes it while there are streams.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
-import type { Timer, Timers } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+} from '../../../core/errors/errors.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { EtcdFailure } from './errors.ts'
 import type { Gateway } from './gateway.ts'

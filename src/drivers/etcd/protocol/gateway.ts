@@ -3,13 +3,17 @@
  * was sent.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
-import { validityCheck } from '../../../runtime/nodejs/tls/certificates.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
-import { loadTls } from '../../../runtime/tls/credentials.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import { validityCheck } from '../../../core/runtime/nodejs/tls/certificates.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
+import { loadTls } from '../../../core/runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { EtcdFailure } from './errors.ts'
 import { grpcTransport } from './grpc-transport.ts'

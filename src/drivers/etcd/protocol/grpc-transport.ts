@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
-import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
+import { watchServerCertificate } from '../../../core/runtime/nodejs/tls/certificates.ts'
 import type { Tls } from '../../shared/credentials.ts'
 import { classifyGrpcError } from './errors.ts'
 import { grpcMethods } from './grpc-messages.ts'

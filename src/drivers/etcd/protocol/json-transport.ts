@@ -4,7 +4,7 @@
 import { Agent as HttpAgent, type IncomingMessage, request } from 'node:http'
 import { Agent as HttpsAgent, request as secureRequest } from 'node:https'
 import type { TLSSocket } from 'node:tls'
-import { watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
+import { watchServerCertificate } from '../../../core/runtime/nodejs/tls/certificates.ts'
 import { parseReply, readLines, readText } from './json-replies.ts'
 import { type Attempt, type EtcdRequest, requireReplySize, type Transport } from './transport.ts'
 

@@ -8,7 +8,7 @@ import {
   nested,
   readFields,
   type WireField,
-} from '../../../runtime/framing/protobuf.ts'
+} from '../../../core/runtime/framing/protobuf.ts'
 import { replyBytesMax, requireReplySize } from './transport.ts'
 
 /** A list is an enum. A function gives a message, which may contain itself. */

@@ -2,7 +2,7 @@
  * The outcome of a transaction that etcd answers with "database space exceeded". Usually it was refused, but etcd applies a
  * transaction that crosses the quota while it is being committed, and gives the same error (`quotaApplierV3`).
  */
-import { OutcomeUnknownError } from '../../../errors.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
 import type { NoSpaceError } from './errors.ts'
 import type { KeyRange, Operation, Transaction, TransactionAnswer } from './transaction.ts'
 

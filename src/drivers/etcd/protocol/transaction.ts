@@ -2,8 +2,8 @@
  * Transactions of etcd and their JSON: conditions, then one of two lists of operations, all in one step. In JSON keys and
  * values are base64, and 64-bit numbers are text.
  */
-import { OutcomeUnknownError } from '../../../errors.ts'
-import { requireText } from '../../../ports/arguments.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
+import { requireText } from '../../../core/options/arguments.ts'
 
 export interface KeyRange {
   readonly key: string

@@ -2,8 +2,8 @@
  * Watches of etcd: the changes of some keys from a revision on. A stream that breaks is taken up after the last revision
  * seen, at another server if there is one.
  */
-import { isHoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import { isHoldfastError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { classifyGrpcError, type EtcdFailure } from './errors.ts'
 import { type Failover, responseTimeoutMs } from './failover.ts'
 import {

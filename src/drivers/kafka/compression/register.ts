@@ -2,7 +2,7 @@
  * Adds the decoders that a client library lacks. Both libraries keep their codecs in one table for the process, so only
  * entries that could not read a batch are replaced.
  */
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { Platformatic } from '../platformatic-api.ts'
 import { loadDecoders } from './decoders.ts'
 

@@ -2,8 +2,8 @@
  * An assigned partition as its handler sees it. Reads start at the group's offset, and commits only move forward.
  */
 
-import type { Partition, Position } from '../../../ports/log-store.ts'
-import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
+import type { Partition, Position } from '../../../core/ports/log-store.ts'
+import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { requirePosition, requireReadPage } from '../../shared/logs/log-arguments.ts'
 import { offsetOf, offsetPattern, positionOf } from '../../shared/logs/offset-log.ts'
 import type { MemberContext } from './start-offsets.ts'

@@ -2,10 +2,10 @@
  * Requests to the broker that coordinates a group, each with a deadline. After a failure the next request gets a new
  * client, which looks the coordinator up again.
  */
-import { ClosedError } from '../../../errors.ts'
-import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
+import { processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import { responseTimeoutMs } from '../client.ts'
 import { subscribedTopics } from './assignor.ts'

@@ -2,9 +2,9 @@
  * The default assignor of KafkaJS deals the leader's topics to all members, whatever they subscribe to. Partitions that come
  * here in that way would have no reader. So the member leaves, and joins again when that leader has gone.
  */
-import { UnavailableError } from '../../../errors.ts'
-import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { Assignment, GroupAddress } from './group-client.ts'
 import type { MemberContext } from './start-offsets.ts'
 

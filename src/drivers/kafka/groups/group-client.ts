@@ -3,13 +3,13 @@
  * library waits for running handlers before it rejoins, so each adapter holds the join request back (`beforeJoin`).
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   isHoldfastError,
   OutcomeUnknownError,
   outcomeOf,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 import { isKafkaError, kafkaError } from '../client.ts'
 
 /** Methods throw the library's errors, and have no deadlines. */

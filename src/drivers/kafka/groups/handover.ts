@@ -3,7 +3,7 @@
  * the records, without an expiry, so no record-based member of any release can have it again. It then fences the checkpoint,
  * commits it to Kafka, and marks the lease as copied. It handles no message before that, so each step is safe to repeat.
  */
-import type { RecordStore } from '../../../ports/record-store.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
 import {
   type Checkpoint,
   type GroupRecords,

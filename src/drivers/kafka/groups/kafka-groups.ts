@@ -1,8 +1,8 @@
 /**
  * `join` and `stats` of a log store on Kafka's own consumer groups. All else, reading included, stays with the given store.
  */
-import { ClosedError } from '../../../errors.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
 import { requireGroup, requireJoin, requireLog } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import type { ClosableMembership } from '../../shared/logs/log-membership.ts'

@@ -2,7 +2,7 @@
  * Consumer groups on the user's KafkaJS 2.2, whose consumer runs with its topic paused. KafkaJS passes its internal cluster to
  * each partition assigner, and the driver intercepts coordinator requests on that object.
  */
-import { CapabilityMissingError } from '../../../errors.ts'
+import { CapabilityMissingError } from '../../../core/errors/errors.ts'
 import { isKafkaError } from '../client.ts'
 import type { KafkaJs } from '../kafkajs-client.ts'
 import {

@@ -2,11 +2,16 @@
  * One member of a Kafka consumer group. It keeps a library's consumer running, replaces one that fails or falls silent, and
  * lets none join or leave before the work on its partitions has returned.
  */
-import { ClosedError, LeaseLostError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
-import { settledWithin, sleep } from '../../../runtime/sleep.ts'
+import {
+  ClosedError,
+  LeaseLostError,
+  outcomeOf,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import type { ClosableMembership } from '../../shared/logs/log-membership.ts'
 import { responseTimeoutMs } from '../client.ts'
 import { misassignmentError, waitForLeaderToLeave } from './foreign-leader.ts'

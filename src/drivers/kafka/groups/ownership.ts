@@ -2,14 +2,14 @@
  * A member's partitions during one generation of its group. They are a lease: Kafka keeps the member for a session timeout
  * after a heartbeat that it accepted, also if a rebalance begins. All are revoked together (eager rebalancing).
  */
-import { ClosedError, LeaseLostError, UnavailableError } from '../../../errors.ts'
-import { leaseDriftMargin } from '../../../ports/lease-store.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import { trackOutage } from '../../../runtime/lifecycle/outage.ts'
-import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
-import { untilAborted } from '../../../runtime/lifecycle/until-aborted.ts'
-import { sleep } from '../../../runtime/sleep.ts'
-import { createBatcher } from '../../shared/batcher.ts'
+import { ClosedError, LeaseLostError, UnavailableError } from '../../../core/errors/errors.ts'
+import { leaseDriftMargin } from '../../../core/ports/lease-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { assignedPartition, type PartitionProgress } from './assigned-partition.ts'
 import type { Assignment, GroupOffsets } from './group-client.ts'
 import type { MemberContext, StartOffsets } from './start-offsets.ts'

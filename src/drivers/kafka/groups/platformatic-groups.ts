@@ -2,7 +2,7 @@
  * Consumer groups over the `Consumer` of `@platformatic/kafka`. Its own retries are off: after a failure it keeps the old
  * coordinator, and it would repeat a rejected commit in the next generation.
  */
-import { CapabilityMissingError, ClosedError } from '../../../errors.ts'
+import { CapabilityMissingError, ClosedError } from '../../../core/errors/errors.ts'
 import type { Metadata, PlatformaticClient } from '../platformatic-api.ts'
 import { createLazyClient } from '../platformatic-client.ts'
 import type { PlatformaticSource } from '../source.ts'

@@ -2,8 +2,8 @@
  * Where assigned partitions start: at the checkpoint that is handed over, else at the committed offset, else where the group
  * begins. The start is committed at once, so that it holds for later members and Kafka's tools show a lag.
  */
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { JoinOptions, LogStore } from '../../../ports/log-store.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { JoinOptions, LogStore } from '../../../core/ports/log-store.ts'
 import type { OffsetLog } from '../../shared/logs/offset-log.ts'
 import { partitionNumbers } from '../../shared/logs/record-groups.ts'
 import type { GroupCoordinator } from './coordinator.ts'

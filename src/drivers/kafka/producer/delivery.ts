@@ -2,17 +2,17 @@
  * Delivers batches to one topic: retries what Kafka calls retriable until a deadline, and tracks for each partition
  * whether an attempt may have been stored. Retries keep the producer id and sequence numbers, so the broker drops the repeats.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ClosedError,
   InvalidArgumentError,
   OutcomeUnknownError,
   outcomeOf,
-} from '../../../errors.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+} from '../../../core/errors/errors.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import {
   type Batches,

@@ -2,8 +2,8 @@
  * Appends entries to one topic, in requests that the topic accepts. Each entry has its own outcome, and none overtakes an
  * earlier one of its partition whose delivery failed.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, outcomeOf, UnavailableError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
 import type { PlacedEntry } from '../../shared/logs/log-engine.ts'
 import type { KafkaRecord } from '../client.ts'
 import { sizeBytes, toKafkaRecord } from '../record-codec.ts'

@@ -2,7 +2,7 @@
  * Caches the records that a fetch returned beyond the requested page. Kafka sends whole batches of up to thousands of records,
  * which each page would otherwise download again.
  */
-import type { Clock } from '../../../runtime/clock.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import type { OffsetEntry } from '../../shared/logs/offset-log.ts'
 import type { EntryRange } from '../record-codec.ts'
 

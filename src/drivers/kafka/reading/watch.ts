@@ -2,10 +2,10 @@
  * Change notifications of a topic, from a long poll at each leader. It has connections of its own, because a broker answers
  * the requests of one connection in turn.
  */
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { LogListener } from '../../shared/logs/log-engine.ts'
 import { type FetchLimits, type KafkaClient, latest } from '../client.ts'
 import { type KafkaCluster, kafkaCluster } from '../cluster.ts'

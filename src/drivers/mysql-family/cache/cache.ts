@@ -2,13 +2,17 @@
  * `CacheStore` on MySQL and MariaDB. The changes of one cache in one event loop tick are one commit. The server has no
  * notifications, so watchers poll.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { withUnknownOutcome } from '../../../errors/inner-outcome.ts'
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import { withUnknownOutcome } from '../../../core/errors/inner-outcome.ts'
+import type {
+  CacheAnswer,
+  CacheCapabilities,
+  CacheStore,
+} from '../../../core/ports/data/cache-store.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
 import {
   batchedLeases,

@@ -1,17 +1,17 @@
 /**
  * Adding jobs: a batch, and one job in the user's transaction.
  */
-import { UnavailableError } from '../../../errors.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
 import type {
   AddResult,
   JobBatchStore,
   JoinedWrite,
   Locked,
   NewJob,
-} from '../../../ports/jobs/job-store.ts'
-import { hasEnded, neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { TransactionPart } from '../../../ports/transaction.ts'
-import { locationSql } from '../../../runtime/text/database-location.ts'
+} from '../../../core/ports/jobs/job-store.ts'
+import { hasEnded, neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
+import type { TransactionPart } from '../../../core/ports/transaction.ts'
+import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { undoAdd } from '../../shared/jobs/undo-add.ts'
 import type { MysqlStatements } from '../client.ts'
 import { procedureName } from '../schema.ts'

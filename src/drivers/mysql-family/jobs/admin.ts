@@ -1,7 +1,7 @@
 /**
  * `JobAdmin` on MariaDB and MySQL.
  */
-import { deletionDelayMs, type JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import { deletionDelayMs, type JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import {
   bucketsJson,
   rangeSql,

@@ -1,8 +1,8 @@
 /**
  * Calls of the procedures that take a batch as JSON.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { MysqlStatements, MysqlValue } from '../client.ts'
 import { errnoOf } from '../server/errors.ts'
 import type { Rows } from '../server/mysql2.ts'

@@ -5,7 +5,7 @@
  * computed from one snapshot, so readers need no lock. The log expires and misses deletions by hand, so all jobs are
  * recounted periodically.
  */
-import { endStatuses, hasEnded, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import { endStatuses, hasEnded, type StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
 import { unfinishedStatuses, watermarkLagMs } from '../../shared/jobs/counts.ts'
 import type { MysqlStatements } from '../client.ts'
 import { errnoOf } from '../server/errors.ts'

@@ -7,10 +7,10 @@ import type {
   JobWrite,
   SurveyResult,
   WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import type { BatchExchangeResult, Locked } from '../../../ports/jobs/job-store.ts'
-import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import type { Clock } from '../../../runtime/clock.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult, Locked } from '../../../core/ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import type { Pauses } from '../../shared/jobs/timed-pause.ts'
 import {

@@ -3,12 +3,17 @@
  * other processes poll.
  */
 
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { JobBatchStore, JobHint, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
-import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
-import { topicSubscribers } from '../../../runtime/notifier.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type {
+  JobBatchStore,
+  JobHint,
+  JobKind,
+  JobStore,
+} from '../../../core/ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
+import { ensureSchema, hasTable } from '../../../core/runtime/migrations/sql-target.ts'
+import { topicSubscribers } from '../../../core/runtime/notifier.ts'
 import { toJobCounts, toJobName, toJournalEntry, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { withSingleName } from '../../shared/jobs/single-name.ts'
 import { exchangeUnlessPaused } from '../../shared/jobs/timed-pause.ts'

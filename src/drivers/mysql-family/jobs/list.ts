@@ -5,8 +5,8 @@
  * sorts all jobs of the rarest tag, or filters the jobs of the status in order. The first is cheap for a rare tag, and the
  * second for a common one. Both are tried with a growing limit on the rows they read, until one fits.
  */
-import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
-import type { JobTags, StoredJob } from '../../../ports/jobs/stored-job.ts'
+import type { JobListing, JobPage, JobPosition } from '../../../core/ports/jobs/job-store.ts'
+import type { JobTags, StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import { pageStart, toJobListing } from '../../shared/jobs/job-rows.ts'
 import type { MysqlStatements, MysqlValue } from '../client.ts'
 import type { Rows } from '../server/mysql2.ts'

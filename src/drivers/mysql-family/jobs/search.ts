@@ -1,7 +1,7 @@
 /**
  * `JobSearch` on MySQL and MariaDB.
  */
-import type { JobSearch } from '../../../ports/jobs/job-search.ts'
+import type { JobSearch } from '../../../core/ports/jobs/job-search.ts'
 import { sqlJobSearch } from '../../shared/jobs/sql-search.ts'
 import type { MysqlStatements } from '../client.ts'
 import { nowMs } from './sql.ts'

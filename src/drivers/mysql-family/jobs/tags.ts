@@ -1,8 +1,8 @@
 /**
  * Encodes tags for the procedures.
  */
-import type { JobTags } from '../../../ports/jobs/stored-job.ts'
-import type { Cryptography } from '../../../runtime/runtime.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
+import type { Cryptography } from '../../../core/runtime/runtime.ts'
 
 /** Returns the keys of these tags in `holdfast_job_tag`, in hex. They are a stored format. */
 export type TagDigests = (scope: string, tags: JobTags) => readonly string[]

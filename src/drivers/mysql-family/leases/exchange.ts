@@ -1,7 +1,7 @@
 /**
  * Sends the acquisitions and releases of leases. Those of one event loop tick share a round trip and a commit.
  */
-import { createBatcher } from '../../shared/batcher.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import type { LeaseReply } from '../../shared/lease-replies.ts'
 import type { MysqlConnection } from '../client.ts'
 

@@ -7,8 +7,8 @@ import type {
   LeaseCapabilities,
   LeaseRequest,
   LeaseStore,
-} from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   requireAttempt,
   requireLeaseName,

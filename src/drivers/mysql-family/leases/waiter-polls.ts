@@ -4,9 +4,9 @@
  * A wait is polled after a tenth of the time since it last advanced in its queue. So a handover is quick where names are held
  * briefly, and a long wait costs little.
  */
-import type { PlaceInLine } from '../../../ports/lease-store.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { PlaceInLine } from '../../../core/ports/lease-store.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { MysqlConnection } from '../client.ts'
 import { serverKindOf } from '../server/preflight.ts'
 import { withMysqlCollation } from '../sql.ts'

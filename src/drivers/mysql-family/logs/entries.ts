@@ -2,9 +2,9 @@
  * The entries of logs in MySQL and MariaDB. The appends of one event loop tick are one commit, if they fit in a packet. A
  * position is the entry's number in its partition.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { OutcomeUnknownError } from '../../../errors.ts'
-import type { LogEntry, Position, StoredEntry } from '../../../ports/log-store.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
+import type { LogEntry, Position, StoredEntry } from '../../../core/ports/log-store.ts'
 import type { LogEntries, PageResponse } from '../../shared/logs/log-engine.ts'
 import type { MysqlConnection } from '../client.ts'
 import { splitIntoPackets } from '../packets.ts'

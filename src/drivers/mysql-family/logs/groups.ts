@@ -1,7 +1,7 @@
 /**
  * The consumer groups of logs in MySQL and MariaDB. Each method calls one procedure of `../routines/logs.sql`.
  */
-import type { Position } from '../../../ports/log-store.ts'
+import type { Position } from '../../../core/ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import { formatPosition, type LogAccess } from './entries.ts'
 import type { LogHandle, NumericColumn, Watermark } from './handles.ts'

@@ -3,7 +3,7 @@
  * If the server has lost that history, the handle is dropped. Groups then lose their partitions, and claim them again at the
  * server's checkpoints.
  */
-import type { LogShape } from '../../../ports/log-store.ts'
+import type { LogShape } from '../../../core/ports/log-store.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import type { MysqlConnection, MysqlStatements, MysqlValue } from '../client.ts'
 import { isReset } from '../sql.ts'

@@ -7,8 +7,8 @@
  * missing, new entries reuse their positions, and a group can read committed entries again. Groups skip no new entry (see
  * `../routines/logs.sql`).
  */
-import type { LogCapabilities } from '../../../ports/log-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { LogCapabilities } from '../../../core/ports/log-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { ClosableLogStore, LogEngine } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import { polledChanges } from '../../shared/polling/polled-changes.ts'

@@ -1,8 +1,8 @@
 /**
  * The statements of one queue consumer. While idle, it polls, and publishers in the same process wake it.
  */
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { SqlConsumerEngine, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
 import type { MysqlConnection } from '../client.ts'
 import type { IdleConsumers } from './idle-consumers.ts'

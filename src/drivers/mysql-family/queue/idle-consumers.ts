@@ -1,8 +1,9 @@
 /**
  * The polls and heartbeats of a store's idle queue consumers. Those of one event loop tick share their statements.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher } from '../../shared/batcher.ts'
+
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type AlignedWait, alignedWaits } from '../../shared/sql-queue/aligned-waits.ts'
 import type { MysqlConnection } from '../client.ts'
 import {

@@ -2,9 +2,9 @@
  * `RateStore` on MySQL and MariaDB, with one row for each limit that has not fully refilled. The requests of one event loop
  * tick are one commit.
  */
-import type { RateAsk, RateStore } from '../../../ports/rate-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { splitOnRefusal } from '../../shared/batcher.ts'
+import type { RateAsk, RateStore } from '../../../core/ports/rate-store.ts'
+import { splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf } from '../../shared/rates/remaining.ts'

@@ -1,13 +1,13 @@
 /**
  * `Registry` on MySQL and MariaDB. Each call is one round trip. The server has no notifications, so watches poll.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { Registry, RegistryCapabilities } from '../../../ports/registry.ts'
-import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
-import { topicSubscribers } from '../../../runtime/notifier.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { Registry, RegistryCapabilities } from '../../../core/ports/registry.ts'
+import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
+import { topicSubscribers } from '../../../core/runtime/notifier.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'
 import type { MysqlConnection, MysqlValue } from '../client.ts'

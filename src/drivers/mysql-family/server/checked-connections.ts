@@ -8,14 +8,15 @@
  * A statement that times out is killed, and keeps its connection until the server has stopped working on it. So a locked
  * table cannot make the driver open more connections.
  */
-import { isMysqlReadOnly } from '../../../errors/mysql-outcome.ts'
+
 import {
   ClosedError,
   type HoldfastError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/errors/errors.ts'
+import { isMysqlReadOnly } from '../../../core/errors/mysql-outcome.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   cancelUntilEnded,
   confirmTimeoutMs,

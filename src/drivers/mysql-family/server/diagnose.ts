@@ -1,9 +1,9 @@
 /**
  * What `holdfast doctor` reports about a MariaDB or MySQL server. It only reads.
  */
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
-import { sqlTarget } from '../../../runtime/migrations/sql-target.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
+import { sqlTarget } from '../../../core/runtime/migrations/sql-target.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import { mysqlDatabase } from '../database.ts'
 import { mysqlSchemas } from '../schema.ts'

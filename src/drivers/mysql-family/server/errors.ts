@@ -1,8 +1,7 @@
 /**
  * Converts the errors of mysql2 to Holdfast errors.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { type MysqlClientError, mysqlOutcome } from '../../../errors/mysql-outcome.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   type HoldfastError,
@@ -10,7 +9,8 @@ import {
   isHoldfastError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
+import { type MysqlClientError, mysqlOutcome } from '../../../core/errors/mysql-outcome.ts'
 
 /** The product name for messages. It follows the driver's name, because a server that is down cannot be queried. */
 export type Product = 'MariaDB' | 'MySQL'

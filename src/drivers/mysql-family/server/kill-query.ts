@@ -2,7 +2,7 @@
  * Cancels a statement with `KILL QUERY` from another connection. An account needs no privilege to see and to kill its own
  * threads.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import { errnoOf } from './errors.ts'
 import { type Mysql2PoolConnection, queryRows } from './mysql2.ts'

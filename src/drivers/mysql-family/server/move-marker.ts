@@ -1,8 +1,8 @@
 /**
  * What a node and `holdfast move` know of each other on MariaDB or MySQL. See `shared/connection/move-guard.ts`.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
 import {
   requireNotMoved,
   servesMovablePorts,

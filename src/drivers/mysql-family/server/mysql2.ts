@@ -1,7 +1,7 @@
 /**
  * The part of mysql2 that the driver uses.
  */
-import type { PartValue } from '../../../ports/transaction.ts'
+import type { PartValue } from '../../../core/ports/transaction.ts'
 
 /** The part of a pool of mysql2 that is used here. */
 export interface Mysql2Pool {

@@ -2,7 +2,7 @@
  * The settings of a MariaDB or MySQL server that matter for Holdfast's guarantees. Reading them needs no privileges.
  */
 
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
 import { isOlderThan } from '../../shared/connection/versions.ts'
 import type { ServerKind } from '../sql.ts'
 import { type Mysql2PoolConnection, queryRows } from './mysql2.ts'

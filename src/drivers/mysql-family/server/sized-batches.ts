@@ -1,8 +1,8 @@
 /**
  * Retries a batch with fewer bytes if the server refuses its transaction as too large.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, isHoldfastError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError, isHoldfastError } from '../../../core/errors/errors.ts'
 import { batchBytesMin, createByteLimits } from '../../shared/connection/byte-limits.ts'
 import { errnoOf, isTooLarge } from './errors.ts'
 

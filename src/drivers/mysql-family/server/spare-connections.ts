@@ -6,8 +6,8 @@
  * and an urgent statement may use a third, or else an overflow connection. They are opened on demand with the pool's options, and do not keep the process
  * alive.
  */
-import type { Clock, Timers } from '../../../runtime/clock.ts'
-import { unref } from '../../../runtime/lifecycle/process-hold.ts'
+import type { Clock, Timers } from '../../../core/runtime/clock.ts'
+import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import {
   overflowAfterMs,

@@ -3,7 +3,7 @@
  * connections do not keep the process alive.
  */
 
-import { unref } from '../../../runtime/lifecycle/process-hold.ts'
+import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'
 import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'
 import { parseConnectionUrl } from '../../shared/connection/url.ts'

@@ -1,8 +1,8 @@
 /**
  * The context that the MySQL and MariaDB collections of `holdfast move` share.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { MysqlConnection } from '../client.ts'
 
 export interface MysqlTransferContext {

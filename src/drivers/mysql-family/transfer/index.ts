@@ -1,7 +1,7 @@
 /**
  * The collections of a MariaDB or MySQL database, for `holdfast move`.
  */
-import type { Collections } from '../../../ports/transfer/transfer.ts'
+import type { Collections } from '../../../core/ports/transfer/transfer.ts'
 import type { MysqlTransferContext } from './context.ts'
 import { mysqlJobCollection } from './jobs.ts'
 import { mysqlLogTransfer } from './logs.ts'

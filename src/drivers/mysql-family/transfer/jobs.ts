@@ -1,9 +1,9 @@
 /**
  * The jobs and runs of a MariaDB or MySQL database, for `holdfast move`.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { JobItem } from '../../../ports/transfer/job-items.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { JobItem } from '../../../core/ports/transfer/job-items.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import { jobCollection } from '../../shared/jobs/job-transfer.ts'
 import type { MysqlTransferContext } from './context.ts'
 import { createJobReader } from './job-reads.ts'

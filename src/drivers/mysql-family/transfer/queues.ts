@@ -2,8 +2,8 @@
  * Queues in MariaDB and MySQL, for `holdfast move`. Messages get their row ids as published ones do. The state is the highest
  * row id after the page before, so a repeated page first deletes the queue's rows above it.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { QueueItem } from '../../../ports/transfer/queue-items.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { QueueItem } from '../../../core/ports/transfer/queue-items.ts'
 import {
   type QueueQueries,
   readOwnerRow,

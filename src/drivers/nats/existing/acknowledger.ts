@@ -2,8 +2,8 @@
  * Keeps a group's durable consumer at the group's checkpoint: pulls what has been handled, and acknowledges it. Streams
  * with interest or work-queue retention then remove those messages, and the tools of NATS show the group's lag.
  */
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { NatsClient } from '../client.ts'
 import { type Durable, toPullSource } from '../durables.ts'
 import { pull } from '../queue/pull.ts'

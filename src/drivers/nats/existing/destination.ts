@@ -8,10 +8,10 @@ import {
   InvalidArgumentError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
-import { shownValue } from '../../../ports/arguments.ts'
-import { nullBody } from '../../../ports/data/byte-text.ts'
-import type { LogEntry } from '../../../ports/log-store.ts'
+} from '../../../core/errors/errors.ts'
+import { shownValue } from '../../../core/options/arguments.ts'
+import { nullBody } from '../../../core/ports/data/byte-text.ts'
+import type { LogEntry } from '../../../core/ports/log-store.ts'
 import { escapeName } from '../../shared/names.ts'
 import { type Durable, ensureDurable, findDurable } from '../durables.ts'
 import { encodePlain } from '../envelope.ts'

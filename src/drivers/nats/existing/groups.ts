@@ -5,12 +5,12 @@
  */
 
 import type { ConsumerConfig, ConsumerInfo } from '@nats-io/jetstream'
-import { CapabilityMissingError } from '../../../errors.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { JoinOptions, Partition } from '../../../ports/log-store.ts'
-import type { RecordStore } from '../../../ports/record-store.ts'
-import { retryUntilDone } from '../../../runtime/lifecycle/retry-loop.ts'
-import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
+import { CapabilityMissingError } from '../../../core/errors/errors.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { JoinOptions, Partition } from '../../../core/ports/log-store.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
+import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { requireGroup, requireJoin } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import {

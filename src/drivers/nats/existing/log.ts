@@ -3,7 +3,7 @@
  * because the stream may have other subjects.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
-import type { Timer, Timers } from '../../../runtime/clock.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import {
   awaitAppends,

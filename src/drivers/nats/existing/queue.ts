@@ -1,8 +1,8 @@
 /**
  * Settings and counts of a queue on an existing stream. What the user may not ask for is left out.
  */
-import type { QueueSettings, QueueStats } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { QueueSettings, QueueStats } from '../../../core/ports/queue-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import { findDurable } from '../durables.ts'
 import { ifPermitted } from '../errors.ts'

@@ -1,10 +1,10 @@
 /**
  * Acknowledgements of pulled messages. Each is confirmed by the server, and retried while the message's lease lasts.
  */
-import { outcomeOf } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import { nanosPerMs, type Stream } from '../streams.ts'
 import type { PulledMessage } from './pull.ts'

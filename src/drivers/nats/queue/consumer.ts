@@ -4,11 +4,11 @@
  * JetStream applies a late acknowledgement to the newest delivery. Each message therefore has a local deadline, counted from
  * before the pull, after which the consumer sends nothing about it.
  */
-import type { ReceiveOptions } from '../../../ports/queue-store.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import type { ReceiveOptions } from '../../../core/ports/queue-store.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import type { PullSource } from '../durables.ts'
 import type { Stream } from '../streams.ts'

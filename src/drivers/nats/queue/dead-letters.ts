@@ -2,9 +2,9 @@
  * Lists and redrives dead letters. A redrive stores the message before it removes the dead letter, so a crash or a concurrent
  * redrive can duplicate a message but cannot lose it.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { OutcomeUnknownError } from '../../../errors.ts'
-import type { DeadLetter, QueueInspection } from '../../../ports/queue-store.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
+import type { DeadLetter, QueueInspection } from '../../../core/ports/queue-store.ts'
 import { requirePage, requireRedrive } from '../../shared/queue-arguments.ts'
 import { decodeEnvelope } from '../envelope.ts'
 import type { NatsStreams, Stream, StreamMessage } from '../streams.ts'

@@ -3,11 +3,11 @@
  * says why this is not the library's `fetch`.
  */
 import type { JsMsg } from '@nats-io/jetstream'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import type { NatsMessage } from '../connection.ts'
 import type { PullSource } from '../durables.ts'

@@ -5,11 +5,16 @@
  * acknowledgement there, and what needs a copy goes to the queue's own streams, which are read beside it.
  */
 
-import { outcomeOf } from '../../../errors.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { Inflow, ReceiveOptions, Receiver, Settlement } from '../../../ports/queue-store.ts'
-import { clampRemainingMs } from '../../../runtime/clock-skew.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type {
+  Inflow,
+  ReceiveOptions,
+  Receiver,
+  Settlement,
+} from '../../../core/ports/queue-store.ts'
+import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import { ensureDurable, ownDurable, type PullSource, toPullSource } from '../durables.ts'
 import { decodeEnvelope, decodeWithSubject, type Envelope } from '../envelope.ts'

@@ -4,9 +4,9 @@
  */
 
 import type { StreamInfo } from '@nats-io/jetstream'
-import type { QueueSettings, QueueStats } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import type { QueueSettings, QueueStats } from '../../../core/ports/queue-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import { findDurable, ownDurable } from '../durables.ts'
 import { decodeEnvelope, type Envelope, encodeEnvelope, encodePlain } from '../envelope.ts'

@@ -3,7 +3,7 @@
  * time to live. All locks of a process share one session.
  */
 
-import { LeaseLostError } from '../../../errors.ts'
+import { LeaseLostError } from '../../../core/errors/errors.ts'
 import {
   type Lease,
   type LeaseAnswer,
@@ -11,8 +11,8 @@ import {
   type LeaseRequest,
   type LeaseStore,
   leaseDriftMargin,
-} from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { reportSweep } from '../../shared/connection/outages.ts'
 import {
   requireAttempt,

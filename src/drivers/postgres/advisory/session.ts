@@ -3,10 +3,10 @@
  * id, so that the driver notices if the connection was replaced by another session.
  */
 
-import { ConfigurationError, UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import { ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import { cancelUntilEnded } from '../../shared/connection/cancellation.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { Session, SessionSource } from '../connection/sessions.ts'

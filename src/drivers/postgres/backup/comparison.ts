@@ -4,8 +4,8 @@
  * Only row versions from before the comparison count. That set can only shrink. So a bucket of such rows that has the same
  * checksum before and after the restored moment must have it at that moment, too.
  */
-import { CorruptDataError } from '../../../errors.ts'
-import type { Comparison } from '../../../ports/data/backup-engine.ts'
+import { CorruptDataError } from '../../../core/errors/errors.ts'
+import type { Comparison } from '../../../core/ports/data/backup-engine.ts'
 import type { QueryColumn } from './preflight.ts'
 
 /** By table: `rows:checksum` of each bucket, or `undefined` if the role cannot see all rows. */

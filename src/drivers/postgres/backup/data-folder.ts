@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { chown, readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
-import { fileMode } from '../../../runtime/disk.ts'
+import { fileMode } from '../../../core/runtime/disk.ts'
 import { runProgram } from './programs.ts'
 
 /** The settings that the control file records, by their labels in `pg_controldata`. */

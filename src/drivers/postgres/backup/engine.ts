@@ -7,13 +7,13 @@ import { Buffer } from 'node:buffer'
 import { existsSync } from 'node:fs'
 import { rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   CapabilityMissingError,
   InvalidArgumentError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 import {
   type BackupContext,
   type BackupEngine,
@@ -21,7 +21,7 @@ import {
   pieceBytes,
   type Recovery,
   type SourceIdentity,
-} from '../../../ports/data/backup-engine.ts'
+} from '../../../core/ports/data/backup-engine.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { createPostgresConnection, digest, type PostgresClient } from '../client.ts'
 import { type Checksums, compareChecksums, horizonSql, readChecksums } from './comparison.ts'

@@ -2,7 +2,7 @@
  * Tells apart the servers that share a system identifier. Timelines are not enough, because two restores of one generation
  * get the same number. Each restore therefore leaves a random id in its folder, which the positions of its log repeat.
  */
-import type { SourceRelation } from '../../../ports/data/backup-engine.ts'
+import type { SourceRelation } from '../../../core/ports/data/backup-engine.ts'
 import type { PostgresConnection } from '../client.ts'
 
 export const restoreIdFile = 'holdfast_restore_id'

@@ -6,7 +6,7 @@ import {
   CapabilityMissingError,
   ConfigurationError,
   InvalidArgumentError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 
 /** Runs a query for one text column, and returns its values. */
 export type QueryColumn = (sql: string) => Promise<readonly string[]>

@@ -2,10 +2,10 @@
  * Checks that a server is still the primary. A former primary keeps its slot and accepts the heartbeat, so its log
  * would otherwise seem to cover times at which the commits went to another server.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { UnavailableError } from '../../../errors.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { PgPool, PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
 import { unwrapPool } from '../server/url-pool.ts'

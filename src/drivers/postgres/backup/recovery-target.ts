@@ -6,9 +6,9 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { CorruptDataError } from '../../../errors.ts'
-import type { Recovery } from '../../../ports/data/backup-engine.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { CorruptDataError } from '../../../core/errors/errors.ts'
+import type { Recovery } from '../../../core/ports/data/backup-engine.ts'
 import { startProgram } from './programs.ts'
 
 export interface RecoveryTarget {

@@ -3,8 +3,8 @@
  * only when the archive has confirmed, so the log waits on the server while no backup runs.
  */
 import { Buffer } from 'node:buffer'
-import { CorruptDataError, UnavailableError } from '../../../errors.ts'
-import { type LogFollower, pieceBytes } from '../../../ports/data/backup-engine.ts'
+import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
+import { type LogFollower, pieceBytes } from '../../../core/ports/data/backup-engine.ts'
 import type { PostgresConnection } from '../client.ts'
 import { restoreIdSql } from './lineage.ts'
 

@@ -2,10 +2,10 @@
  * Branches of two-phase commits on Postgres: `PREPARE TRANSACTION`, and recovery by `pg_prepared_xacts`.
  */
 
-import { CapabilityMissingError, ConfigurationError } from '../../../errors.ts'
-import type { BranchId, BranchStore } from '../../../ports/database-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import { CapabilityMissingError, ConfigurationError } from '../../../core/errors/errors.ts'
+import type { BranchId, BranchStore } from '../../../core/ports/database-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import type { RunSql } from '../../shared/branches/branch-markers.ts'
 import { sqlBranches } from '../../shared/branches/sql-branches.ts'
 import { overflowSlotsMax } from '../../shared/connection/overflow.ts'

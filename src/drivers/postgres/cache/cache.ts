@@ -1,17 +1,17 @@
 /**
  * `CacheStore` on Postgres. Each key is a row with its value and its fill lease, and a short log lists the changed keys.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
 import type {
   CacheAnswer,
   CacheCapabilities,
   CacheStore,
   FillRight,
-} from '../../../ports/data/cache-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { splitOnRefusal } from '../../shared/batcher.ts'
+} from '../../../core/ports/data/cache-store.ts'
+import { splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
 import { batchedLeases, compareText } from '../../shared/cache/batched-leases.ts'
 import { bulkDeletes, sweepOnInserts } from '../../shared/cache/bulk-deletes.ts'

@@ -3,8 +3,8 @@
  * secret key fits only one connection.
  */
 import type { Socket } from 'node:net'
-import type { Timers } from '../../../runtime/clock.ts'
-import { unref } from '../../../runtime/lifecycle/process-hold.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { PgPoolClient } from '../server/client-types.ts'
 

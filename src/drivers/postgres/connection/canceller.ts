@@ -1,11 +1,11 @@
 /**
  * Cancels a statement that has timed out, and finds its outcome.
  */
-import { describeError } from '../../../errors/describe-error.ts'
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { postgresMigrationLock } from '../../../runtime/migrations/sql-statements.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { describeError } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { postgresMigrationLock } from '../../../core/runtime/migrations/sql-statements.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { cancelUntilEnded, confirmTimeoutMs } from '../../shared/connection/cancellation.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import { toPostgresError } from '../server/errors.ts'

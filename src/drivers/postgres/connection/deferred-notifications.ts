@@ -2,7 +2,7 @@
  * A deferred notification stands in for later ones, in case the sender exits before it sends them. A listener turns `~poll
  * PAYLOAD` into a few repeats of the payload, and `~after ID PAYLOAD` into one delivery when that transaction has ended.
  */
-import type { Timer, Timers } from '../../../runtime/clock.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
 
 export const pollPrefix = '~poll '
 export const afterTransaction = (id: string, payload: string): string => `~after ${id} ${payload}`

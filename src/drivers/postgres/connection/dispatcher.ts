@@ -6,11 +6,11 @@
  * therefore cannot make the driver open more connections.
  */
 
-import { describeError } from '../../../errors/describe-error.ts'
-import { type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Timer, Timers } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
+import { describeError } from '../../../core/errors/describe-error.ts'
+import { type HoldfastError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import { trackStatements } from '../../shared/connection/cancellation.ts'
 import {
   overflowAfterMs,

@@ -2,8 +2,8 @@
  * Sends the notifications of one channel. A transaction that notifies holds a server-wide lock while it commits, so
  * notifications are sent in batches, after the commit that they announce.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { PostgresStatements } from '../client.ts'
 import { afterTransaction, createTransactionWatcher, pollPrefix } from './deferred-notifications.ts'
 

@@ -2,8 +2,8 @@
  * Support for URLs with several hosts, which libpq has and pg lacks. Each new connection goes to the server that accepts
  * writes, so a pool follows a failover without a proxy.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { UnavailableError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
 import { toConnectError } from '../server/errors.ts'
 
 /** The part of pg's `Client` used here. */

@@ -2,10 +2,10 @@
  * The driver's dedicated connections, opened with the settings of the user's client. They can be closed individually, never
  * wait behind the user's queries, and do not keep the process alive.
  */
-import { ConfigurationError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import { unref } from '../../../runtime/lifecycle/process-hold.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import type { PgPool, PgPoolClient, PostgresClient, PostgresJs } from '../server/client-types.ts'
 import {

@@ -3,11 +3,11 @@
  * not, and with the transaction settings that the session lacks.
  */
 
-import { InvalidArgumentError } from '../../../errors.ts'
-import { toHex } from '../../../runtime/bytes.ts'
-import { withInstalledNames } from '../../../runtime/migrations/sql-routines.ts'
-import { mapSqlCode } from '../../../runtime/text/sql-lexer.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { toHex } from '../../../core/runtime/bytes.ts'
+import { withInstalledNames } from '../../../core/runtime/migrations/sql-routines.ts'
+import { mapSqlCode } from '../../../core/runtime/text/sql-lexer.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import { routineNames } from '../server/routine-names.ts'
 import type { Statement } from './sessions.ts'
 

@@ -3,14 +3,14 @@
  * not arrive, each listener's `missed` is called at intervals, which makes it poll.
  */
 
-import { describeError } from '../../../errors/describe-error.ts'
-import { UnavailableError } from '../../../errors.ts'
-import { isSlowPoll } from '../../../ports/options/slow-poll.ts'
-import type { Timer, Timers } from '../../../runtime/clock.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { describeError } from '../../../core/errors/describe-error.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import { isSlowPoll } from '../../../core/options/slow-poll.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import { awaitResponse } from '../../shared/response-timeout.ts'
 import type { PostgresListener } from '../server/client-types.ts'

@@ -2,7 +2,7 @@
  * Notices when a small table grows. A prepared statement keeps the sequential scan that was right for one page until
  * autovacuum analyzes the table, which can be minutes after a burst. A new plan uses the table's actual size.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import type { BorrowedConnection } from './dispatcher.ts'
 import { withLockTimeout } from './local-settings.ts'
 

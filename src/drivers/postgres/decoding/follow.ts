@@ -4,12 +4,12 @@
  * A commit is in the WAL before other sessions see it: for a moment, or for as long as it waits for a synchronous standby.
  * So each row is held back until a snapshot shows its transaction as ended.
  */
-import { LimitExceededError, UnavailableError } from '../../../errors.ts'
-import type { CommitListener } from '../../../ports/data/commit-stream.ts'
-import { exponentialMs } from '../../../runtime/backoff.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { LimitExceededError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { CommitListener } from '../../../core/ports/data/commit-stream.ts'
+import { exponentialMs } from '../../../core/runtime/backoff.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { digest, type PostgresConnection } from '../client.ts'
 import { openReplication, type ReplicationLibrary, silenceMaxMs } from './replication-connection.ts'
 

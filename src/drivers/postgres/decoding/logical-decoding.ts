@@ -2,13 +2,13 @@
  * Logical decoding for an outbox: its options, and the checks of the server at the start.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, outcomeOf } from '../../../errors.ts'
-import { requireInteger, requireOptions } from '../../../ports/arguments.ts'
-import type { CommitStream } from '../../../ports/data/commit-stream.ts'
-import { deferUnknownOptions } from '../../../ports/options/deferred-warnings.ts'
-import { optionNames } from '../../../ports/options/option-names.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError, outcomeOf } from '../../../core/errors/errors.ts'
+import { requireInteger, requireOptions } from '../../../core/options/arguments.ts'
+import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
+import { optionNames } from '../../../core/options/option-names.ts'
+import type { CommitStream } from '../../../core/ports/data/commit-stream.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import { noClientError } from '../../shared/connection/url.ts'
 import { createPostgresConnection, type PgPool, type PostgresConnection } from '../client.ts'

@@ -2,7 +2,7 @@
  * A replication connection with a temporary slot, over the package pg-logical-replication. The slot ends with the
  * connection, and the server ends a connection that is silent. So a dead or paused process keeps no WAL.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 
 /** The part of a message of pgoutput used here. */
 export interface Change {

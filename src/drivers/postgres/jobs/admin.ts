@@ -1,7 +1,7 @@
 /**
  * `JobAdmin` on Postgres: worker announcements, current leases, the retention of ended jobs, and history.
  */
-import { deletionDelayMs, type JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import { deletionDelayMs, type JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import {
   bucketsJson,
   rangeSql,

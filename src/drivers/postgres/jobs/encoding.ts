@@ -8,15 +8,15 @@ import {
   type Take,
   takeLengthMax,
   type WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
 import type {
   AddResult,
   BatchExchangeResult,
   Locked,
   NamedExchange,
   NamedJob,
-} from '../../../ports/jobs/job-store.ts'
-import { neverMs, type StoredJob, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+} from '../../../core/ports/jobs/job-store.ts'
+import { neverMs, type StoredJob, type StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
 import { toStoredJob } from '../../shared/jobs/job-rows.ts'
 import {
   allowedStateList,

@@ -2,9 +2,9 @@
  * Jobs and workflow runs in Postgres. Each call is one statement and one commit.
  */
 
-import { ConfigurationError, isHoldfastError } from '../../../errors.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
+import { ConfigurationError, isHoldfastError } from '../../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
 import type {
   AddResult,
   JobBatchStore,
@@ -14,11 +14,11 @@ import type {
   JobPage,
   JobStore,
   NamedJob,
-} from '../../../ports/jobs/job-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
-import { locationSql } from '../../../runtime/text/database-location.ts'
-import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
+} from '../../../core/ports/jobs/job-store.ts'
+import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import { ensureSchema, hasTable } from '../../../core/runtime/migrations/sql-target.ts'
+import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { createByteLimits } from '../../shared/connection/byte-limits.ts'
 import { reportSweep } from '../../shared/connection/outages.ts'
 import {

@@ -1,10 +1,10 @@
 /**
  * Sends and receives job notifications over `NOTIFY`. A payload is the kind of notification and a digest of the scope.
  */
-import type { JobHint } from '../../../ports/jobs/job-store.ts'
-import { postgresMigrationLock } from '../../../runtime/migrations/sql-statements.ts'
-import { topicSubscribers } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { JobHint } from '../../../core/ports/jobs/job-store.ts'
+import { postgresMigrationLock } from '../../../core/runtime/migrations/sql-statements.ts'
+import { topicSubscribers } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import { digest, type PostgresConnection } from '../client.ts'
 import {

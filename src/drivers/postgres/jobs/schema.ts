@@ -3,7 +3,7 @@
  * `../routines/jobs.sql`. CONTRIBUTING.md has the rules.
  */
 
-import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
 import { routines } from '../routines/jobs.sql'
 import { statements as baseline } from './migrations/001-baseline.sql'
 import { statements as sharedBatches } from './migrations/002-shared-batches.sql'

@@ -1,7 +1,7 @@
 /**
  * `JobSearch` on Postgres.
  */
-import type { JobSearch } from '../../../ports/jobs/job-search.ts'
+import type { JobSearch } from '../../../core/ports/jobs/job-search.ts'
 import { sqlJobSearch } from '../../shared/jobs/sql-search.ts'
 import type { Query } from './admin.ts'
 import type { ScopeOf } from './encoding.ts'

@@ -2,7 +2,7 @@
  * Notifies readers of appended entries. That happens after the commit, because a notification inside would make all commits of the
  * database wait for each other.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { PostgresStatements } from '../client.ts'
 import { pollPrefix } from '../connection/deferred-notifications.ts'
 import { createWakeUpGuard } from '../connection/notification-sender.ts'

@@ -2,8 +2,8 @@
  * The entries of logs in Postgres, ordered by transaction. The appends of one event loop tick are one insert and one commit. A
  * position is `transaction-number`.
  */
-import type { Position, StoredEntry } from '../../../ports/log-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Position, StoredEntry } from '../../../core/ports/log-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
 import { parseNotifications } from '../../shared/logs/log-notifications.ts'
 import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'

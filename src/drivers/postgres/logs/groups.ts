@@ -1,7 +1,7 @@
 /**
  * The consumer groups of logs in Postgres. Each partition of a group is one row with its owner and checkpoint.
  */
-import type { Position } from '../../../ports/log-store.ts'
+import type { Position } from '../../../core/ports/log-store.ts'
 import type { LogGroups, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { PostgresArgument } from '../client.ts'
 import type { PostgresLogNames } from './names.ts'

@@ -1,9 +1,9 @@
 /**
  * The ids of logs in Postgres: each log is declared before it is used, and again if its row is gone.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { LogShape } from '../../../ports/log-store.ts'
-import { type TopicSubscribers, topicSubscribers } from '../../../runtime/notifier.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { LogShape } from '../../../core/ports/log-store.ts'
+import { type TopicSubscribers, topicSubscribers } from '../../../core/runtime/notifier.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import type { PostgresArgument, PostgresConnection } from '../client.ts'
 import { isStaleId } from '../server/row-ids.ts'

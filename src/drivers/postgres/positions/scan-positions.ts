@@ -2,7 +2,7 @@
  * Decides when the scans of one table need positions, and remembers them between statements.
  * `holdfast_queue_locate` in `../routines/queues.sql` says what a position is.
  */
-import type { Clock } from '../../../runtime/clock.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import type { PostgresConnection } from '../client.ts'
 import { sqlStateOf } from '../server/errors.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The index of ready messages by time, which scan positions need. Queues work without it.
  */
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import type { PostgresStatements } from '../client.ts'
 
 /** The second part is always true. Only a query that repeats it can use this index, so no other plan changes. */

@@ -2,8 +2,8 @@
  * The statements of one queue consumer in Postgres. While idle, it waits for a notification.
  */
 
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { AlignedWait } from '../../shared/sql-queue/aligned-waits.ts'
 import type { SqlConsumerEngine } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'

@@ -1,7 +1,7 @@
 /**
  * Sends the exchanges of all queue consumers of a store. Those of one event loop tick share a statement.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import type { SqlExchange, SqlQueue, TakenRow } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'
 import { withLockTimeout } from '../connection/local-settings.ts'

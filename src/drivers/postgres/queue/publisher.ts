@@ -1,7 +1,7 @@
 /**
  * Sends the inserts and length checks of all queues of a store. Those of one event loop tick share a statement.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
 import type { SqlQueue, SqlQueueEngine } from '../../shared/sql-queue/engine.ts'
 import type { PostgresConnection } from '../client.ts'

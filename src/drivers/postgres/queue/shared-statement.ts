@@ -2,9 +2,9 @@
  * Combines the requests that different queues make in one event loop tick into one statement, without sharing their failures.
  * If that statement is refused or hits a locked row, each request is resent separately.
  */
-import { outcomeOf } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { type BatcherOptions, createBatcher } from '../../shared/batcher.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import { type BatcherOptions, createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { lockTimeoutsMs } from '../../shared/connection/blocked-requests.ts'
 import type { SqlQueue } from '../../shared/sql-queue/engine.ts'
 import { sqlStateOf } from '../server/errors.ts'

@@ -1,7 +1,7 @@
 /**
  * Wakes idle consumers of queues in Postgres with `NOTIFY`.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { PostgresConnection } from '../client.ts'
 import { createWakeUpGuard } from '../connection/notification-sender.ts'
 import type { GetHorizon } from '../positions/scan-positions.ts'

@@ -3,8 +3,8 @@
  * one statement, which is committed asynchronously unless it changes a block.
  */
 
-import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
+import type { RateAsk, RateCapabilities, RateStore } from '../../../core/ports/rate-store.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'

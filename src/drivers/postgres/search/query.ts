@@ -7,7 +7,7 @@ import type {
   ShardAnswer,
   ShardQuery,
   TextCondition,
-} from '../../../ports/search/search-store.ts'
+} from '../../../core/ports/search/search-store.ts'
 import {
   anyOf,
   isPhrase,
@@ -15,7 +15,7 @@ import {
   partsOf,
   substringOf,
   termsOf,
-} from '../../../ports/search/text-conditions.ts'
+} from '../../../core/ports/search/text-conditions.ts'
 import { anyTerm } from '../../shared/search/inverted-index.ts'
 import {
   checkedConditions,

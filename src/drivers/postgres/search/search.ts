@@ -1,14 +1,14 @@
 /**
  * `SearchStore` on Postgres. All shards share the same tables, and each request to a shard is one statement.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
 import type {
   IndexedDocument,
   SearchShard,
   SearchStore,
-} from '../../../ports/search/search-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
+} from '../../../core/ports/search/search-store.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,

@@ -2,8 +2,8 @@
  * Wraps the argument of `postgres()`: a URL, whose pool the driver owns, or the user's client, whose errors it only reports.
  */
 
-import type { HoldPool } from '../../../ports/options/pool-holds.ts'
-import type { Timers } from '../../../runtime/clock.ts'
+import type { HoldPool } from '../../../core/options/pool-holds.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { noClientError } from '../../shared/connection/url.ts'

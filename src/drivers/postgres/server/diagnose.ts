@@ -1,8 +1,8 @@
 /**
  * Everything that `holdfast doctor` reports about a Postgres: the preflight's findings, the pooler, and the privileges.
  */
-import type { ExamineContext, ServerFinding } from '../../../ports/data/server-findings.ts'
-import { sqlTarget } from '../../../runtime/migrations/sql-target.ts'
+import type { ExamineContext, ServerFinding } from '../../../core/ports/data/server-findings.ts'
+import { sqlTarget } from '../../../core/runtime/migrations/sql-target.ts'
 import type { PostgresConnection } from '../client.ts'
 import { canReceiveNotifications, openListenConnection } from '../connection/subscriber.ts'
 import { postgresDatabase } from '../database.ts'

@@ -2,14 +2,14 @@
  * Errors of Postgres and its clients, classified by outcome. The classes are those of the Postgres manual, "PostgreSQL
  * Error Codes". A code that is not listed here is never `invalid`, because an outbox parks a message on that outcome.
  */
-import { describeError, errorMessage } from '../../../errors/describe-error.ts'
+import { describeError, errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   HoldfastError,
   InvalidArgumentError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 
 /** Deadlock or serialization, no resources, a lock or state, cancelled, starting up, read-only, connection refused. */
 const refusals =

@@ -1,9 +1,9 @@
 /**
  * What a node and `holdfast move` know of each other on Postgres. See `shared/connection/move-guard.ts`.
  */
-import { describeError } from '../../../errors/describe-error.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import { describeError } from '../../../core/errors/describe-error.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import {
   type MarkReadings,
   requireNotMoved,

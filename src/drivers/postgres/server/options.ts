@@ -1,10 +1,10 @@
 /**
  * The options of `postgres()`.
  */
-import { requireInteger, requireOneOf, requireOptions } from '../../../ports/arguments.ts'
-import { type MigrateOption, migrateOption } from '../../../ports/options/migrate-option.ts'
-import { optionNames } from '../../../ports/options/option-names.ts'
-import { requireSchemaName } from '../../../runtime/text/sql-schema-names.ts'
+import { requireInteger, requireOneOf, requireOptions } from '../../../core/options/arguments.ts'
+import { type MigrateOption, migrateOption } from '../../../core/options/migrate-option.ts'
+import { optionNames } from '../../../core/options/option-names.ts'
+import { requireSchemaName } from '../../../core/runtime/text/sql-schema-names.ts'
 import { type PostgresClient, pollMsDefault } from '../client.ts'
 
 export interface PostgresOptions extends MigrateOption {

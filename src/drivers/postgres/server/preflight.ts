@@ -3,8 +3,12 @@
  * services support.
  */
 
-import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import {
+  ConfigurationError,
+  type HoldfastError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
 import { tooOldError } from '../../shared/connection/versions.ts'
 import type { PostgresConnection, SessionDefaults } from '../client.ts'
 

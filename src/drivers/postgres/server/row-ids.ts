@@ -2,7 +2,7 @@
  * A process remembers the ids of its queues and topics. After the tables were emptied or restored, or a failover lost the
  * last commits, such an id may belong to another name. So each statement checks it, at the cost of one index lookup.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { sqlStateOf } from './errors.ts'
 
 const marker = 'the remembered id is stale'

@@ -3,8 +3,12 @@
  * CONTRIBUTING.md has the rules.
  */
 
-import { ConfigurationError, FormatTooNewError } from '../../../errors.ts'
-import type { RunSql, SqlMigration, SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import { ConfigurationError, FormatTooNewError } from '../../../core/errors/errors.ts'
+import type {
+  RunSql,
+  SqlMigration,
+  SqlSchema,
+} from '../../../core/runtime/migrations/sql-schema.ts'
 import { script as advisoryTables } from '../advisory/migrations/001-baseline.sql'
 import { script as cacheTables } from '../cache/migrations/001-baseline.sql'
 import { script as formatRow } from '../migrations/001-baseline-format-row.sql'

@@ -9,7 +9,7 @@ import {
   recordedNames,
   routinesOf,
   type SqlSchema,
-} from '../../../runtime/migrations/sql-schema.ts'
+} from '../../../core/runtime/migrations/sql-schema.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresConnection } from '../client.ts'
 import { hasArrivalsIndex } from '../queue/arrivals-index.ts'

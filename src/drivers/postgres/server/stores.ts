@@ -2,13 +2,13 @@
  * Opens the stores of the Postgres driver for one node.
  */
 
-import { ConfigurationError } from '../../../errors.ts'
-import { reportFindings } from '../../../ports/data/server-findings.ts'
-import type { DriverContext, DriverStores, Port } from '../../../ports/driver.ts'
-import { isSlowPoll } from '../../../ports/options/slow-poll.ts'
-import type { SearchStore } from '../../../ports/search/search-store.ts'
-import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
-import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import { isSlowPoll } from '../../../core/options/slow-poll.ts'
+import { reportFindings } from '../../../core/ports/data/server-findings.ts'
+import type { DriverContext, DriverStores, Port } from '../../../core/ports/driver.ts'
+import type { SearchStore } from '../../../core/ports/search/search-store.ts'
+import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
+import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { servesMovablePorts, trackMarkReadings } from '../../shared/connection/move-guard.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'

@@ -3,7 +3,7 @@
  * in a closure, so that printing the driver shows no password.
  */
 
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import { missingPackageError, unwrapExports } from '../../shared/connection/client-package.ts'
 import { type OwnedPool, ownedPool } from '../../shared/connection/owned-pool.ts'

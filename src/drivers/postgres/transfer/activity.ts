@@ -1,7 +1,7 @@
 /**
  * Finds the processes of a namespace on Postgres.
  */
-import type { Activity } from '../../../ports/transfer/transfer.ts'
+import type { Activity } from '../../../core/ports/transfer/transfer.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'
 import { toEpochMs } from './records.ts'

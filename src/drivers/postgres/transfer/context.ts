@@ -1,8 +1,8 @@
 /**
  * The context that the Postgres collections of `holdfast move` share.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { PostgresConnection } from '../client.ts'
 
 export interface PostgresTransferContext {

@@ -1,7 +1,7 @@
 /**
  * The collections of a Postgres database, for `holdfast move`.
  */
-import type { Collections } from '../../../ports/transfer/transfer.ts'
+import type { Collections } from '../../../core/ports/transfer/transfer.ts'
 import type { PostgresTransferContext } from './context.ts'
 import { postgresJobCollection } from './jobs.ts'
 import { postgresLogTransfer } from './logs.ts'

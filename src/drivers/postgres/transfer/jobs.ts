@@ -5,9 +5,9 @@
  * So every statement finds one row at a time, by its key or by a step in a recursive query.
  */
 
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { JobItem } from '../../../ports/transfer/job-items.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { JobItem } from '../../../core/ports/transfer/job-items.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
 import {
   jobCollection,

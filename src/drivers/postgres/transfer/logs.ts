@@ -2,9 +2,9 @@
  * Logs in Postgres, for `holdfast move`. An entry from another engine gets its time in microseconds as its transaction id.
  * The log's offset makes later entries continue from the clock, or from the highest stored id (`002-topic-positions.sql`).
  */
-import type { Position } from '../../../ports/log-store.ts'
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { LogItem } from '../../../ports/transfer/log-items.ts'
+import type { Position } from '../../../core/ports/log-store.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { LogItem } from '../../../core/ports/transfer/log-items.ts'
 import { type LogWriter, logCollection, type PositionFormat } from '../../shared/transfer/logs.ts'
 import {
   type LogQueries,

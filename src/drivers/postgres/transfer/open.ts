@@ -2,10 +2,10 @@
  * Opens a Postgres database for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { Transfer } from '../../../ports/transfer/transfer.ts'
-import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
-import { locationSql } from '../../../runtime/text/database-location.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
+import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
+import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { markValidMs } from '../../shared/connection/move-guard.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'

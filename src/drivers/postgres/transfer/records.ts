@@ -1,8 +1,8 @@
 /**
  * The records of a Postgres database, for `holdfast move`.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { RecordItem } from '../../../ports/transfer/transfer.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { RecordItem } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { sqlRecordReader } from '../../shared/transfer/sql-records.ts'
 import type { SqlStore } from '../../shared/transfer/sql-store.ts'

@@ -1,7 +1,7 @@
 /**
  * What all queues of one store share.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import type { AmqpChannel } from '../client.ts'
 import type { QueueCommands } from '../wire/commands.ts'

@@ -9,12 +9,12 @@ import type {
   ReceiveOptions,
   Receiver,
   Settlement,
-} from '../../../ports/queue-store.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import { sharedAbortController } from '../../../runtime/lifecycle/shared-signal.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+} from '../../../core/ports/queue-store.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import { sharedAbortController } from '../../../core/runtime/lifecycle/shared-signal.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { requireReceive, requireSettlement } from '../../shared/queue-arguments.ts'
 import type { AmqpChannel, AmqpMessage } from '../client.ts'

@@ -4,10 +4,10 @@
  * queue it requeues the messages.
  */
 import { createHash } from 'node:crypto'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import { type DeadLetter, deadLetterHeaders } from '../../../ports/queue-store.ts'
-import { notifier } from '../../../runtime/notifier.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import { type DeadLetter, deadLetterHeaders } from '../../../core/ports/queue-store.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
 import { type AmqpChannel, type AmqpMessage, closeChannel, withTimeout } from '../client.ts'
 import { amqpError, missingError } from '../errors.ts'
 import { parseDeaths } from '../wire/headers.ts'

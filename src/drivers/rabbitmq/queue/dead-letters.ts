@@ -2,10 +2,10 @@
  * Lists and redrives the dead letters of one queue. Each operation scans the queue, and a listing caches its scan for later
  * pages.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { DeadLetter } from '../../../ports/queue-store.ts'
-import type { Timer } from '../../../runtime/clock.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type { DeadLetter } from '../../../core/ports/queue-store.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
 import { redrivenCopy } from '../wire/message.ts'
 import type { Broker } from './broker.ts'
 import { scanDeadLetters } from './dead-letter-scan.ts'

@@ -2,7 +2,7 @@
  * Tracks the length of a queue and estimates the age of its oldest message. RabbitMQ reports only the length. The estimate
  * uses the last time this process saw the queue empty, and the publish time of the newest message that it received.
  */
-import type { Clock } from '../../../runtime/clock.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 
 export interface QueueDepth {
   /** Uses a cached length, so a burst of sends may exceed the limit. */

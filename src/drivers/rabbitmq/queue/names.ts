@@ -3,7 +3,7 @@
  * which no namespace does.
  */
 import { createHash } from 'node:crypto'
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 
 export interface QueueNames {
   readonly ready: string

@@ -7,7 +7,7 @@ import type {
   QueueSettings,
   QueueStats,
   Settlement,
-} from '../../../ports/queue-store.ts'
+} from '../../../core/ports/queue-store.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import { isForbidden, isMissing, missingError } from '../errors.ts'
 import type { ExistingRabbitmqQueue } from '../options.ts'

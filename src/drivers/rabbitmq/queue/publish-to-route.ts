@@ -6,7 +6,7 @@ import {
   LimitExceededError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 import { isForbidden, missingError } from '../errors.ts'
 import type { EncodedMessage } from '../wire/message.ts'
 import type { SendOptions } from '../wire/publisher.ts'

@@ -3,10 +3,10 @@
  * holder publishes the next version before it acknowledges the old one. Reads also republish it, because a requeue counts
  * against the delivery limit.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { QueueSettings } from '../../../ports/queue-store.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type { QueueSettings } from '../../../core/ports/queue-store.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import type { AmqpChannel, AmqpMessage } from '../client.ts'
 import { isForbidden } from '../errors.ts'

@@ -3,12 +3,12 @@
  * crash between the two duplicates, and never drops. Requeueing is the last resort, because it counts against a delivery
  * limit. While a copy cannot be stored, the consumer holds the original, and retries it from memory when it is due.
  */
-import { isHoldfastError, outcomeOf } from '../../../errors.ts'
-import type { Settlement } from '../../../ports/queue-store.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { isHoldfastError, outcomeOf } from '../../../core/errors/errors.ts'
+import type { Settlement } from '../../../core/ports/queue-store.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { ReceivedMessage } from '../wire/message.ts'
 import type { AckKind, Subscription } from '../wire/subscription.ts'
 import type { Move, OpenedQueue } from './opened-queue.ts'

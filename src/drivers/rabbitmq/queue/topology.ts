@@ -1,7 +1,7 @@
 /**
  * Topology of a queue: where its messages, retries and dead letters go, and which of those places Holdfast may create.
  */
-import { ConfigurationError, InvalidArgumentError } from '../../../errors.ts'
+import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { ExistingRabbitmqQueue } from '../options.ts'
 import type { QueueCommands } from '../wire/commands.ts'
 import type { Target } from '../wire/confirm-channel.ts'

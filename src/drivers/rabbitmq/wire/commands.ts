@@ -2,9 +2,9 @@
  * Runs queue commands in sequence on a dedicated channel. RabbitMQ closes a channel that checks a missing queue, which would
  * fail every concurrent command.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { type AmqpChannel, type Reconnecting, withTimeout } from '../client.ts'
 import { amqpError, isMissing, replyCodeOf } from '../errors.ts'
 

@@ -1,8 +1,8 @@
 /**
  * One channel in confirm mode, and the messages that wait for their confirms on it.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, UnavailableError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError, UnavailableError } from '../../../core/errors/errors.ts'
 import type { AmqpConfirmChannel, AmqpMessage } from '../client.ts'
 import type { EncodedMessage } from './message.ts'
 

@@ -2,8 +2,8 @@
  * Fits a message to the frame size of a connection. AMQP cannot split properties and headers over frames, and RabbitMQ closes
  * a connection that sends a larger one.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { deadLetterHeaders } from '../../../ports/queue-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { deadLetterHeaders } from '../../../core/ports/queue-store.ts'
 import type { AmqpProperties, AmqpTable } from '../client.ts'
 import { type EncodedMessage, parseEnvelope } from './message.ts'
 

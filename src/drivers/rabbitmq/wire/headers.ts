@@ -1,8 +1,8 @@
 /**
  * Headers and properties of AMQP, as the text headers of a message and back.
  */
-import { shownValue } from '../../../ports/arguments.ts'
-import { bytesOfText, isBinary, textOfBytes } from '../../../ports/data/byte-text.ts'
+import { shownValue } from '../../../core/options/arguments.ts'
+import { bytesOfText, isBinary, textOfBytes } from '../../../core/ports/data/byte-text.ts'
 import type { AmqpProperties, AmqpTable } from '../client.ts'
 
 export type TextHeaders = Readonly<Record<string, string>>

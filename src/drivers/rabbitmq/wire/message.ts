@@ -4,10 +4,10 @@
  */
 
 import { createHash } from 'node:crypto'
-import { shorten } from '../../../errors/shorten.ts'
-import { InvalidArgumentError } from '../../../errors.ts'
-import { isBinary, nullBody, textOfBytes } from '../../../ports/data/byte-text.ts'
-import { deadLetterHeaders, type QueueMessage } from '../../../ports/queue-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { shorten } from '../../../core/errors/shorten.ts'
+import { isBinary, nullBody, textOfBytes } from '../../../core/ports/data/byte-text.ts'
+import { deadLetterHeaders, type QueueMessage } from '../../../core/ports/queue-store.ts'
 import type { AmqpMessage, AmqpProperties } from '../client.ts'
 import {
   headerMistake,

@@ -4,10 +4,14 @@
  * channel.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import {
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import {
   type AmqpConnection,

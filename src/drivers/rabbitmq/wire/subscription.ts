@@ -2,9 +2,10 @@
  * A subscription to a queue, for the lifetime of one channel. AMQP does not confirm acknowledgements, so each tick's
  * acknowledgements are followed by a request whose response proves that they arrived.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { settledWithin, sleep } from '../../../runtime/sleep.ts'
-import { createBatcher } from '../../shared/batcher.ts'
+
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import { type AmqpChannel, type AmqpMessage, closeChannel, withTimeout } from '../client.ts'
 
 /** `reject` leaves the message to the dead-letter exchange of its queue. */

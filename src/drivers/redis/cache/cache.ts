@@ -4,10 +4,14 @@
  *
  * In a Redis Cluster each key has its own slot, so a change is written first and logged in a second call.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { OutcomeUnknownError, outcomeOf } from '../../../errors.ts'
-import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError, outcomeOf } from '../../../core/errors/errors.ts'
+import type {
+  CacheAnswer,
+  CacheCapabilities,
+  CacheStore,
+} from '../../../core/ports/data/cache-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   batchedLeases,
   type LeaseBatches,

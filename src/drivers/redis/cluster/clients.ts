@@ -3,11 +3,11 @@
  * their options. It sends no store commands through them, because they resend a command whose reply was lost.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { guardedCall } from '../../../core/runtime/lifecycle/guarded-call.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import type { IoredisClient, NodeRedisClient, ServerClient } from '../server/client-types.ts'
 import { toRedisError } from '../server/errors.ts'
 import { destroyNodeRedis } from '../server/link.ts'

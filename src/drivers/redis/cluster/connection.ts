@@ -6,8 +6,8 @@
  * until the migration has finished.
  */
 
-import { ClosedError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { ClosedError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnection, RedisConnectionOptions } from '../client.ts'
 import { isMigrating, isMoved } from '../server/errors.ts'

@@ -3,9 +3,9 @@
  * own slot. A call for one record costs one round trip, while `list` and `take` query every bucket.
  */
 import { Buffer } from 'node:buffer'
-import type { EntryStore } from '../../../ports/data/entry-store.ts'
-import type { RecordStore, Taken, TakeOptions } from '../../../ports/record-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
+import type { EntryStore } from '../../../core/ports/data/entry-store.ts'
+import type { RecordStore, Taken, TakeOptions } from '../../../core/ports/record-store.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import {
   requireAddition,
   requirePage,

@@ -2,7 +2,7 @@
  * Subscriptions to shard channels (`SSUBSCRIBE`), whose messages reach only the servers of the channel's slot. A primary has a
  * connection while it has subscriptions. They do not follow a slot to another primary, so subscribe again then.
  */
-import { ClosedError } from '../../../errors.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnectionOptions, RedisListener } from '../client.ts'
 import { createSubscriber, type Subscriber } from '../server/subscriber.ts'

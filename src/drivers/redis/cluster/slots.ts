@@ -2,9 +2,9 @@
  * The slot map of a Redis Cluster, which says which primary serves a key. The map may be stale. A server refuses keys that it
  * does not own, and the map is then refreshed.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ClosedError, ConfigurationError, UnavailableError } from '../../../errors.ts'
-import { subscribers } from '../../../runtime/notifier.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ClosedError, ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
+import { subscribers } from '../../../core/runtime/notifier.ts'
 import {
   createRedisConnection,
   type RedisConnectionOptions,

@@ -1,9 +1,9 @@
 /**
  * `EntryStore` on Redis. A batch is one script, which the connection never resends after a lost reply.
  */
-import type { EntryStore } from '../../../ports/data/entry-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
+import type { EntryStore } from '../../../core/ports/data/entry-store.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { utf8SortKey } from '../../../core/runtime/text/utf8-order.ts'
 import { batchedEntries } from '../../shared/entries/batched-entries.ts'
 import { type KeyIndexes, liveKeys } from '../../shared/entries/live-keys.ts'
 import type { RedisConnection } from '../client.ts'

@@ -5,15 +5,19 @@
  * Nothing is guaranteed once Redis has lost the fence's key in a failover or an eviction.
  */
 
-import { errorText } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import {
+  InvalidArgumentError,
+  LeaseLostError,
+  OutcomeUnknownError,
+} from '../../../core/errors/errors.ts'
 import {
   requireBigint,
   requireList,
   requireObject,
   requireText,
   shownValue,
-} from '../../../ports/arguments.ts'
+} from '../../../core/options/arguments.ts'
 import { requireRecentClient } from '../server/client-versions.ts'
 import { toRedisError } from '../server/errors.ts'
 

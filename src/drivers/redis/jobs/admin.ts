@@ -4,8 +4,8 @@
  * Announcements belong to the namespace. The hash `announcements` holds each as `STORED_AT:TEXT`, and the sorted set
  * `announcement-ends` holds their expiry times.
  */
-import { deletionDelayMs, type JobAdmin } from '../../../ports/jobs/job-admin.ts'
-import { maintenanceBatchMax } from '../../../ports/jobs/job-exchange.ts'
+import { deletionDelayMs, type JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
+import { maintenanceBatchMax } from '../../../core/ports/jobs/job-exchange.ts'
 import type { RedisConnection } from '../client.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 import { redisJobHistory } from './history.ts'

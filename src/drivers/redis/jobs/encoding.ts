@@ -7,15 +7,15 @@ import type {
   JobWrite,
   SurveyResult,
   WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import type { AddResult, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import {
   type JobState,
   type JobTags,
   neverMs,
   type StoredJob,
   type StoredStatus,
-} from '../../../ports/jobs/stored-job.ts'
+} from '../../../core/ports/jobs/stored-job.ts'
 import { allowedStateList, repeatKeyOf, successorOf } from '../../shared/jobs/write-rules.ts'
 import { isPlainCompletion, isPlainJob } from './plain-jobs.ts'
 

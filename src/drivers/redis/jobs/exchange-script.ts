@@ -7,8 +7,8 @@ import {
   maintenanceBytesMax,
   reportWithinMs,
   takeLengthMax,
-} from '../../../ports/jobs/job-exchange.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import { neverMs } from '../../../core/ports/jobs/stored-job.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 import { completePlain, leasePlain } from './plain-jobs.ts'
 import {

@@ -4,8 +4,12 @@
  *
  * The hash `history:WIDTH:START` has a field for each name, with its counts separated by spaces. The hash expires as a whole.
  */
-import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
-import { bucketKeptMs, type HistoryBucket, summedCounts } from '../../../ports/jobs/job-history.ts'
+import type { JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
+import {
+  bucketKeptMs,
+  type HistoryBucket,
+  summedCounts,
+} from '../../../core/ports/jobs/job-history.ts'
 import type { RedisConnection } from '../client.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 

@@ -3,10 +3,15 @@
  * lives on one primary, and different names spread across the primaries.
  */
 
-import type { ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
-import type { AddResult, JobBatchStore, JobKind, JobStore } from '../../../ports/jobs/job-store.ts'
-import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import type { Clock, Timers } from '../../../runtime/clock.ts'
+import type { ExchangeResult } from '../../../core/ports/jobs/job-exchange.ts'
+import type {
+  AddResult,
+  JobBatchStore,
+  JobKind,
+  JobStore,
+} from '../../../core/ports/jobs/job-store.ts'
+import type { StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
+import type { Clock, Timers } from '../../../core/runtime/clock.ts'
 import { toPauseState } from '../../shared/jobs/job-rows.ts'
 import { groupByName, withSingleName } from '../../shared/jobs/single-name.ts'
 import { escapeName, scopeOf } from '../../shared/names.ts'

@@ -6,8 +6,8 @@
  * Either way, the cost of a page is roughly bounded by the number of jobs with that tag, and no script reads more than
  * `scannedMax` jobs.
  */
-import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
-import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
+import type { JobListing, JobPage, JobPosition } from '../../../core/ports/jobs/job-store.ts'
+import { utf8SortKey } from '../../../core/runtime/text/utf8-order.ts'
 import { pageStart } from '../../shared/jobs/job-rows.ts'
 import { type JobReply, parseVisibleJobs } from './encoding.ts'
 import { prelude } from './prelude.ts'

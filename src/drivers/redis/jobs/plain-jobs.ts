@@ -3,8 +3,8 @@
  * because decoding and encoding it costs more than the commands do. They store exactly what the general code stores, and leave any
  * other row to it. `prelude.ts` describes the row and the keys.
  */
-import type { JobWrite } from '../../../ports/jobs/job-exchange.ts'
-import type { NewJob } from '../../../ports/jobs/job-store.ts'
+import type { JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
+import type { NewJob } from '../../../core/ports/jobs/job-store.ts'
 
 export const isPlainJob = (job: NewJob): boolean =>
   job.group === '' &&

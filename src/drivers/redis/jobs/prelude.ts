@@ -23,7 +23,7 @@
  * Consecutive additions to a sorted set, or removals from it, are sent as one command. A script calls `flush` before it reads a set
  * that it has changed.
  */
-import { deletionDelayMs } from '../../../ports/jobs/job-admin.ts'
+import { deletionDelayMs } from '../../../core/ports/jobs/job-admin.ts'
 
 /** The fields of `r`. Large numbers are strings, because `cjson` keeps only 14 digits. An absent string is `''`. */
 const rowFields = [

@@ -4,13 +4,13 @@
  * With tags it follows the index of the rarest, in which a job keeps its place. Otherwise it follows each status from old to new. A
  * job that changes its status moves to the new end of another, so the scan is complete once a single script reaches all ends.
  */
-import { StoreBusyError } from '../../../errors.ts'
+import { StoreBusyError } from '../../../core/errors/errors.ts'
 import type {
   CreationPosition,
   JobSearch,
   StoredJobFilter,
-} from '../../../ports/jobs/job-search.ts'
-import { utf8SortKey } from '../../../runtime/text/utf8-order.ts'
+} from '../../../core/ports/jobs/job-search.ts'
+import { utf8SortKey } from '../../../core/runtime/text/utf8-order.ts'
 import { filterFunction, type RunScript, rankFunction, scannedMax } from './listing.ts'
 import { prelude } from './prelude.ts'
 

@@ -2,8 +2,8 @@
  * Iterates over the stored values of jobs, for key rotation. `SCAN` finds every job that exists for the whole scan, even if
  * its status changes.
  */
-import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import type { StoredValue, StoredValues } from '../../../core/ports/data/stored-values.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
 import { inputPlace } from '../../shared/stored-values/job-places.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob } from '../namespace/prefix-move.ts'

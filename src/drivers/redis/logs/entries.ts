@@ -4,9 +4,9 @@
  *
  * A position is `time-sequence-number`: the entry's stream id, and its running number in the partition.
  */
-import type { Position, StoredEntry } from '../../../ports/log-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher } from '../../shared/batcher.ts'
+import type { Position, StoredEntry } from '../../../core/ports/log-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type {
   LogEntries,
   PageRequest,

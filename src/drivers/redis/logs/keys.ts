@@ -4,7 +4,7 @@
  * On a single server, all keys of a log share a hash tag. A log that was created on a Redis Cluster is sharded, which its
  * setting `spread` records. Each partition then has its own hash tag, and only the settings and the groups stay together.
  */
-import type { LogShape } from '../../../ports/log-store.ts'
+import type { LogShape } from '../../../core/ports/log-store.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { Settings, StoredSettings } from '../namespace/settings.ts'

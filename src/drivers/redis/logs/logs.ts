@@ -5,8 +5,8 @@
  * missing, and a group can read committed entries again.
  */
 
-import type { LogCapabilities } from '../../../ports/log-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { LogCapabilities } from '../../../core/ports/log-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import type { RedisConnection } from '../client.ts'

@@ -5,9 +5,9 @@
  * Each primary has a probe key with a random id and a count of the checks. A different id means that the server was emptied,
  * and a count that has not grown means that it reverted to an earlier state.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { Timer } from '../../../runtime/clock.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 

@@ -6,8 +6,12 @@
  * migrate` moves them. The prefix marker is `new` if a later release created the namespace, or else `moving` or `moved`
  * followed by the prefix.
  */
-import { ConfigurationError, FormatTooNewError, UnavailableError } from '../../../errors.ts'
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import {
+  ConfigurationError,
+  FormatTooNewError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isDenied } from '../server/errors.ts'

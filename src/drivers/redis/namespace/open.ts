@@ -3,15 +3,15 @@
  * prefix applies.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 import {
   type ExamineContext,
   reportFindings,
   type ServerFinding,
-} from '../../../ports/data/server-findings.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import { type MigrationTarget, runMigrations } from '../../../runtime/migrations/migrator.ts'
+} from '../../../core/ports/data/server-findings.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import { type MigrationTarget, runMigrations } from '../../../core/runtime/migrations/migrator.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
 import {
   createRedisConnection,

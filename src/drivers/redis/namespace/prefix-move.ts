@@ -3,8 +3,8 @@
  * namespace meanwhile. The move waits until all keys have been idle for a while. It then raises the old format marker, so that
  * no release starts on the old keys afterwards. It is safe to interrupt and to repeat.
  */
-import { ConfigurationError, StoreBusyError } from '../../../errors.ts'
-import type { MigrationTarget } from '../../../runtime/migrations/migrator.ts'
+import { ConfigurationError, StoreBusyError } from '../../../core/errors/errors.ts'
+import type { MigrationTarget } from '../../../core/runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { hashTagOf } from '../cluster/slots.ts'

@@ -1,7 +1,7 @@
 /**
  * `QueueAdmin` on Redis.
  */
-import type { ListedMessage, QueueAdmin } from '../../../ports/data/queue-admin.ts'
+import type { ListedMessage, QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
 import { badCursor, queueAdmin, type Segment, stateOf } from '../../shared/queue-admin/admin.ts'
 import { discardScript, findScript, listScript, pauseScript } from './admin-scripts.ts'
 import { decodeMessage } from './message.ts'

@@ -5,8 +5,8 @@
  * settlements under the old id have no effect.
  */
 
-import type { Delivery } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Delivery } from '../../../core/ports/queue-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { PullSource, SettledDelivery } from '../../shared/pull-consumer/pull-consumer.ts'
 import type { RedisConnection } from '../client.ts'
 import { decodeMessage } from './message.ts'

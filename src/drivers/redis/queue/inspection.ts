@@ -2,7 +2,7 @@
  * `QueueInspection` on Redis: lists and redrives dead letters.
  */
 
-import type { QueueInspection } from '../../../ports/queue-store.ts'
+import type { QueueInspection } from '../../../core/ports/queue-store.ts'
 import { requirePage, requireQueue, requireRedrive } from '../../shared/queue-arguments.ts'
 import { redriveScript } from './admin-scripts.ts'
 import { decodeMessage } from './message.ts'

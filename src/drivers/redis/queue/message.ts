@@ -2,7 +2,7 @@
  * The stored form of a message: `id NUL key NUL head NUL body`. Scripts read id and key; the head is JSON
  * of headers and the sender's time, and no script touches the body.
  */
-import type { QueueMessage } from '../../../ports/queue-store.ts'
+import type { QueueMessage } from '../../../core/ports/queue-store.ts'
 
 export interface StoredMessage {
   readonly message: QueueMessage

@@ -2,8 +2,8 @@
  * Iterates over message bodies and dead-letter reasons, for key rotation. Each is the suffix of a hash value, and stays in the
  * same field whatever the state of the message.
  */
-import { baseQueueName } from '../../../ports/data/encryption.ts'
-import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
+import { baseQueueName } from '../../../core/ports/data/encryption.ts'
+import type { StoredValue, StoredValues } from '../../../core/ports/data/stored-values.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 import { decodeMessage } from './message.ts'
 import type { QueueNames } from './names.ts'

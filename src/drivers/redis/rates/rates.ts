@@ -3,8 +3,8 @@
  * share one cluster slot, because a request may cover several.
  */
 
-import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
+import type { RateAsk, RateCapabilities, RateStore } from '../../../core/ports/rate-store.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
 import { blockKeyOf, lastResults } from '../../shared/rates/steps.ts'
 import type { RedisConnection } from '../client.ts'

@@ -1,7 +1,7 @@
 /**
  * The script for refunds, resets, blocks and hit counters on Redis.
  */
-import { rateDurationMaxMs } from '../../../ports/rate-store.ts'
+import { rateDurationMaxMs } from '../../../core/ports/rate-store.ts'
 import { allowOom } from '../server/out-of-memory.ts'
 
 /**

@@ -1,13 +1,17 @@
 /** A `LeaseStore` of exclusive leases in the format of Redisson's `RLock`. A lease's name is its Redis key. */
-import { ConfigurationError, LeaseLostError, OutcomeUnknownError } from '../../../errors.ts'
+import {
+  ConfigurationError,
+  LeaseLostError,
+  OutcomeUnknownError,
+} from '../../../core/errors/errors.ts'
 import {
   type LeaseCapabilities,
   type LeaseInfo,
   type LeaseInspection,
   type LeaseStore,
   leaseDriftMargin,
-} from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { requireAttempt, requireRequest, requireTtl } from '../../shared/lease-arguments.ts'
 import { toRenewedLease } from '../../shared/lease-replies.ts'
 import type { RedisConnection } from '../client.ts'

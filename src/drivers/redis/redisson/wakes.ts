@@ -2,9 +2,9 @@
  * Wakes the waiters of Redisson locks. Each lock has its own channel, to which the process subscribes while it waits. On a
  * cluster, Redisson publishes to either a plain or a shard channel, depending on versions and settings, so both are used.
  */
-import type { PlaceInLine } from '../../../ports/lease-store.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { PlaceInLine } from '../../../core/ports/lease-store.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { RedisConnection, RedisListener } from '../client.ts'
 import { channelOf } from './format.ts'
 

@@ -5,8 +5,8 @@
  * and the clients leave it late or never. So the driver listens to every Sentinel. The leader of a failover announces it
  * shortly before it promotes a replica, and from then on commands wait until it has named the new primary.
  */
-import { type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
+import { type HoldfastError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisClient, RedisConnectionOptions, ServerClient } from '../server/client-types.ts'
 import { type Monitor, monitorSentinel } from './monitor.ts'

@@ -2,10 +2,14 @@
  * Keeps the view of one Sentinel up to date. It asks whenever the Sentinel announces a step of a failover, and at intervals
  * in case an announcement was missed.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  type HoldfastError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import type { RedisConnectionOptions } from '../server/client-types.ts'
 import { toRedisError } from '../server/errors.ts'

@@ -2,9 +2,9 @@
  * A link to whichever server is the primary of a Sentinel group. It is not ready while a replica is being promoted. Then it
  * moves to the new primary, and commands that the old one has not answered fail.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import type { RedisClient, RedisConnectionOptions } from '../server/client-types.ts'
 import {
   defaultConnectWithinMs,

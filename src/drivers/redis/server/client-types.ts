@@ -1,7 +1,7 @@
 /**
  * The parts of ioredis and node-redis that the driver uses, as structural types, and the options of its connections.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 
 /** The part of ioredis used here. */

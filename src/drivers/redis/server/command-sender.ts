@@ -3,11 +3,11 @@
  * A managed failover moves the address, but leaves open connections on the old primary.
  */
 
-import { ClosedError, UnavailableError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { ClosedError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { RedisConnectionOptions } from './client-types.ts'
 import { isDemoted, toRedisError, valueTooLongError } from './errors.ts'
 import { type Link, type LinkTarget, openLink } from './link.ts'

@@ -3,9 +3,9 @@
  * the gap of a failover and does not close it: the replica that is promoted may be one that did not confirm.
  */
 
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { Lease, LeaseStore } from '../../../ports/lease-store.ts'
-import { createBatcher } from '../../shared/batcher.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Lease, LeaseStore } from '../../../core/ports/lease-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isOutOfMemory } from './errors.ts'

@@ -1,14 +1,14 @@
 /**
  * Classifies the errors of Redis and its clients by outcome: refused, misconfigured, or unknown.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ConfigurationError,
   HoldfastError,
   InvalidArgumentError,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 
 /**
  * The server returns these before it has done anything, or in a script before the first write. `READONLY`, `REDIRECT` and

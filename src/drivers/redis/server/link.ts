@@ -4,12 +4,12 @@
  * timers would keep the process alive.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import { guardedCall } from '../../../runtime/lifecycle/guarded-call.ts'
-import { unref } from '../../../runtime/lifecycle/process-hold.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { type HoldfastError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { guardedCall } from '../../../core/runtime/lifecycle/guarded-call.ts'
+import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import type {
   IoredisClient,
   NodeRedisClient,

@@ -6,8 +6,11 @@
  * answering, and its cursor is stored after each batch, so another process resumes it after a crash.
  */
 
-import { StoreBusyError } from '../../../errors.ts'
-import type { MigrationContext, MigrationTarget } from '../../../runtime/migrations/migrator.ts'
+import { StoreBusyError } from '../../../core/errors/errors.ts'
+import type {
+  MigrationContext,
+  MigrationTarget,
+} from '../../../core/runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { allowOom } from './out-of-memory.ts'

@@ -3,7 +3,7 @@
  * denied a command halfway, so missing permissions are reported at startup.
  */
 
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { isCommandDisabled, isDenied } from './errors.ts'

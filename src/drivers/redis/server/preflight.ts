@@ -3,8 +3,12 @@
  * it, before a lock or a message is lost. Other problems become findings, for startup warnings and `holdfast doctor`.
  */
 
-import { ConfigurationError, type HoldfastError, UnavailableError } from '../../../errors.ts'
-import type { ServerFinding } from '../../../ports/data/server-findings.ts'
+import {
+  ConfigurationError,
+  type HoldfastError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
 import { isOlderThan, tooOldError } from '../../shared/connection/versions.ts'
 import type { RedisConnection } from '../client.ts'
 import { isCommandDisabled } from './errors.ts'

@@ -1,7 +1,7 @@
 /**
  * Warnings for Redlock configurations that weaken its guarantees. Existing programs may use them, so none is refused.
  */
-import { type MisuseContext, reportMisuse } from '../../../ports/options/misuse.ts'
+import { type MisuseContext, reportMisuse } from '../../../core/options/misuse.ts'
 import type { RedisConnection } from '../client.ts'
 
 const runIdScript = `return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')`

@@ -2,7 +2,7 @@
  * Redis disconnects when a value exceeds `proto-max-bulk-len` or `client-query-buffer-limit`, often without a reply. Callers would
  * then resend the value forever. Hosted servers deny `CONFIG GET`, so this tests the limit with a command that has no effect.
  */
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { RedisConnectionOptions } from './client-types.ts'
 import { toRedisError } from './errors.ts'
 import { type LinkTarget, openLink } from './link.ts'

@@ -1,9 +1,9 @@
 /**
  * Pub/sub over one connection for all channels. It reconnects in the background and subscribes again.
  */
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { processHold } from '../../../runtime/lifecycle/process-hold.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
 import { checkLiveness } from '../../shared/connection/liveness.ts'
 import type { RedisConnectionOptions, RedisListener } from './client-types.ts'
 import { toRedisError } from './errors.ts'

@@ -2,7 +2,7 @@
  * Finds the running processes of a namespace on Redis. Every process increments a key in its health check,
  * even when idle. Held locks and consumers count too.
  */
-import type { Activity } from '../../../ports/transfer/transfer.ts'
+import type { Activity } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob, isNamespaceKey } from '../namespace/prefix-move.ts'

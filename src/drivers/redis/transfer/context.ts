@@ -1,8 +1,8 @@
 /**
  * The context that the Redis collections of `holdfast move` share.
  */
-import type { Timers } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { RedisConnection } from '../client.ts'
 import type { StoredSettings } from '../namespace/settings.ts'
 

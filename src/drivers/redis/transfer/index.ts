@@ -1,7 +1,7 @@
 /**
  * The collections of a Redis server or a Redis Cluster, for `holdfast move`.
  */
-import type { Collections } from '../../../ports/transfer/transfer.ts'
+import type { Collections } from '../../../core/ports/transfer/transfer.ts'
 import type { RedisTransferContext } from './context.ts'
 import { redisJobCollection } from './jobs.ts'
 import { redisLogTransfer } from './logs.ts'

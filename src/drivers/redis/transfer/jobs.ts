@@ -2,10 +2,14 @@
  * The jobs and runs in Redis, for `holdfast move`. A page is one script. Jobs are read by status, then in the order of `list`,
  * each with its entries and its output, which may continue on later pages.
  */
-import { LimitExceededError, OutcomeUnknownError, StoreBusyError } from '../../../errors.ts'
-import type { JobKind } from '../../../ports/jobs/job-store.ts'
-import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
-import type { JobItem, NameItem, StoredJobItem } from '../../../ports/transfer/job-items.ts'
+import {
+  LimitExceededError,
+  OutcomeUnknownError,
+  StoreBusyError,
+} from '../../../core/errors/errors.ts'
+import type { JobKind } from '../../../core/ports/jobs/job-store.ts'
+import type { Collection, TransferPage } from '../../../core/ports/transfer/collection.ts'
+import type { JobItem, NameItem, StoredJobItem } from '../../../core/ports/transfer/job-items.ts'
 import type { RedisConnection } from '../client.ts'
 import { type JobReply, type JobRow, parseJob } from '../jobs/encoding.ts'
 import { createKeyPrefixes, statuses } from '../jobs/jobs.ts'

@@ -2,8 +2,8 @@
  * Logs in Redis, for `holdfast move`. An entry's time is part of its stream id. When a page is written again, the partition's
  * count shows which entries already exist.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { LogItem } from '../../../ports/transfer/log-items.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { LogItem } from '../../../core/ports/transfer/log-items.ts'
 import {
   type LogReader,
   type LogWriter,

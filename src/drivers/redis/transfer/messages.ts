@@ -1,7 +1,7 @@
 /**
  * Helpers that the transfers of queues and logs share on Redis.
  */
-import type { LogEntry } from '../../../ports/log-store.ts'
+import type { LogEntry } from '../../../core/ports/log-store.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob } from '../namespace/prefix-move.ts'
 import { decodeMessage } from '../queue/message.ts'

@@ -2,14 +2,14 @@
  * Opens a Redis server or a Redis Cluster for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { CollectionKind, Leftover, Transfer } from '../../../ports/transfer/transfer.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { CollectionKind, Leftover, Transfer } from '../../../core/ports/transfer/transfer.ts'
 import {
   historyLeftover,
   leftoversCountedMax,
   ratesLeftover,
-} from '../../../ports/transfer/transfer.ts'
-import { runMigrations } from '../../../runtime/migrations/migrator.ts'
+} from '../../../core/ports/transfer/transfer.ts'
+import { runMigrations } from '../../../core/runtime/migrations/migrator.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { deleteMatching } from '../cache/delete-matching.ts'
 import type { RedisConnection } from '../client.ts'

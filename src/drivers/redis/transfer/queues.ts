@@ -5,8 +5,8 @@
  * No key lists the tokens of a queue in order. The reader scans them all and keeps the next `tokensMax`, so a longer queue
  * takes several scans.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { MessageItem, QueueItem } from '../../../ports/transfer/queue-items.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { MessageItem, QueueItem } from '../../../core/ports/transfer/queue-items.ts'
 import { queueDefaults } from '../../shared/queue-arguments.ts'
 import { pageCountMax, pageSizeMax } from '../../shared/transfer/message-tables.ts'
 import {

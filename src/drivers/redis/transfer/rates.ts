@@ -1,7 +1,7 @@
 /**
  * The limits, blocks and hit counters on Redis, for `holdfast move`. The scripts in `../rates` describe the values.
  */
-import type { RateItem, RateTransfer } from '../../../ports/transfer/transfer.ts'
+import type { RateItem, RateTransfer } from '../../../core/ports/transfer/transfer.ts'
 import { reservedKindOf } from '../../shared/rates/steps.ts'
 import { deleteMatching } from '../cache/delete-matching.ts'
 import type { RedisConnection } from '../client.ts'

@@ -1,8 +1,8 @@
 /**
  * The records of a Redis server or a Redis Cluster, for `holdfast move`.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { RecordItem, Transfer } from '../../../ports/transfer/transfer.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { RecordItem, Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { additionDigest } from '../../shared/transfer/addition-digest.ts'
 import { bucketCount } from '../cluster/records.ts'

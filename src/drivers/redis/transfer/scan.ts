@@ -1,7 +1,7 @@
 /**
  * Pages through the keys of all primaries, for `holdfast move`.
  */
-import type { TransferPage } from '../../../ports/transfer/collection.ts'
+import type { TransferPage } from '../../../core/ports/transfer/collection.ts'
 import type { RedisConnection } from '../client.ts'
 import { escapeGlob } from '../namespace/prefix-move.ts'
 

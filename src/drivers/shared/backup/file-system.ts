@@ -6,8 +6,12 @@ import { mkdtemp, open, readdir, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { isHoldfastError, OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import {
+  isHoldfastError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
 
 export const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | null)?.code
 

@@ -4,14 +4,14 @@
  * fail.
  */
 
-import { OutcomeUnknownError } from '../../../errors.ts'
-import type { BranchNotes } from '../../../ports/database-store.ts'
-import type { PartAnswer, PartTables } from '../../../ports/transaction.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
-import { ensureSchema, type MigratedDatabase } from '../../../runtime/migrations/sql-target.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { joinByKey } from '../../../runtime/text/mysql-key-join.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
+import type { BranchNotes } from '../../../core/ports/database-store.ts'
+import type { PartAnswer, PartTables } from '../../../core/ports/transaction.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
+import { ensureSchema, type MigratedDatabase } from '../../../core/runtime/migrations/sql-target.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { joinByKey } from '../../../core/runtime/text/mysql-key-join.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'

@@ -3,9 +3,9 @@
  * took all connections, neither that write nor a recovery could use the pool, and all would wait for ever.
  */
 
-import { LimitExceededError } from '../../../errors.ts'
-import { processWide } from '../../../runtime/modules/process-wide.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
+import { processWide } from '../../../core/runtime/modules/process-wide.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { overflowAfterMs } from '../connection/overflow.ts'
 
 const spareConnections = 2

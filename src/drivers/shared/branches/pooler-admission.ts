@@ -5,10 +5,10 @@
  * So a branch that has a server connection starts its work only if the pooler can still serve another client. The last one to
  * start has thus seen a connection that no branch holds, however many processes there are.
  */
-import { StoreBusyError } from '../../../errors.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import { StoreBusyError } from '../../../core/errors/errors.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 
 export interface Applicant {
   /** Takes a server connection. */

@@ -7,12 +7,17 @@ import {
   type HoldfastError,
   InvalidArgumentError,
   StoreBusyError,
-} from '../../../errors.ts'
-import type { Branch, BranchId, BranchOutcome, BranchStore } from '../../../ports/database-store.ts'
-import type { DatabaseSession, SqlDialect } from '../../../ports/transaction.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+} from '../../../core/errors/errors.ts'
+import type {
+  Branch,
+  BranchId,
+  BranchOutcome,
+  BranchStore,
+} from '../../../core/ports/database-store.ts'
+import type { DatabaseSession, SqlDialect } from '../../../core/ports/transaction.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import { overflowAfterMs } from '../connection/overflow.ts'
 import { awaitResponse } from '../response-timeout.ts'
 import { revocable } from '../transactions/revocable.ts'

@@ -2,9 +2,13 @@
  * Group commit for the changes of a cache in a SQL table. A batch is one entry of the change log, so a burst of writes does
  * not push the watchers out of it. One batch of a space runs at a time, because they would wait for its row anyway.
  */
-import type { CacheAnswer, CacheStore } from '../../../ports/data/cache-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
+import type { CacheAnswer, CacheStore } from '../../../core/ports/data/cache-store.ts'
+import {
+  createBatcher,
+  type SendBatch,
+  splitOnRefusal,
+} from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { batchLengthMax, type CacheKey } from './batched-leases.ts'
 
 /** Without `put`, it drops the key. */

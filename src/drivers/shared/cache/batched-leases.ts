@@ -1,9 +1,14 @@
 /**
  * Sends the claims, fills and releases of one event loop tick together, on the engines that can do several in one call.
  */
-import type { CacheAnswer, CacheClaim, FillRight } from '../../../ports/data/cache-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { type BatcherOptions, createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
+import type { CacheAnswer, CacheClaim, FillRight } from '../../../core/ports/data/cache-store.ts'
+import {
+  type BatcherOptions,
+  createBatcher,
+  type SendBatch,
+  splitOnRefusal,
+} from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 
 export interface CacheKey {
   readonly space: string

@@ -1,7 +1,7 @@
 /**
  * `clear` and `trim` for a cache in a SQL table. They delete in batches, so that no statement holds its locks for long.
  */
-import type { CacheStore } from '../../../ports/data/cache-store.ts'
+import type { CacheStore } from '../../../core/ports/data/cache-store.ts'
 
 export const deletesMax = 1_000
 /** Finding the surplus sorts a whole space, so one search serves many batches. */

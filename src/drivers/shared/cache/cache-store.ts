@@ -3,16 +3,20 @@
  * engine's log of changed keys.
  */
 
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireInteger,
   requireLength,
   requireList,
   requireWellFormed,
-} from '../../../ports/arguments.ts'
-import type { CacheAnswer, CacheClaim, CacheStore } from '../../../ports/data/cache-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
+} from '../../../core/options/arguments.ts'
+import type { CacheAnswer, CacheClaim, CacheStore } from '../../../core/ports/data/cache-store.ts'
+import {
+  createBatcher,
+  type SendBatch,
+  splitOnRefusal,
+} from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { type Outages, unreported } from '../connection/outages.ts'
 import { requireName, requireNoNul } from '../names.ts'
 import type { CacheKey } from './batched-leases.ts'

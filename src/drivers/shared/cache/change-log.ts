@@ -3,12 +3,12 @@
  * detect missed changes. Notifications only make it poll sooner.
  */
 
-import { isHoldfastError } from '../../../errors.ts'
-import type { CacheChanges, CachePolls } from '../../../ports/data/cache-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import { isHoldfastError } from '../../../core/errors/errors.ts'
+import type { CacheChanges, CachePolls } from '../../../core/ports/data/cache-store.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { awaitResponse } from '../response-timeout.ts'
 
 export type Changes = CacheChanges

@@ -2,8 +2,9 @@
  * Keeps a row that another transaction holds from stalling the rest of its batch. The batch is sent with a short lock
  * timeout and split until the blocked request is alone. That one is retried on the side, on a bounded number of connections.
  */
-import type { Timers } from '../../../runtime/clock.ts'
-import { isRefusedValue, type SendBatch } from '../batcher.ts'
+
+import { isRefusedValue, type SendBatch } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 
 export interface BlockedRequestsOptions<Request, Response> {
   readonly timers: Timers

@@ -2,7 +2,7 @@
  * How many bytes one batch may change. Servers limit the size and duration of a transaction without saying how, so a failure
  * lowers the limit for the names of that batch, and each success raises it a little.
  */
-import { maintenanceBytesMax } from '../../../ports/jobs/job-exchange.ts'
+import { maintenanceBytesMax } from '../../../core/ports/jobs/job-exchange.ts'
 
 export interface ByteLimits {
   /** Runs one batch. After a failure, the next batch with one of these names is smaller. */

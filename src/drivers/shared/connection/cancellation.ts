@@ -2,8 +2,8 @@
  * Cancellation of a statement that has timed out. Closing its connection is not enough: a server that waits for a lock
  * does not notice, keeps the connection's process, and commits the statement when it gets the lock.
  */
-import type { Timers } from '../../../runtime/clock.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { awaitResponse } from '../response-timeout.ts'
 
 /** How long a caller waits, after its timeout, for the server to confirm the cancellation. */

@@ -4,8 +4,8 @@
  * has used stay in a pool after the node has stopped.
  */
 
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { processWide } from '../../../runtime/modules/process-wide.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 
 interface Emitter {
   on?(event: string, listener: (error: unknown) => void): unknown

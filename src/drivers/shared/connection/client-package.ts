@@ -2,8 +2,8 @@
  * The error for a client package that a URL needs. Each driver has its own `import()` directly inside a `try`, because
  * only there do bundlers treat a package as optional.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError } from '../../../errors.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 
 /** @param driver the name for the message, such as `postgres()`. */
 export function missingPackageError(

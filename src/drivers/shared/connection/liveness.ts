@@ -2,7 +2,7 @@
  * Liveness check for a connection that only listens. A frozen server or a dropped NAT entry closes nothing, and such a
  * connection sends nothing that could fail.
  */
-import type { Timer, Timers } from '../../../runtime/clock.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
 
 const everyMs = 2_500
 /** More than one, so that an event loop that was blocked reads the response before the connection is discarded. */

@@ -6,9 +6,9 @@
  * Only the connections of a pool that the driver has opened take the lock. On the user's pool it would outlast the node. A move cannot
  * see the others, so every node reads the mark again when its last reading is old, and a move waits for that long.
  */
-import { ConfigurationError } from '../../../errors.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { Clock } from '../../../runtime/clock.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 
 /** The other ports stay usable during and after a move. */
 export const servesMovablePorts = ({ ports }: DriverContext): boolean =>
@@ -52,7 +52,7 @@ export async function requireNotMoved(
 ): Promise<void> {
   if (current === known) return
   const { movablePorts, movedError, parseMark } = await import(
-    '../../../ports/transfer/move-mark.ts'
+    '../../../core/ports/transfer/move-mark.ts'
   )
   for (const port of movablePorts) {
     const [before, mark] = [known, current].map((text) => parseMark(text).ports[port])

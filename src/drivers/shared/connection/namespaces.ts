@@ -2,9 +2,9 @@
  * The namespaces that have data in the tables of a SQL server. It skips from one to the next in each index, so it does not
  * read the rows between them.
  */
-import { describeError } from '../../../errors/describe-error.ts'
-import type { Database } from '../../../ports/transaction.ts'
-import { inSchema } from '../../../runtime/text/sql-schema-names.ts'
+import { describeError } from '../../../core/errors/describe-error.ts'
+import type { Database } from '../../../core/ports/transaction.ts'
+import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 
 const namespacesMax = 1_000
 /** A `scope` starts with the length of the namespace. A `joined` name does not, so those come last. */

@@ -1,7 +1,11 @@
 /**
  * Outage reporting for the background work of an open driver.
  */
-import { type Outage, type OutageContext, trackOutage } from '../../../runtime/lifecycle/outage.ts'
+import {
+  type Outage,
+  type OutageContext,
+  trackOutage,
+} from '../../../core/runtime/lifecycle/outage.ts'
 
 /**
  * Returns the outage tracker of a task, such as `the sweep of expired records in Postgres`. Each name has one tracker. After

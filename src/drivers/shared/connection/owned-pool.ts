@@ -3,10 +3,10 @@
  * closes it. A later call makes a new one, because `driver.transaction()` needs no node.
  */
 
-import type { HoldPool } from '../../../ports/options/pool-holds.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { type OpenOnce, openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import { settledWithin } from '../../../runtime/sleep.ts'
+import type { HoldPool } from '../../../core/options/pool-holds.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { type OpenOnce, openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 
 export interface OwnedPool<Pool> {
   readonly pool: OpenOnce<Pool>

@@ -2,8 +2,8 @@
  * Parses the servers and credentials of a driver from one string: a URL with one or more hosts, or `host:port,host:port` as in
  * an environment variable.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { requireOptions } from '../../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireOptions } from '../../../core/options/arguments.ts'
 import type { Credentials } from '../credentials.ts'
 import { addressesOf, type ConnectionUrl, parseConnectionUrl, type UrlRules } from './url.ts'
 

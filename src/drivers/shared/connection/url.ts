@@ -2,7 +2,7 @@
  * Connection URLs. They hold passwords, so no error quotes one, and a URL that could be split in two ways is refused: the
  * wrong split would put a part of the password into a host name, and from there into logs.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 
 export interface UrlRules {
   /** The name for error messages, such as `postgres()`. */

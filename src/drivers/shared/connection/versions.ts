@@ -2,7 +2,7 @@
  * The refusal of a client or server that is too old. Peer ranges are wide so that they break nobody's install, so each
  * driver checks at its start. The least versions are listed in `docs/engines/connecting.md`.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 
 export interface VersionRequirement {
   /** A package, such as `the package "redis"`, or a server, such as `this Redis`. */

@@ -2,8 +2,8 @@
  * Routes the locks named in a driver's option `existing` to a second lease store, which uses another library's stored format.
  * That store sees only external names: `order:42` for the lease `lock/order/42`.
  */
-import { CapabilityMissingError, InvalidArgumentError } from '../../../errors.ts'
-import { shownValue } from '../../../ports/arguments.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { shownValue } from '../../../core/options/arguments.ts'
 import type {
   LeaseAnswer,
   LeaseCapabilities,
@@ -11,7 +11,7 @@ import type {
   LeaseRequest,
   LeaseStore,
   LeaseUse,
-} from '../../../ports/lease-store.ts'
+} from '../../../core/ports/lease-store.ts'
 import { isShared, requireLeaseName, requireNext } from '../lease-arguments.ts'
 import type { LockMapping } from './existing-options.ts'
 

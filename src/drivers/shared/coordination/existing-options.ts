@@ -1,14 +1,14 @@
 /** The option `existing` of the drivers that share locks with other libraries, and its checks. */
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireObject,
   requireOneOf,
   requireOptions,
   requireText,
   shownValue,
-} from '../../../ports/arguments.ts'
-import type { MisuseContext } from '../../../ports/options/misuse.ts'
-import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
+} from '../../../core/options/arguments.ts'
+import type { MisuseContext } from '../../../core/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { requireName } from '../names.ts'
 
 /** An exclusive lock that other programs also take, with another library. */

@@ -2,9 +2,9 @@
  * Retries failed releases and withdrawals on engines where a lease lives as long as the session of its process. Such a lease
  * does not expire, so it would block others until this process exits.
  */
-import { isHoldfastError } from '../../../errors.ts'
-import type { LeaseStore } from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { isHoldfastError } from '../../../core/errors/errors.ts'
+import type { LeaseStore } from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 /** Longer than callers keep retrying, so that the cleanup does not change their results. */
 const retryMs = 10_000

@@ -2,7 +2,7 @@
  * A FIFO lock queue for engines that number their entries. Each attempt is an entry. The first entries hold the lock, and
  * every other entry watches only what blocks it, so a release wakes one waiter instead of all.
  */
-import type { LeaseRequest } from '../../../ports/lease-store.ts'
+import type { LeaseRequest } from '../../../core/ports/lease-store.ts'
 
 /** The most holders that this entry allows. 0 means a reader, which shares only with other readers. This value is stored. */
 export type Share = number

@@ -1,9 +1,9 @@
 /**
  * Counters for engines without an atomic increment: read, add locally, then compare-and-set.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { shownValue } from '../../../ports/arguments.ts'
-import type { Addition } from '../../../ports/record-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { shownValue } from '../../../core/options/arguments.ts'
+import type { Addition } from '../../../core/ports/record-store.ts'
 
 const int64Max = 2n ** 63n - 1n
 

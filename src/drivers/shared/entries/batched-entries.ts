@@ -2,9 +2,17 @@
  * Batches the reads and writes of an `EntryStore`, for each space. Long values travel alone, so that they neither delay nor
  * fail other calls.
  */
-import type { EntryStore, EntryWrite, VersionedEntry } from '../../../ports/data/entry-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher, type SendBatch, splitOnRefusal } from '../batcher.ts'
+import type {
+  EntryStore,
+  EntryWrite,
+  VersionedEntry,
+} from '../../../core/ports/data/entry-store.ts'
+import {
+  createBatcher,
+  type SendBatch,
+  splitOnRefusal,
+} from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 
 export interface EntryRead {
   readonly key: string

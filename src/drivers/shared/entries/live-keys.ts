@@ -2,7 +2,7 @@
  * Finds the unexpired keys of a range that may be full of expired ones. It alternates between the index of keys and the index
  * of expiries with a growing budget, so it costs about as much as the cheaper of the two, and no request runs for long.
  */
-import type { KeyRange } from '../../../ports/data/entry-store.ts'
+import type { KeyRange } from '../../../core/ports/data/entry-store.ts'
 import { unlimited } from './batched-entries.ts'
 
 export interface KeyIndexes {

@@ -1,7 +1,7 @@
 /**
  * Converts the records of release 0.1. Sagas and idempotency keys changed their form; all other records stay as they are.
  */
-import { sha256Hex } from '../../../runtime/sha256.ts'
+import { sha256Hex } from '../../../core/runtime/sha256.ts'
 
 export interface ConvertedRecord {
   readonly space: string

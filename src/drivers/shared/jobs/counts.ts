@@ -2,7 +2,7 @@
  * What the SQL engines share for stored counts. They store the number of jobs whose status changed before a watermark, and count
  * only the newer ones in the index of statuses.
  */
-import type { StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
 
 /**
  * How far a watermark stays behind the clock. A job has the time at which its statement began, and is committed later.

@@ -5,7 +5,7 @@ import {
   type HistoryBucket,
   type HistoryRange,
   summedCounts,
-} from '../../../ports/jobs/job-history.ts'
+} from '../../../core/ports/jobs/job-history.ts'
 
 const summedColumns = ['started', 'completed', 'failed', 'cancelled', 'failed_attempts', 'wait_sum']
 /** Must agree with the released SQL of Postgres, MariaDB, MySQL and SQLite. */

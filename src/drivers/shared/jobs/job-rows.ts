@@ -7,13 +7,13 @@ import type {
   JobListing,
   JobName,
   JobPage,
-} from '../../../ports/jobs/job-store.ts'
+} from '../../../core/ports/jobs/job-store.ts'
 import type {
   JobState,
   JournalEntry,
   StoredJob,
   StoredStatus,
-} from '../../../ports/jobs/stored-job.ts'
+} from '../../../core/ports/jobs/stored-job.ts'
 
 type Row = Readonly<Record<string, unknown>>
 

@@ -4,16 +4,16 @@
  * Jobs are read in the order of status, `changed` and id. That is an index on every engine, and close to the order of the rows, so
  * both sides touch few disk pages. A page has whole jobs, except that the entries and output of its last one may get pages of their own.
  */
-import { LimitExceededError } from '../../../errors.ts'
-import type { JobKind } from '../../../ports/jobs/job-store.ts'
-import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
+import { LimitExceededError } from '../../../core/errors/errors.ts'
+import type { JobKind } from '../../../core/ports/jobs/job-store.ts'
+import type { Collection, TransferPage } from '../../../core/ports/transfer/collection.ts'
 import type {
   EntryItem,
   JobItem,
   NameItem,
   OutputItem,
   StoredJobItem,
-} from '../../../ports/transfer/job-items.ts'
+} from '../../../core/ports/transfer/job-items.ts'
 import { optionalText, toStoredJob } from './job-rows.ts'
 
 type Row = Readonly<Record<string, unknown>>

@@ -1,7 +1,7 @@
 /**
  * Adapts between the store calls for one job name and the batch calls for many.
  */
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
 import type {
   BatchExchangeResult,
   JobBatchStore,
@@ -9,7 +9,7 @@ import type {
   Locked,
   NamedJob,
   NewJob,
-} from '../../../ports/jobs/job-store.ts'
+} from '../../../core/ports/jobs/job-store.ts'
 
 const waitsForLocks = true
 

@@ -1,8 +1,8 @@
 /**
  * `JobSearch` on the SQL engines. Each call is one statement, and so reads one snapshot.
  */
-import type { JobSearch, StoredJobFilter } from '../../../ports/jobs/job-search.ts'
-import type { JobTags } from '../../../ports/jobs/stored-job.ts'
+import type { JobSearch, StoredJobFilter } from '../../../core/ports/jobs/job-search.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 
 type Value = string | number
 /** Adds a parameter and returns its placeholder. Calls must follow the order of the text. */

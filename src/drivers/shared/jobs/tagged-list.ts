@@ -2,8 +2,8 @@
  * One page of `list` by tags, on an engine that indexes each tag by status and time. The page follows the index of one tag, and
  * filters its jobs by the other tags and the group.
  */
-import type { JobListing, JobPage, JobPosition } from '../../../ports/jobs/job-store.ts'
-import type { JobTags } from '../../../ports/jobs/stored-job.ts'
+import type { JobListing, JobPage, JobPosition } from '../../../core/ports/jobs/job-store.ts'
+import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import { toJobListing } from './job-rows.ts'
 
 type Row = Readonly<Record<string, unknown>>

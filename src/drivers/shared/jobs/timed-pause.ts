@@ -1,7 +1,7 @@
 /**
  * Timed pauses on the engines whose released routines do not know them.
  */
-import type { BatchExchangeResult, NamedExchange } from '../../../ports/jobs/job-store.ts'
+import type { BatchExchangeResult, NamedExchange } from '../../../core/ports/jobs/job-store.ts'
 
 /** The time left of each paused name, by its scope. */
 export type Pauses = Map<string, number>

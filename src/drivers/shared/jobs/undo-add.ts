@@ -1,7 +1,7 @@
 /**
  * Takes back a job that `addIn` has written to a wrong database.
  */
-import type { TransactionPart } from '../../../ports/transaction.ts'
+import type { TransactionPart } from '../../../core/ports/transaction.ts'
 
 export function* undoAdd(outcome: unknown, scope: string, id: string): TransactionPart<void> {
   if (outcome === 'added')

@@ -6,9 +6,9 @@ import type {
   JobSuccessor,
   JobWrite,
   WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import type { JobHint, Locked } from '../../../ports/jobs/job-store.ts'
-import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import type { JobHint, Locked } from '../../../core/ports/jobs/job-store.ts'
+import { type JobState, neverMs, type StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
 
 /** The fields of a job that the conditions of a write test. */
 export interface WriteTarget {

@@ -3,10 +3,10 @@
  * while the member holds the partition.
  */
 
-import type { JoinOptions, Partition, Position } from '../../../ports/log-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { anySignal } from '../../../runtime/lifecycle/shared-signal.ts'
-import { createBatcher } from '../batcher.ts'
+import type { JoinOptions, Partition, Position } from '../../../core/ports/log-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import type { HeldPartition } from './held-partitions.ts'
 import { requirePosition, requireReadPage } from './log-arguments.ts'
 import { type LogEngine, oldestPosition, type PartitionClaim } from './log-engine.ts'

@@ -1,9 +1,9 @@
 /**
  * The partitions that one group member holds. Each is a lease that ends when it is revoked or its local deadline passes.
  */
-import { LeaseLostError } from '../../../errors.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { LeaseLostError } from '../../../core/errors/errors.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { PartitionClaim } from './log-engine.ts'
 
 export interface HeldPartition extends PartitionClaim {

@@ -1,15 +1,15 @@
 /**
  * Validates the arguments of every `LogStore` before anything is sent, and maps entries to partitions.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { requireFunction, requireInteger, shownValue } from '../../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireFunction, requireInteger, shownValue } from '../../../core/options/arguments.ts'
 import type {
   JoinOptions,
   LogCapabilities,
   LogEntry,
   LogShape,
   ReadPage,
-} from '../../../ports/log-store.ts'
+} from '../../../core/ports/log-store.ts'
 import { requireEntry, requireId, requireQueue } from '../queue-arguments.ts'
 
 /** Must agree with the released SQL of MariaDB and MySQL. */

@@ -10,7 +10,7 @@ import type {
   LogShape,
   LogStore,
   Position,
-} from '../../../ports/log-store.ts'
+} from '../../../core/ports/log-store.ts'
 
 export interface LogEngine extends LogEntries, LogGroups {
   readonly capabilities: LogCapabilities

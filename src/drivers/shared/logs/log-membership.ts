@@ -2,14 +2,14 @@
  * Membership in a consumer group: partition assignment with fencing and without a leader. Each heartbeat reports the member's
  * partitions and returns its share. A member with too many releases some, and the others take them in their next heartbeat.
  */
-import { ClosedError } from '../../../errors.ts'
-import { leaseDriftMargin } from '../../../ports/lease-store.ts'
-import type { JoinOptions, Membership, Partition, Position } from '../../../ports/log-store.ts'
-import { backoffMs, withJitterMs } from '../../../runtime/backoff.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
-import { createBatcher } from '../batcher.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
+import { leaseDriftMargin } from '../../../core/ports/lease-store.ts'
+import type { JoinOptions, Membership, Partition, Position } from '../../../core/ports/log-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import { backoffMs, withJitterMs } from '../../../core/runtime/backoff.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { batchCommits, openPartition } from './group-partition.ts'
 import { type HeldPartition, heldPartitions, isActive, toClaim } from './held-partitions.ts'
 import type { HeartbeatResponse, LogEngine, PartitionClaim } from './log-engine.ts'

@@ -2,7 +2,7 @@
  * The change notifications of one log, shared by its readers and group members. The subscription starts with the first waiter
  * and lasts until the store is closed.
  */
-import { type TopicSubscribers, topicSubscribers } from '../../../runtime/notifier.ts'
+import { type TopicSubscribers, topicSubscribers } from '../../../core/runtime/notifier.ts'
 import type { LogEngine, LogListener } from './log-engine.ts'
 
 export interface LogNotifications {

@@ -2,12 +2,12 @@
  * Reads the partitions of one log. The reads of one event loop tick are batched. Waiting readers are woken by notifications,
  * and also poll together every five seconds.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { isHoldfastError, outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { Position, ReadPage, StoredEntry } from '../../../ports/log-store.ts'
-import { notifier, subscribers } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher } from '../batcher.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { isHoldfastError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Position, ReadPage, StoredEntry } from '../../../core/ports/log-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import { notifier, subscribers } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { LogEngine, PageRequest, PageResponse } from './log-engine.ts'
 import type { LogNotifications } from './log-notifications.ts'
 

@@ -3,17 +3,17 @@
  * deletes expired entries.
  */
 
-import { ClosedError } from '../../../errors.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
 import type {
   LogEntry,
   LogShape,
   LogStore,
   Position,
   StoredEntry,
-} from '../../../ports/log-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher, splitOnRefusal } from '../batcher.ts'
+} from '../../../core/ports/log-store.ts'
+import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   partitionOf,
   requireGroup,

@@ -2,8 +2,8 @@
  * Polling for a lease, with backoff and jitter, on engines without notifications. A new waiter retries soon and an old one
  * about once a second, so many waiters do not overload the engine.
  */
-import type { LeaseRequest } from '../../../ports/lease-store.ts'
-import type { RandomSource } from '../../../runtime/random.ts'
+import type { LeaseRequest } from '../../../core/ports/lease-store.ts'
+import type { RandomSource } from '../../../core/runtime/random.ts'
 
 const delayMsMin = 20
 const delayMsMax = 1_000

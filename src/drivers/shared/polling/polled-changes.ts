@@ -3,9 +3,9 @@
  * process notify at once.
  */
 
-import type { Timer, Timers } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { topicSubscribers } from '../../../runtime/notifier.ts'
+import type { Timer, Timers } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { topicSubscribers } from '../../../core/runtime/notifier.ts'
 
 const activeMs = 100
 const idleMs = 1_000

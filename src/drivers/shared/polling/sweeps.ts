@@ -2,8 +2,8 @@
  * Schedules the deletion of expired rows in SQL drivers. The first write of a process starts a sweep, so cron jobs and
  * serverless functions delete what earlier ones left behind. An idle process sends no queries.
  */
-import type { Timers } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { reportSweep } from '../connection/outages.ts'
 
 const recordsEveryMs = 60_000

@@ -3,8 +3,8 @@
  * the consumer that delayed a message watch its due time. So the message goes back at once and this consumer takes nothing
  * for a moment, which makes the engine wake another one.
  */
-import type { Settlement } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Settlement } from '../../../core/ports/queue-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 export interface Handover {
   /** Whether the consumer must take nothing now. */

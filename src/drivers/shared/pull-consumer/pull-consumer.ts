@@ -4,9 +4,9 @@
  *
  * Only one exchange is in flight at a time. Settlements made meanwhile go into the next one.
  */
-import { errorText } from '../../../errors/describe-error.ts'
-import { outcomeOf } from '../../../errors.ts'
-import { requireInteger } from '../../../ports/arguments.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import { requireInteger } from '../../../core/options/arguments.ts'
 import type {
   Delivery,
   Inflow,
@@ -14,12 +14,12 @@ import type {
   ReceiveOptions,
   Receiver,
   Settlement,
-} from '../../../ports/queue-store.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+} from '../../../core/ports/queue-store.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { requireReceive, requireSettlement } from '../queue-arguments.ts'
 import { createHandover } from './handover.ts'
 

@@ -2,16 +2,16 @@
  * The open consumers of one queue store, so that closing it ends them all.
  */
 
-import { ClosedError } from '../../../errors.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
 import type {
   Inflow,
   QueueCapabilities,
   QueueStore,
   ReceiveOptions,
   Receiver,
-} from '../../../ports/queue-store.ts'
-import { sharedAbortController } from '../../../runtime/lifecycle/shared-signal.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/queue-store.ts'
+import { sharedAbortController } from '../../../core/runtime/lifecycle/shared-signal.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { createPullConsumer, type PullSource } from './pull-consumer.ts'
 
 export interface ClosableQueueStore extends QueueStore {

@@ -1,15 +1,15 @@
 /**
  * `QueueAdmin` over an engine's statements: the argument checks, and paging across the segments of a state.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { requireInteger, requireOneOf } from '../../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireOneOf } from '../../../core/options/arguments.ts'
 import type {
   ListedMessage,
   MessagePage,
   MessageQuery,
   MessageState,
   QueueAdmin,
-} from '../../../ports/data/queue-admin.ts'
+} from '../../../core/ports/data/queue-admin.ts'
 import { requireId, requireQueue, requireRedrive } from '../queue-arguments.ts'
 
 /**

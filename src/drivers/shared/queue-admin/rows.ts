@@ -1,7 +1,7 @@
 /**
  * Listed messages as the SQL engines return them. A segment is ordered by two numbers, which are also its cursor.
  */
-import type { ListedMessage, MessagePage } from '../../../ports/data/queue-admin.ts'
+import type { ListedMessage, MessagePage } from '../../../core/ports/data/queue-admin.ts'
 import { badCursor, type Segment, type SegmentQuery, stateOf } from './admin.ts'
 
 export interface RowQuery extends Omit<SegmentQuery, 'after'> {

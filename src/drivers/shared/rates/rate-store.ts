@@ -1,11 +1,16 @@
 /**
  * Builds a `RateStore` on an engine. It validates arguments, and sends the requests of one event loop tick in one round trip.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { requireInteger, requireList, requireOneOf } from '../../../ports/arguments.ts'
-import type { RateAnswer, RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher, type SendBatch } from '../batcher.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireList, requireOneOf } from '../../../core/options/arguments.ts'
+import type {
+  RateAnswer,
+  RateAsk,
+  RateCapabilities,
+  RateStore,
+} from '../../../core/ports/rate-store.ts'
+import { createBatcher, type SendBatch } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { requireName } from '../names.ts'
 import { capacityOf, computeRemaining, type RateState } from './remaining.ts'
 import { changeSteps, counterStep, type RateStep, type StepResult, toHitCount } from './steps.ts'

@@ -5,7 +5,7 @@
  * A token bucket counts in shares of `1 / everyMs` of a token, and refills `count` shares each millisecond. Integer arithmetic
  * avoids drift.
  */
-import type { RateAsk, RateLeft } from '../../../ports/rate-store.ts'
+import type { RateAsk, RateLeft } from '../../../core/ports/rate-store.ts'
 
 /** The state of a limit after a request. */
 export interface RateState {

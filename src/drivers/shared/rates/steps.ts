@@ -2,14 +2,14 @@
  * Refunds, resets, blocks and hit counters, in the one form that engines apply. A block or a counter is stored like a limit,
  * under a reserved prefix, so processes of every release delete it when it has expired.
  */
-import { requireInteger, requireOneOf } from '../../../ports/arguments.ts'
+import { requireInteger, requireOneOf } from '../../../core/options/arguments.ts'
 import {
   type HitCount,
   type HitPenalty,
   type HitRequest,
   type RateChange,
   rateDurationMaxMs,
-} from '../../../ports/rate-store.ts'
+} from '../../../core/ports/rate-store.ts'
 import { requireName } from '../names.ts'
 
 /** For a refund the numbers are `everyMs`, `count` and `cost`. For a hit they are `windowMs`, and the penalty's `limit` and `forMs`. */

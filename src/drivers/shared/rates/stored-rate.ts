@@ -7,7 +7,7 @@
  * If only one has the rule's period, that gives the previous window, or the same calls would count in both windows.
  * In SQL, a window is recognized by its lifetime of two periods, which buckets avoid.
  */
-import type { RateAsk } from '../../../ports/rate-store.ts'
+import type { RateAsk } from '../../../core/ports/rate-store.ts'
 import { capacityOf, type RateState } from './remaining.ts'
 
 export type StoredRate = readonly [atMs: number, used: number, previous: number, everyMs: number]

@@ -2,18 +2,18 @@
  * The inverted index that the search drivers share. Words and field values both become terms, so that one index serves text
  * queries and filters.
  */
-import { ConfigurationError, UnavailableError } from '../../../errors.ts'
-import { passagesOf } from '../../../ports/search/phrases.ts'
+import { ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
+import { passagesOf } from '../../../core/ports/search/phrases.ts'
 import type {
   FieldValue,
   IndexedDocument,
   SearchShard,
   ShardChange,
   ShardDefinition,
-} from '../../../ports/search/search-store.ts'
-import { rowVersionBase } from '../../../ports/search/search-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { createBatcher } from '../batcher.ts'
+} from '../../../core/ports/search/search-store.ts'
+import { rowVersionBase } from '../../../core/ports/search/search-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 import { escapeName } from '../names.ts'
 
 /** A term that every document has. No word contains `_`. */

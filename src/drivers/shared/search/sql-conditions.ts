@@ -8,7 +8,7 @@ import type {
   ShardHit,
   ShardQuery,
   TextCondition,
-} from '../../../ports/search/search-store.ts'
+} from '../../../core/ports/search/search-store.ts'
 import {
   allOf,
   anyOf,
@@ -16,7 +16,7 @@ import {
   isPrefix,
   termsOf,
   textConditionOf,
-} from '../../../ports/search/text-conditions.ts'
+} from '../../../core/ports/search/text-conditions.ts'
 import { valueTerm } from './inverted-index.ts'
 
 /** A range with fewer values is read from the B-tree, even if the search has other conditions. */

@@ -1,8 +1,8 @@
 /**
  * Lists the search indexes that SQLite or Postgres stores, for `holdfast move`.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 
 /** One generation of an index. */
 export interface StoredIndex {
@@ -11,7 +11,7 @@ export interface StoredIndex {
   readonly name: string
 }
 
-/** The names are those of `scopeOf` and of `data/search/lifecycle/generations.ts`. */
+/** The names are those of `scopeOf` and of `features/search/lifecycle/generations.ts`. */
 export async function listStoredIndexes(
   database: Pick<DatabaseStore, 'dialect' | 'schema' | 'run'>,
 ): Promise<readonly StoredIndex[]> {

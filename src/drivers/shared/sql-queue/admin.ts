@@ -1,7 +1,7 @@
 /**
  * An operator's access to queues on a SQL server.
  */
-import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
+import type { QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
 import { queueAdmin } from '../queue-admin/admin.ts'
 import { readMessagePage, toListedMessage } from '../queue-admin/rows.ts'
 import type { SqlQueue, SqlQueueEngine, WithQueue } from './engine.ts'

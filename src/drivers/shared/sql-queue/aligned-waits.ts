@@ -2,8 +2,8 @@
  * Lets the idle consumers of a store wake together, so that their polls can share a statement. When one wait times out,
  * every other wait that is at least half over ends with it. Waits of the same length therefore soon fall into step.
  */
-import type { Notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 /** Resolves on a notification, on abort, or after `maxMs / 2` to `maxMs`. It does not keep the process alive. */
 export type AlignedWait = (woken: Notifier, maxMs: number, signal: AbortSignal) => Promise<void>

@@ -4,9 +4,9 @@
  * A receipt is `consumer:row:number`. A consumer that has expired continues with a new row, so that no settlement for
  * the old one can take effect.
  */
-import type { Delivery } from '../../../ports/queue-store.ts'
-import type { Clock } from '../../../runtime/clock.ts'
-import { isRefusedValue } from '../batcher.ts'
+import type { Delivery } from '../../../core/ports/queue-store.ts'
+import { isRefusedValue } from '../../../core/primitives/calls/batcher.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import { lockTimeoutsMs } from '../connection/blocked-requests.ts'
 import type {
   ExchangeRequest,

@@ -3,7 +3,7 @@
  * in the other files of this folder. Each method is one round trip unless it says otherwise.
  */
 
-import type { QueueMessage, QueueStats } from '../../../ports/queue-store.ts'
+import type { QueueMessage, QueueStats } from '../../../core/ports/queue-store.ts'
 import type { Outages } from '../connection/outages.ts'
 import type { ListedRow, RowQuery } from '../queue-admin/rows.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Lists and redrives the dead letters of queues on a SQL server.
  */
-import type { QueueInspection } from '../../../ports/queue-store.ts'
+import type { QueueInspection } from '../../../core/ports/queue-store.ts'
 import { requirePage, requireRedrive } from '../queue-arguments.ts'
 import { type SqlQueue, type SqlQueueEngine, toQueueMessage, type WithQueue } from './engine.ts'
 

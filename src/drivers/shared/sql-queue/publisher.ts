@@ -2,9 +2,9 @@
  * Publishes to one queue on a SQL server. The calls of one event loop turn become one insert and one commit, as far as
  * they fit into a request. A consumer is woken after the commit.
  */
-import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { createBatcher } from '../batcher.ts'
+import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
+import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { isolateBlocked } from '../connection/blocked-requests.ts'
 import { reportSweep } from '../connection/outages.ts'
 import {

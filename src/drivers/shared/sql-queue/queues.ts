@@ -10,8 +10,8 @@ import type {
   QueueCapabilities,
   QueueMessage,
   QueueSettings,
-} from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+} from '../../../core/ports/queue-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { type ClosableQueueStore, openPullConsumers } from '../pull-consumer/pull-consumers.ts'
 import { requireId, requireMessage, requireQueue, requireSettings } from '../queue-arguments.ts'
 import { sqlQueueAdmin } from './admin.ts'

@@ -1,8 +1,8 @@
 /**
  * Finds the settlements that a SQL server refuses, so that the others and the heartbeat go through.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { isRefusedValue } from '../batcher.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { isRefusedValue } from '../../../core/primitives/calls/batcher.ts'
 import type { SettledDelivery } from '../pull-consumer/pull-consumer.ts'
 
 const reasonLengthMax = 4_096

@@ -2,8 +2,8 @@
  * The journals of jobs on Postgres, for key rotation. An entry refers to its job by `seq`, which has no index and changes when
  * the job is requeued. So the scan follows the key of the jobs, and reads the entries of each.
  */
-import type { StoredValues } from '../../../ports/data/stored-values.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
+import type { StoredValues } from '../../../core/ports/data/stored-values.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import { pageRows, type ValueColumn } from './table-scan.ts'
 
 /** A job without further entries gives one row of nulls, so a page reads a bounded number of jobs, and a short one is the last. */

@@ -1,11 +1,11 @@
 /**
  * The columns in which the SQL drivers keep the values of queues, logs and jobs.
  */
-import { baseQueueName } from '../../../ports/data/encryption.ts'
-import type { StoredValues } from '../../../ports/data/stored-values.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Stores } from '../../../ports/driver.ts'
-import type { SqlDialect } from '../../../ports/transaction.ts'
+import { baseQueueName } from '../../../core/ports/data/encryption.ts'
+import type { StoredValues } from '../../../core/ports/data/stored-values.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Stores } from '../../../core/ports/driver.ts'
+import type { SqlDialect } from '../../../core/ports/transaction.ts'
 import { scopeOf } from '../names.ts'
 import { inputPlace } from './job-places.ts'
 import { postgresJournalValues } from './postgres-journals.ts'

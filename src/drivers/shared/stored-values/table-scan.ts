@@ -2,9 +2,9 @@
  * Reads the values in one column of a table for key rotation, in short pages along its key, and replaces them by
  * compare-and-set. It holds no transaction open.
  */
-import type { StoredValues } from '../../../ports/data/stored-values.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { PartValue } from '../../../ports/transaction.ts'
+import type { StoredValues } from '../../../core/ports/data/stored-values.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { PartValue } from '../../../core/ports/transaction.ts'
 
 export interface ValueColumn {
   readonly table: string

@@ -3,9 +3,9 @@
  * or the user's work sends it. A connection that is lost earlier rolls back.
  */
 
-import { isMysqlRollback } from '../../../errors/client-error.ts'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { endedByWorkError } from '../../../errors/ended-transaction.ts'
+import { isMysqlRollback } from '../../../core/errors/client-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { endedByWorkError } from '../../../core/errors/ended-transaction.ts'
 import {
   CancelledError,
   type HoldfastError,
@@ -13,16 +13,16 @@ import {
   isRefusal,
   OutcomeUnknownError,
   UnavailableError,
-} from '../../../errors.ts'
-import { requireFunction, requireOneOf, requireOptions } from '../../../ports/arguments.ts'
+} from '../../../core/errors/errors.ts'
+import { requireFunction, requireOneOf, requireOptions } from '../../../core/options/arguments.ts'
 import {
   type Database,
   type DatabaseSession,
   type DatabaseTransactionOptions,
   type Isolation,
   isolations,
-} from '../../../ports/transaction.ts'
-import { watchRefusals } from '../../../runtime/lifecycle/refusal-markers.ts'
+} from '../../../core/ports/transaction.ts'
+import { watchRefusals } from '../../../core/runtime/lifecycle/refusal-markers.ts'
 import { revocable } from './revocable.ts'
 
 type RunSql = DatabaseSession<unknown>['ask']

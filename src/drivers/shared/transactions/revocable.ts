@@ -4,12 +4,12 @@
  * in the connection's next transaction.
  */
 
-import { isMysqlRollback } from '../../../errors/client-error.ts'
-import { endedByWorkError } from '../../../errors/ended-transaction.ts'
-import { ClosedError } from '../../../errors.ts'
-import type { SqlDialect } from '../../../ports/transaction.ts'
-import { type CommitWatch, watchCommits } from '../../../runtime/lifecycle/commit-watch.ts'
-import { statementChecks } from '../../../runtime/text/statement-checks.ts'
+import { isMysqlRollback } from '../../../core/errors/client-error.ts'
+import { endedByWorkError } from '../../../core/errors/ended-transaction.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
+import type { SqlDialect } from '../../../core/ports/transaction.ts'
+import { type CommitWatch, watchCommits } from '../../../core/runtime/lifecycle/commit-watch.ts'
+import { statementChecks } from '../../../core/runtime/text/statement-checks.ts'
 import {
   rolledBackByWork,
   runsHiddenStatements,

@@ -2,9 +2,14 @@
  * Transaction control inside work that Holdfast commits. A helper's own `BEGIN` … `COMMIT` would end the outer transaction,
  * so it becomes a savepoint. Pure: it rewrites SQL text.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { SqlDialect } from '../../../ports/transaction.ts'
-import { type SqlToken, splitSql, sqlCode, sqlTokens } from '../../../runtime/text/sql-lexer.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { SqlDialect } from '../../../core/ports/transaction.ts'
+import {
+  type SqlToken,
+  splitSql,
+  sqlCode,
+  sqlTokens,
+} from '../../../core/runtime/text/sql-lexer.ts'
 
 export interface TransactionControl {
   /**

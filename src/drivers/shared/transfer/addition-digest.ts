@@ -1,7 +1,7 @@
 /**
  * The digest under which a move keeps a remembered id of `RecordStore.add`. It is the key that MariaDB and MySQL store.
  */
-import { sha256Hex } from '../../../runtime/sha256.ts'
+import { sha256Hex } from '../../../core/runtime/sha256.ts'
 import { scopeOf } from '../names.ts'
 
 export const additionDigest = (namespace: string, space: string, key: string, id: string): string =>

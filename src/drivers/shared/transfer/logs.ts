@@ -2,15 +2,15 @@
  * The collection of logs for `holdfast move`. It pages through entries, places the checkpoints between them, and assigns
  * positions on the target.
  */
-import type { LogShape, Position, StoredEntry } from '../../../ports/log-store.ts'
-import type { Collection } from '../../../ports/transfer/collection.ts'
+import type { LogShape, Position, StoredEntry } from '../../../core/ports/log-store.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
 import type {
   CheckpointItem,
   LogEntryItem,
   LogItem,
   PartitionItem,
-} from '../../../ports/transfer/log-items.ts'
-import type { Clock } from '../../../runtime/clock.ts'
+} from '../../../core/ports/transfer/log-items.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import { formerPositionsHeader, withFormerPositions } from '../logs/log-reader.ts'
 
 /** Positions of one format have one length, and no other format has it. */

@@ -2,11 +2,11 @@
  * Reads queues and logs from the tables of the SQL engines. Each engine gives its statements, with the columns named here.
  * Their first parameter is the id of the queue or log.
  */
-import { ConfigurationError } from '../../../errors.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { LogEntry, Position } from '../../../ports/log-store.ts'
-import type { MessageItem } from '../../../ports/transfer/queue-items.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { LogEntry, Position } from '../../../core/ports/log-store.ts'
+import type { MessageItem } from '../../../core/ports/transfer/queue-items.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import type { LogReader, PositionFormat } from './logs.ts'
 import type { PlacedMessage, QueueReader } from './queues.ts'
 

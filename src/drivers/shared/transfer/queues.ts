@@ -1,13 +1,13 @@
 /**
  * The collection of queues for `holdfast move`. It pages through messages and numbers them independently of the engine.
  */
-import type { Collection, TransferPage } from '../../../ports/transfer/collection.ts'
+import type { Collection, TransferPage } from '../../../core/ports/transfer/collection.ts'
 import type {
   MessageIdItem,
   MessageItem,
   QueueHeadItem,
   QueueItem,
-} from '../../../ports/transfer/queue-items.ts'
+} from '../../../core/ports/transfer/queue-items.ts'
 
 export interface QueueSummary extends Omit<QueueHeadItem, 'type'> {
   /** A `place` before that of the first message. */

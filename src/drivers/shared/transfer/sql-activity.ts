@@ -1,7 +1,7 @@
 /**
  * Finds the rows on a SQL server that running processes of a namespace keep renewing.
  */
-import type { Activity } from '../../../ports/transfer/transfer.ts'
+import type { Activity } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { loadForeignTest } from './sql-owners.ts'
 import { prefixRange, type SqlStore } from './sql-store.ts'

@@ -1,8 +1,8 @@
 /**
  * Deletes one kind of a namespace's data from SQL tables. The row of a name goes last, so a repeat finds what a crash has left.
  */
-import { joinedNamesSpace } from '../../../ports/queue-store.ts'
-import type { CollectionKind } from '../../../ports/transfer/transfer.ts'
+import { joinedNamesSpace } from '../../../core/ports/queue-store.ts'
+import type { CollectionKind } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { loadForeignTest } from './sql-owners.ts'
 import { prefixRange, type SqlStore, type Value } from './sql-store.ts'

@@ -9,7 +9,7 @@ import {
   markerLeftovers,
   ratesLeftover,
   stepRecordsLeftover,
-} from '../../../ports/transfer/transfer.ts'
+} from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { prefixRange, type SqlStore } from './sql-store.ts'
 

@@ -2,8 +2,8 @@
  * Postgres, MariaDB and MySQL store the queue or topic `orders` of `shop:eu` under the same name as `eu:orders` of `shop`. This
  * tells the owner by what nodes have recorded (`node/name-claims`), and otherwise by the namespaces that have other data.
  */
-import { joinedNamesSpace } from '../../../ports/queue-store.ts'
-import type { ForeignTest } from '../../../ports/transfer/transfer.ts'
+import { joinedNamesSpace } from '../../../core/ports/queue-store.ts'
+import type { ForeignTest } from '../../../core/ports/transfer/transfer.ts'
 import { listSqlNamespaces } from '../connection/namespaces.ts'
 import { scopeOf } from '../names.ts'
 import type { SqlStore, Value } from './sql-store.ts'

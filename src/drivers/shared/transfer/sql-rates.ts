@@ -1,7 +1,7 @@
 /**
  * The limits, blocks and hit counters in a SQL table, for `holdfast move`. `rates/stored-rate.ts` describes the rows.
  */
-import type { RateItem, RateTransfer } from '../../../ports/transfer/transfer.ts'
+import type { RateItem, RateTransfer } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { reservedKindOf } from '../rates/steps.ts'
 import { deleteRows } from './sql-clear.ts'

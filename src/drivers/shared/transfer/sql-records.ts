@@ -1,8 +1,8 @@
 /**
  * Reads the records and the remembered ids of a namespace from SQL tables, and keeps its mark there.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { RecordItem, Transfer } from '../../../ports/transfer/transfer.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { RecordItem, Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { additionDigest } from './addition-digest.ts'
 import { optionalNumber, prefixRange, type SqlStore } from './sql-store.ts'

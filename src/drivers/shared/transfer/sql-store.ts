@@ -1,8 +1,8 @@
 /**
  * Statements for a transfer that SQLite, Postgres and MariaDB share. Parameters are `?`.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 
 export type Value = string | number | null
 export type Row = Readonly<Record<string, unknown>>

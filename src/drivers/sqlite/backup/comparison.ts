@@ -3,8 +3,8 @@
  * a point in the archive hold the same state.
  */
 import { join } from 'node:path'
-import { CorruptDataError, UnavailableError } from '../../../errors.ts'
-import type { ArchivedMoment, BackupEngine } from '../../../ports/data/backup-engine.ts'
+import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { ArchivedMoment, BackupEngine } from '../../../core/ports/data/backup-engine.ts'
 import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { withReader } from './reader-process.ts'
 import { restoreFile } from './restore.ts'

@@ -9,11 +9,19 @@
 import { realpath, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { ConfigurationError, CorruptDataError, InvalidArgumentError } from '../../../errors.ts'
-import type { BackupContext, BackupEngine, LogFollower } from '../../../ports/data/backup-engine.ts'
-import { hasWalResetBug, sqliteRemedy } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import type { SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  CorruptDataError,
+  InvalidArgumentError,
+} from '../../../core/errors/errors.ts'
+import type {
+  BackupContext,
+  BackupEngine,
+  LogFollower,
+} from '../../../core/ports/data/backup-engine.ts'
+import { hasWalResetBug, sqliteRemedy } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import type { SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
 import { fileError, inScratchFolder } from '../../shared/backup/file-system.ts'
 import { compareFile } from './comparison.ts'
 import { type ReaderProcess, startReaderProcess, withReader } from './reader-process.ts'

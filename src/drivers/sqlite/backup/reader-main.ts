@@ -6,17 +6,21 @@
 import { randomUUID } from 'node:crypto'
 import { openSync, statSync } from 'node:fs'
 import process from 'node:process'
-import { errorText } from '../../../errors/describe-error.ts'
-import { ConfigurationError, CorruptDataError, isHoldfastError } from '../../../errors.ts'
-import { type LogPiece, pieceBytes } from '../../../ports/data/backup-engine.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  CorruptDataError,
+  isHoldfastError,
+} from '../../../core/errors/errors.ts'
+import { type LogPiece, pieceBytes } from '../../../core/ports/data/backup-engine.ts'
 import {
   hasWalResetBug,
   loadSqlite,
   sqliteRemedy,
-} from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import { fileIdentity } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
-import { toOpenError } from '../../../runtime/sqlite/sql-failure.ts'
-import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
+} from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { fileIdentity } from '../../../core/runtime/nodejs/sqlite/sqlite-open.ts'
+import { toOpenError } from '../../../core/runtime/sqlite/sql-failure.ts'
+import type { SyncDatabase } from '../../../core/runtime/sqlite/sqlite.ts'
 import { createSpool } from './spool.ts'
 import { computeTableDigests, type TableDigests } from './table-digests.ts'
 import { readAt } from './wal-files.ts'

@@ -3,8 +3,8 @@
  */
 
 import { fork } from 'node:child_process'
-import { HoldfastError, UnavailableError } from '../../../errors.ts'
-import { requirePackageFile } from '../../../runtime/nodejs/package-files/location.ts'
+import { HoldfastError, UnavailableError } from '../../../core/errors/errors.ts'
+import { requirePackageFile } from '../../../core/runtime/nodejs/package-files/location.ts'
 import type { ReaderCalls } from './reader-main.ts'
 
 export interface ReaderProcess {

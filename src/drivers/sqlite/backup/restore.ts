@@ -5,9 +5,13 @@
 import { existsSync } from 'node:fs'
 import { link, open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { CorruptDataError, InvalidArgumentError, UnavailableError } from '../../../errors.ts'
-import type { Recovery } from '../../../ports/data/backup-engine.ts'
-import { fileMode } from '../../../runtime/disk.ts'
+import {
+  CorruptDataError,
+  InvalidArgumentError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
+import type { Recovery } from '../../../core/ports/data/backup-engine.ts'
+import { fileMode } from '../../../core/runtime/disk.ts'
 import { inScratchFolder, syncFolder } from '../../shared/backup/file-system.ts'
 import { decodeRecords } from './page-log.ts'
 

@@ -2,7 +2,7 @@
  * The number of rows and a checksum of each table of an SQLite database, to compare a restore with its source.
  */
 import { createHash } from 'node:crypto'
-import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
+import type { SyncDatabase } from '../../../core/runtime/sqlite/sqlite.ts'
 
 export type TableDigests = ReadonlyMap<string, { readonly rows: number; readonly digest: string }>
 

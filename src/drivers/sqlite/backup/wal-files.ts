@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer'
 import { openSync, readSync } from 'node:fs'
 import { endianness } from 'node:os'
-import { CorruptDataError, FormatTooNewError } from '../../../errors.ts'
+import { CorruptDataError, FormatTooNewError } from '../../../core/errors/errors.ts'
 
 export interface WalIndex {
   /** Changes when the log begins again at its first frame. */

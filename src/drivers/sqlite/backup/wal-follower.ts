@@ -5,9 +5,9 @@
  * all times, and ends it only after the next has begun and all frames up to then are copied. The log can restart once a
  * checkpoint has reached its end. On a database that is never idle, that requires the write lock for one checkpoint.
  */
-import { StoreBusyError } from '../../../errors.ts'
-import { primaryCode } from '../../../runtime/sqlite/sql-failure.ts'
-import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
+import { StoreBusyError } from '../../../core/errors/errors.ts'
+import { primaryCode } from '../../../core/runtime/sqlite/sql-failure.ts'
+import { type SyncDatabase, sqliteCodes } from '../../../core/runtime/sqlite/sqlite.ts'
 import type { PageRecord } from './page-log.ts'
 import { openWalFiles, type WalIndex } from './wal-files.ts'
 

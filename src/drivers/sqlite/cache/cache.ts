@@ -3,10 +3,14 @@
  * keys. The tables are created on first use. They hold only cached data, so they are not part of the file's format.
  */
 
-import { outcomeOf, UnavailableError } from '../../../errors.ts'
-import type { CacheAnswer, CacheCapabilities, CacheStore } from '../../../ports/data/cache-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import type {
+  CacheAnswer,
+  CacheCapabilities,
+  CacheStore,
+} from '../../../core/ports/data/cache-store.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type {
   SqlBatch,
   SqlFile,
@@ -14,7 +18,7 @@ import type {
   SqlRow,
   SqlStatement,
   SqlValue,
-} from '../../../runtime/sql.ts'
+} from '../../../core/runtime/sql.ts'
 import { batchedChanges, type Change } from '../../shared/cache/batched-changes.ts'
 import { batchedLeases } from '../../shared/cache/batched-leases.ts'
 import { bulkDeletes, deletesMax, surplusMax } from '../../shared/cache/bulk-deletes.ts'

@@ -5,10 +5,10 @@
  * everything and sets the format. A process that is killed before it commits leaves a valid file of 0.1.
  */
 
-import { errorText } from '../../../errors/describe-error.ts'
-import { ConfigurationError } from '../../../errors.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlRow, SqlStatement } from '../../../core/runtime/sql.ts'
 import { convertedRecords, counterKey } from '../../shared/format-1/records.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { createDueClock } from '../due-clock.ts'

@@ -1,8 +1,8 @@
 /**
  * Adds a job within the user's transaction, on the user's own connection to the same file.
  */
-import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
-import type { TransactionPart } from '../../../ports/transaction.ts'
+import type { AddResult, NewJob } from '../../../core/ports/jobs/job-store.ts'
+import type { TransactionPart } from '../../../core/ports/transaction.ts'
 import { holderSql } from './add.ts'
 import { insertTags, tagRow } from './tags.ts'
 

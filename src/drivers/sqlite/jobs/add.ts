@@ -1,8 +1,8 @@
 /**
  * The statements that add jobs. All jobs of a call are passed as one JSON array.
  */
-import type { AddResult, NewJob } from '../../../ports/jobs/job-store.ts'
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { AddResult, NewJob } from '../../../core/ports/jobs/job-store.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import { now } from '../due-clock.ts'
 import type { Plan } from './plan.ts'
 import { insertTags, tagRow } from './tags.ts'

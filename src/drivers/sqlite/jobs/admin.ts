@@ -1,9 +1,9 @@
 /**
  * `JobAdmin` on SQLite, and the part of maintenance that depends on `keepExpired`.
  */
-import { deletionDelayMs, type JobAdmin } from '../../../ports/jobs/job-admin.ts'
-import type { EndStatus } from '../../../ports/jobs/stored-job.ts'
-import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { deletionDelayMs, type JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
+import type { EndStatus } from '../../../core/ports/jobs/stored-job.ts'
+import type { SqlRow, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { rangeSql, rangeValues, toHistoryBucket } from '../../shared/jobs/history-rows.ts'
 import { optionalText } from '../../shared/jobs/job-rows.ts'
 import { scopeOf } from '../../shared/names.ts'

@@ -1,7 +1,7 @@
 /**
  * Selects the jobs of one maintenance statement. SQLite rewrites a whole row to change it, and blocks all other writers meanwhile.
  */
-import { maintenanceBatchMax, maintenanceBytesMax } from '../../../ports/jobs/job-exchange.ts'
+import { maintenanceBatchMax, maintenanceBytesMax } from '../../../core/ports/jobs/job-exchange.ts'
 
 const bytesOf = (column: string): string => `length(CAST(${column} AS BLOB))`
 const rowBytes = `${bytesOf('input')} + ${bytesOf("coalesce(progress, '')")} + ${bytesOf("coalesce(result, '')")}`

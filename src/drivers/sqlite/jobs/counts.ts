@@ -2,7 +2,7 @@
  * Stored job counts on SQLite. For each name and status with many jobs, one row holds the number of jobs whose status changed
  * before a watermark. Triggers keep it exact, and write nothing for a job after the watermark.
  */
-import { endStatuses } from '../../../ports/jobs/stored-job.ts'
+import { endStatuses } from '../../../core/ports/jobs/stored-job.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
 import { unfinishedStatuses } from '../../shared/jobs/counts.ts'
 import { nowForReads } from '../due-clock.ts'

@@ -1,13 +1,13 @@
 /**
  * Job counts per name and time bucket on SQLite.
  */
-import { maintenanceBatchMax } from '../../../ports/jobs/job-exchange.ts'
+import { maintenanceBatchMax } from '../../../core/ports/jobs/job-exchange.ts'
 import {
   bucketKeptMs,
   bucketWidthsMs,
   type HistoryBucket,
-} from '../../../ports/jobs/job-history.ts'
-import type { SqlStatement } from '../../../runtime/sql.ts'
+} from '../../../core/ports/jobs/job-history.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import { addCountsSql, bucketColumns, bucketsJson } from '../../shared/jobs/history-rows.ts'
 import { now } from '../due-clock.ts'
 

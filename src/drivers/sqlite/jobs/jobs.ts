@@ -2,19 +2,19 @@
  * Jobs and workflow runs in one SQLite file, for the processes of one machine. Each call is one batch.
  */
 
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Exchange, ExchangeResult } from '../../../ports/jobs/job-exchange.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Exchange, ExchangeResult } from '../../../core/ports/jobs/job-exchange.ts'
 import type {
   JobBatchStore,
   JobHint,
   JobKind,
   JobPage,
   JobStore,
-} from '../../../ports/jobs/job-store.ts'
-import { openOnce } from '../../../runtime/lifecycle/open-once.ts'
-import { ensureSchema, hasTable } from '../../../runtime/migrations/sql-target.ts'
-import type { SqlFile, SqlRow, SqlValue } from '../../../runtime/sql.ts'
-import { locationSql } from '../../../runtime/text/database-location.ts'
+} from '../../../core/ports/jobs/job-store.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import { ensureSchema, hasTable } from '../../../core/runtime/migrations/sql-target.ts'
+import type { SqlFile, SqlRow, SqlValue } from '../../../core/runtime/sql.ts'
+import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import {
   pageStart,
   toJobCounts,

@@ -1,7 +1,7 @@
 /**
  * A plan is a part of a batch: its statements, and a function that parses their results.
  */
-import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 
 export interface Plan<Result> {
   readonly statements: readonly SqlStatement[]

@@ -4,7 +4,7 @@
  * A batch cannot branch in JavaScript. A statement that changes a row therefore writes a unique value to its `mark`, and the
  * statements that depend on that change test for the value.
  */
-import type { SqlSchema } from '../../../runtime/migrations/sql-schema.ts'
+import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
 import { statements as baseline } from './migrations/001-baseline.sql'
 import { statements as tagsAndOutput } from './migrations/002-tags-and-output.sql'
 

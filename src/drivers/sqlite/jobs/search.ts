@@ -1,7 +1,7 @@
 /**
  * `JobSearch` on SQLite.
  */
-import type { JobSearch } from '../../../ports/jobs/job-search.ts'
+import type { JobSearch } from '../../../core/ports/jobs/job-search.ts'
 import { sqlJobSearch } from '../../shared/jobs/sql-search.ts'
 import { nowForReads } from '../due-clock.ts'
 import type { JobTables } from './admin.ts'

@@ -1,7 +1,7 @@
 /**
  * Reading the tags of jobs, and listing by them.
  */
-import type { JobPage } from '../../../ports/jobs/job-store.ts'
+import type { JobPage } from '../../../core/ports/jobs/job-store.ts'
 import { jobColumns } from '../../shared/jobs/job-rows.ts'
 import { nowForReads } from '../due-clock.ts'
 

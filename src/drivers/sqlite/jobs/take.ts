@@ -11,9 +11,9 @@ import {
   type SurveyResult,
   type Take,
   takeLengthMax,
-} from '../../../ports/jobs/job-exchange.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
-import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import { neverMs } from '../../../core/ports/jobs/stored-job.ts'
+import type { SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 import { optionalText, toStoredJob } from '../../shared/jobs/job-rows.ts'
 import { now } from '../due-clock.ts'
 import { deleteExpired, nextDeletion } from './admin.ts'

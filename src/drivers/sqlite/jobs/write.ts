@@ -8,9 +8,9 @@ import {
   type JobWrite,
   reportWithinMs,
   type WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import { type JobState, neverMs, type StoredStatus } from '../../../ports/jobs/stored-job.ts'
-import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import { type JobState, neverMs, type StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
+import type { SqlRow, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { optionalText } from '../../shared/jobs/job-rows.ts'
 import {
   anyState,

@@ -5,8 +5,8 @@
  * The clock is read before the batch is sent. A stale reading is safe: it refuses a name that has just expired, and ends a new
  * lease earlier.
  */
-import { type LeaseRequest, overtakingMsMax } from '../../../ports/lease-store.ts'
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import { type LeaseRequest, overtakingMsMax } from '../../../core/ports/lease-store.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import { keyRange } from '../key-range.ts'
 import { readersMax, turnMs, waitersMax, waiterTtlMs } from './limits.ts'
 

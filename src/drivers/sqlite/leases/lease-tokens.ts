@@ -3,9 +3,9 @@
  * reserves a range for about a minute ahead, and after a reboot the first token is above everything reserved. A power cut can
  * therefore lose leases, which it ends anyway, but never makes a token repeat.
  */
-import { isHoldfastError, UnavailableError } from '../../../errors.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlOutcome, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
+import { isHoldfastError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlOutcome, SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 
 const tokensPerMs = 1_024
 const rangeSize = 60_000 * tokensPerMs

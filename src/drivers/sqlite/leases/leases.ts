@@ -10,9 +10,9 @@ import type {
   LeaseCapabilities,
   LeaseRequest,
   LeaseStore,
-} from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult, SqlRow } from '../../../runtime/sql.ts'
+} from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlResult, SqlRow } from '../../../core/runtime/sql.ts'
 import { type Outages, unreported } from '../../shared/connection/outages.ts'
 import {
   isShared,

@@ -2,10 +2,10 @@
  * Group commit for exclusive locks. The acquires and releases of one event loop tick are one batch, with one statement for
  * each kind.
  */
-import type { Lease, LeaseRequest } from '../../../ports/lease-store.ts'
-import type { Clock } from '../../../runtime/clock.ts'
-import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
+import type { Lease, LeaseRequest } from '../../../core/ports/lease-store.ts'
+import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
+import type { SqlFile, SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 import {
   acquireLocks,
   beginTurns,

@@ -3,10 +3,10 @@
  * waiter has a turn: a short time in which it must retry. The waker checks again when that time is over, because the waiter
  * may be dead.
  */
-import { isHoldfastError } from '../../../errors.ts'
-import type { LeaseRequest } from '../../../ports/lease-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
+import { isHoldfastError } from '../../../core/errors/errors.ts'
+import type { LeaseRequest } from '../../../core/ports/lease-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlResult } from '../../../core/runtime/sql.ts'
 import {
   beginTurns,
   deleteDeadWaiters,

@@ -2,8 +2,8 @@
  * Renumbers the entries of a namespace's logs after a restore, from the file's clock on. A gap in the numbers would look
  * like removed entries, so the retained entries and the checkpoints of their groups move along.
  */
-import type { Clock } from '../../../runtime/clock.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
 import { advanceCounter, createDueClock, now } from '../due-clock.ts'
 
 const floor = `1024 * ${now}`

@@ -2,8 +2,8 @@
  * The entries of logs in one SQLite file. The appends of one event loop tick are one batch. There is one writer at a time, so
  * entries commit in the order of their numbers. A position is the entry's number.
  */
-import type { Position, StoredEntry } from '../../../ports/log-store.ts'
-import type { SqlFile, SqlRow } from '../../../runtime/sql.ts'
+import type { Position, StoredEntry } from '../../../core/ports/log-store.ts'
+import type { SqlFile, SqlRow } from '../../../core/runtime/sql.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
 import { advanceCounter, type ClockReading } from '../due-clock.ts'
 import {

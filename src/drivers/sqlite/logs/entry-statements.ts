@@ -1,8 +1,8 @@
 /**
  * Statements that append, read and remove entries of logs in SQLite.
  */
-import type { LogEntry } from '../../../ports/log-store.ts'
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { LogEntry } from '../../../core/ports/log-store.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { PageRequest, PlacedEntry } from '../../shared/logs/log-engine.ts'
 import { now } from '../due-clock.ts'
 

@@ -2,7 +2,7 @@
  * The statements for consumer groups in SQLite: partition ownership and checkpoints. Times are on the machine's monotonic
  * clock, and members and claims of another boot count as expired.
  */
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { HeartbeatRequest, PartitionClaim } from '../../shared/logs/log-engine.ts'
 import type { ClockReading } from '../due-clock.ts'
 

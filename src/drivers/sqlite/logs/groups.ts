@@ -2,7 +2,7 @@
  * The consumer groups of logs in one SQLite file. Their writes are not synced, so a power cut can lose the latest checkpoints,
  * and entries are then read again.
  */
-import type { SqlFile, SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlFile, SqlStatement } from '../../../core/runtime/sql.ts'
 import type { LogGroups } from '../../shared/logs/log-engine.ts'
 import type { ClockReading } from '../due-clock.ts'
 import { formatPosition } from './entries.ts'

@@ -2,9 +2,9 @@
  * Logs in one SQLite file, for the processes of one machine. Appending waits for the disk; checkpoints do not.
  */
 
-import type { LogCapabilities } from '../../../ports/log-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
+import type { LogCapabilities } from '../../../core/ports/log-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
 import type { ClosableLogStore, LogEngine } from '../../shared/logs/log-engine.ts'
 import { logStore } from '../../shared/logs/log-store.ts'
 import { createDueClock } from '../due-clock.ts'

@@ -1,8 +1,8 @@
 /**
  * The ids and notification topics of logs in one SQLite file. Each log is declared before it is used.
  */
-import type { LogShape } from '../../../ports/log-store.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
+import type { LogShape } from '../../../core/ports/log-store.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
 import { logDefaults } from '../../shared/logs/log-arguments.ts'
 import { hashTopic } from '../topic.ts'
 

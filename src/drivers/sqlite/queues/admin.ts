@@ -2,8 +2,8 @@
  * `QueueAdmin` on SQLite. A queue is paused while `holdfast_queue_parked` has a row for the empty key, which no message can
  * have.
  */
-import type { QueueAdmin } from '../../../ports/data/queue-admin.ts'
-import type { SqlRow, SqlValue } from '../../../runtime/sql.ts'
+import type { QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
+import type { SqlRow, SqlValue } from '../../../core/runtime/sql.ts'
 import { matchesMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
 import { type ListedRow, readMessagePage, toListedMessage } from '../../shared/queue-admin/rows.ts'
 import { clockParameters, nowForReads } from '../due-clock.ts'

@@ -1,7 +1,7 @@
 /**
  * The statements that cancel a waiting message: the oldest with its id that is neither in flight nor dead.
  */
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import { now } from '../due-clock.ts'
 
 /** Every statement finds the same message, because its row is deleted last. */

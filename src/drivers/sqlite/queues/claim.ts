@@ -3,8 +3,8 @@
  * their consumer has expired.
  */
 
-import type { Delivery } from '../../../ports/queue-store.ts'
-import type { SqlResult, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
+import type { Delivery } from '../../../core/ports/queue-store.ts'
+import type { SqlResult, SqlRow, SqlStatement } from '../../../core/runtime/sql.ts'
 import { largeMessages } from '../../shared/pull-consumer/large-messages.ts'
 import { type ClockReading, now } from '../due-clock.ts'
 

@@ -7,10 +7,10 @@
  * settlements under the old id have no effect.
  */
 
-import type { Delivery } from '../../../ports/queue-store.ts'
-import { notifier } from '../../../runtime/notifier.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
+import type { Delivery } from '../../../core/ports/queue-store.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlResult } from '../../../core/runtime/sql.ts'
 import { largeMessages } from '../../shared/pull-consumer/large-messages.ts'
 import type {
   ExchangeRequest,

@@ -4,7 +4,7 @@
  * The batch is not synced. A power cut may therefore redeliver the latest messages and lose attempt counts, which
  * at-least-once delivery allows. Publishing does wait for the disk.
  */
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/pull-consumer/pull-consumer.ts'
 import { advanceCounter, type ClockReading } from '../due-clock.ts'
 import { claimStatements, nextSweepStatement, sweepStatements } from './claim.ts'

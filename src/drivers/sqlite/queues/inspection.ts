@@ -2,8 +2,8 @@
  * `QueueInspection` on SQLite: lists and redrives dead letters. A dead letter keeps its number, so it returns to its original
  * position in the queue.
  */
-import type { QueueInspection } from '../../../ports/queue-store.ts'
-import type { SqlFile, SqlStatement } from '../../../runtime/sql.ts'
+import type { QueueInspection } from '../../../core/ports/queue-store.ts'
+import type { SqlFile, SqlStatement } from '../../../core/runtime/sql.ts'
 import { requirePage, requireRedrive } from '../../shared/queue-arguments.ts'
 import { advanceCounter, type ClockReading, now } from '../due-clock.ts'
 import { parseMessage } from './claim.ts'

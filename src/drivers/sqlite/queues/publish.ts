@@ -2,8 +2,8 @@
  * The statements that publish messages. Each message is inserted separately, and then the whole batch is added to the state
  * tables.
  */
-import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
-import type { SqlResult, SqlStatement } from '../../../runtime/sql.ts'
+import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
+import type { SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 import { now } from '../due-clock.ts'
 
 /**

@@ -2,11 +2,15 @@
  * Publishes to one queue in SQLite. The calls of one event loop tick become one batch and one sync. Waiting consumers in this
  * process get their messages in the same transaction, and those of other processes are woken.
  */
-import { UnavailableError } from '../../../errors.ts'
-import type { Published, QueueMessage } from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult, SqlStatement } from '../../../runtime/sql.ts'
-import { createBatcher, isRefusedValue, splitOnRefusal } from '../../shared/batcher.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
+import {
+  createBatcher,
+  isRefusedValue,
+  splitOnRefusal,
+} from '../../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 import { advanceCounter, type ClockReading } from '../due-clock.ts'
 import { parsePublishResults, publishStatements } from './publish.ts'
 import type { TickScheduler } from './tick-scheduler.ts'

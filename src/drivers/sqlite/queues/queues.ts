@@ -11,9 +11,9 @@ import type {
   QueueCapabilities,
   QueueMessage,
   QueueSettings,
-} from '../../../ports/queue-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
+} from '../../../core/ports/queue-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
 import {
   type ClosableQueueStore,
   openPullConsumers,

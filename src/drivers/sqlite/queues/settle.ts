@@ -2,7 +2,7 @@
  * The statements that settle a consumer's in-flight messages. A settlement has no effect if the consumer no longer owns the
  * message. A repeated one has none either, because message numbers are never reused.
  */
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { SettledDelivery } from '../../shared/pull-consumer/pull-consumer.ts'
 import { now } from '../due-clock.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The statistics of a queue in SQLite. Rows are counted, so the cost grows with the queue, but the read blocks no writer.
  */
-import type { QueueStats } from '../../../ports/queue-store.ts'
-import type { SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
+import type { QueueStats } from '../../../core/ports/queue-store.ts'
+import type { SqlOutcome, SqlStatement } from '../../../core/runtime/sql.ts'
 import { type ClockReading, clockParameters, nowForReads } from '../due-clock.ts'
 
 /** Requeued messages are at the front, so the oldest need not be the first. */

@@ -2,7 +2,7 @@
  * Orders the work at the end of an event loop tick: publishes are sent first, and then the exchanges of consumers. The file
  * runs them as one transaction, in which consumers claim what was just published.
  */
-import type { Timers } from '../../../runtime/clock.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
 
 export interface TickScheduler {
   /** Calls back at the end of the tick, before the callbacks of `exchange`. */

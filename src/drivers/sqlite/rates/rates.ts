@@ -2,9 +2,9 @@
  * `RateStore` in one SQLite file, with one row for each limit that has not fully refilled. Each request is one statement.
  * Those of one event loop tick share a commit, which is synced only if it changes a block.
  */
-import type { RateAsk, RateCapabilities, RateStore } from '../../../ports/rate-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult } from '../../../runtime/sql.ts'
+import type { RateAsk, RateCapabilities, RateStore } from '../../../core/ports/rate-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlResult } from '../../../core/runtime/sql.ts'
 import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf, type RateState } from '../../shared/rates/remaining.ts'
 import { blockKeyOf, changesBlock, noCounter, type StepResult } from '../../shared/rates/steps.ts'

@@ -2,8 +2,8 @@
  * The statements for refunds, resets, blocks and hit counters in SQLite. A counter has its hits in `used`, and while it is
  * frozen the end of its window in `previous`.
  */
-import { rateDurationMaxMs } from '../../../ports/rate-store.ts'
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import { rateDurationMaxMs } from '../../../core/ports/rate-store.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { RateStep } from '../../shared/rates/steps.ts'
 import { now } from '../due-clock.ts'
 

@@ -1,10 +1,10 @@
 /**
  * `EntryStore` in one SQLite file, in the table of records. A batch is one transaction.
  */
-import type { EntryStore, EntryWrite } from '../../../ports/data/entry-store.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
-import { splitOnRefusal } from '../../shared/batcher.ts'
+import type { EntryStore, EntryWrite } from '../../../core/ports/data/entry-store.ts'
+import { splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
 import { batchedEntries } from '../../shared/entries/batched-entries.ts'
 import { liveKeys, type SqlEntryTable, sqlKeyIndexes } from '../../shared/entries/live-keys.ts'
 import { advanceCounter, type ClockReading, clockParameters, nowForReads } from '../due-clock.ts'

@@ -2,9 +2,9 @@
  * The statements for records in SQLite. Each write is a few statements. The first makes the conditional change, and the others
  * apply only if they find the version that it assigned.
  */
-import { type EntryWrite, mayCreate } from '../../../ports/data/entry-store.ts'
-import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
-import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import { type EntryWrite, mayCreate } from '../../../core/ports/data/entry-store.ts'
+import type { Addition, RecordWrite } from '../../../core/ports/record-store.ts'
+import type { SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type ClockReading, clockParameters, now, nowForReads } from '../due-clock.ts'
 

@@ -2,18 +2,18 @@
  * `RecordStore` in one SQLite file, for the processes of one machine. The writes of one event loop tick share one batch and
  * one sync.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import { shownValue } from '../../../ports/arguments.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { shownValue } from '../../../core/options/arguments.ts'
 import type {
   Addition,
   RecordCapabilities,
   RecordStore,
   RecordWrite,
   StoredRecord,
-} from '../../../ports/record-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlResult, SqlRow, SqlStatement } from '../../../runtime/sql.ts'
-import { createBatcher, splitOnRefusal } from '../../shared/batcher.ts'
+} from '../../../core/ports/record-store.ts'
+import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlResult, SqlRow, SqlStatement } from '../../../core/runtime/sql.ts'
 import { requireName, scopeOf } from '../../shared/names.ts'
 import {
   requireAddition,

@@ -2,7 +2,7 @@
  * The statements for the registry in SQLite. Sessions expire on the machine's monotonic clock, so those of another
  * boot count as expired. Opening a session deletes the expired ones with their entries.
  */
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import { keyRange } from '../key-range.ts'
 
 export interface RegistryTime {

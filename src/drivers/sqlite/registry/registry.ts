@@ -3,9 +3,9 @@
  * A power cut ends all sessions, but their incarnations must never repeat.
  */
 
-import type { Registry, RegistryCapabilities } from '../../../ports/registry.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlOutcome, SqlStatement } from '../../../runtime/sql.ts'
+import type { Registry, RegistryCapabilities } from '../../../core/ports/registry.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlOutcome, SqlStatement } from '../../../core/runtime/sql.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { requireName } from '../../shared/names.ts'
 import { createRegistry, type RegistryEngine } from '../../shared/registry-store.ts'

@@ -6,9 +6,9 @@ import type {
   ShardAnswer,
   ShardQuery,
   TextCondition,
-} from '../../../ports/search/search-store.ts'
-import { isPhrase, isPrefix, substringOf } from '../../../ports/search/text-conditions.ts'
-import type { SqlFile, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+} from '../../../core/ports/search/search-store.ts'
+import { isPhrase, isPrefix, substringOf } from '../../../core/ports/search/text-conditions.ts'
+import type { SqlFile, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { anyTerm } from '../../shared/search/inverted-index.ts'
 import {
   checkedConditions,

@@ -1,16 +1,16 @@
 /**
  * Search in one SQLite file: each shard is an FTS5 table with its documents beside it.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import type {
   IndexedDocument,
   SearchShard,
   SearchStore,
   ShardDefinition,
   StoredDocument,
-} from '../../../ports/search/search-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+} from '../../../core/ports/search/search-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { scopeOf } from '../../shared/names.ts'
 import {
   batchedApply,

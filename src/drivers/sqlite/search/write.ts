@@ -2,8 +2,8 @@
  * The statements that write documents to a shard. A trigger indexes a few documents one by one. Many are indexed together,
  * with the trigger turned off, so that each word's count is written once.
  */
-import type { IndexedDocument } from '../../../ports/search/search-store.ts'
-import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import type { IndexedDocument } from '../../../core/ports/search/search-store.ts'
+import type { SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import {
   buildPostings,
   tombstoneHorizon,

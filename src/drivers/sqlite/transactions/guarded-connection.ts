@@ -3,12 +3,12 @@
  * itself, so neither the connection nor a statement prepared on it may run once the transaction is lost.
  */
 
-import { isTransactionGone } from '../../../errors/client-error.ts'
-import { endedByWorkError } from '../../../errors/ended-transaction.ts'
-import { ClosedError, InvalidArgumentError } from '../../../errors.ts'
-import { processWide } from '../../../runtime/modules/process-wide.ts'
-import { isInTransaction, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
-import { statementChecks } from '../../../runtime/text/statement-checks.ts'
+import { isTransactionGone } from '../../../core/errors/client-error.ts'
+import { endedByWorkError } from '../../../core/errors/ended-transaction.ts'
+import { ClosedError, InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { processWide } from '../../../core/runtime/modules/process-wide.ts'
+import { isInTransaction, type SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
+import { statementChecks } from '../../../core/runtime/text/statement-checks.ts'
 import {
   rolledBackByWork,
   transactionControl,

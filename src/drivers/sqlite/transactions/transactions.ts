@@ -2,16 +2,16 @@
  * Transactions on the user's own connection. Each begins, runs and ends synchronously.
  */
 
-import { CancelledError, isRefusal, StoreBusyError } from '../../../errors.ts'
-import { requireFunction, requireOptions } from '../../../ports/arguments.ts'
-import type { Database } from '../../../ports/transaction.ts'
-import { catchRejection } from '../../../runtime/lifecycle/guarded-call.ts'
-import { watchRefusals } from '../../../runtime/lifecycle/refusal-markers.ts'
-import { isInTransaction, runSync, type SyncSqlite } from '../../../runtime/sqlite/sqlite.ts'
+import { CancelledError, isRefusal, StoreBusyError } from '../../../core/errors/errors.ts'
+import { requireFunction, requireOptions } from '../../../core/options/arguments.ts'
+import type { Database } from '../../../core/ports/transaction.ts'
+import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
+import { watchRefusals } from '../../../core/runtime/lifecycle/refusal-markers.ts'
+import { isInTransaction, runSync, type SyncSqlite } from '../../../core/runtime/sqlite/sqlite.ts'
 import {
   notSynchronousError,
   requireSynchronous,
-} from '../../../runtime/sqlite/synchronous-work.ts'
+} from '../../../core/runtime/sqlite/synchronous-work.ts'
 import { guardConnection } from './guarded-connection.ts'
 
 export function sqliteTransactions(connection: SyncSqlite): Database<SyncSqlite> {

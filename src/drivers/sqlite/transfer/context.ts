@@ -1,9 +1,9 @@
 /**
  * The context that the SQLite collections of `holdfast move` share.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
 
 export interface SqliteTransferContext {
   readonly file: SqlFile

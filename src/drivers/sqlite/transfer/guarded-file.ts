@@ -3,14 +3,14 @@
  * memory stands in for a file that is missing, or that release 0.1 wrote.
  */
 
-import { ClosedError, ConfigurationError, FormatTooNewError } from '../../../errors.ts'
-import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
-import { checkHeader } from '../../../runtime/nodejs/sqlite/sqlite-open.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import type { SqlFile } from '../../../runtime/sql.ts'
-import { batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
-import { primaryCode, toOpenError } from '../../../runtime/sqlite/sql-failure.ts'
-import { type SyncDatabase, sqliteCodes } from '../../../runtime/sqlite/sqlite.ts'
+import { ClosedError, ConfigurationError, FormatTooNewError } from '../../../core/errors/errors.ts'
+import { loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { checkHeader } from '../../../core/runtime/nodejs/sqlite/sqlite-open.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { SqlFile } from '../../../core/runtime/sql.ts'
+import { batchRunner } from '../../../core/runtime/sqlite/sql-batch.ts'
+import { primaryCode, toOpenError } from '../../../core/runtime/sqlite/sql-failure.ts'
+import { type SyncDatabase, sqliteCodes } from '../../../core/runtime/sqlite/sqlite.ts'
 import { namespaces as oldNamespaces } from '../format-1/upgrade-script.ts'
 import { migrations, openFile } from '../migrations.ts'
 

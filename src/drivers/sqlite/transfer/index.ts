@@ -1,7 +1,7 @@
 /**
  * The collections of a SQLite file, for `holdfast move`.
  */
-import type { Collections } from '../../../ports/transfer/transfer.ts'
+import type { Collections } from '../../../core/ports/transfer/transfer.ts'
 import type { SqliteTransferContext } from './context.ts'
 import { sqliteJobCollection } from './jobs.ts'
 import { sqliteLogTransfer } from './logs.ts'

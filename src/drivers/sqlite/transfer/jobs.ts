@@ -3,10 +3,10 @@
  * the limit in bytes without reading further values.
  */
 
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { JobItem } from '../../../ports/transfer/job-items.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
-import type { SqlRow, SqlStatement, SqlValue } from '../../../runtime/sql.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { JobItem } from '../../../core/ports/transfer/job-items.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
+import type { SqlRow, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import {
   jobCollection,
   type PartType,

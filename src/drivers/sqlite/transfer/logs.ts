@@ -1,8 +1,8 @@
 /**
  * Logs in SQLite, for `holdfast move`.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { LogItem } from '../../../ports/transfer/log-items.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { LogItem } from '../../../core/ports/transfer/log-items.ts'
 import { type LogWriter, logCollection } from '../../shared/transfer/logs.ts'
 import {
   type LogQueries,

@@ -1,9 +1,9 @@
 /**
  * Helpers that the transfers of queues and logs share on SQLite.
  */
-import type { SqlStatement, SqlValue } from '../../../runtime/sql.ts'
-import { toSqliteValue } from '../../../runtime/sqlite/sqlite.ts'
-import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
+import type { SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
+import { toSqliteValue } from '../../../core/runtime/sqlite/sqlite.ts'
+import { numberPlaceholders } from '../../../core/runtime/text/sql-text.ts'
 import type { MessageTables } from '../../shared/transfer/message-tables.ts'
 import type { SqliteTransferContext } from './context.ts'
 

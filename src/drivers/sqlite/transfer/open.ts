@@ -2,9 +2,9 @@
  * Opens a SQLite file for `holdfast move`.
  */
 
-import type { DriverContext } from '../../../ports/driver.ts'
-import type { Transfer } from '../../../ports/transfer/transfer.ts'
-import { ensureSchema } from '../../../runtime/migrations/sql-target.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
+import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
 import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'

@@ -2,9 +2,9 @@
  * Queues in SQLite, for `holdfast move`. A target reserves the numbers of all messages and the positions of all dead letters
  * first, so a repeated page replaces its own rows.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { MessageItem, QueueItem } from '../../../ports/transfer/queue-items.ts'
-import type { SqlStatement } from '../../../runtime/sql.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { MessageItem, QueueItem } from '../../../core/ports/transfer/queue-items.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import {
   type QueueQueries,
   readOwnerRow,

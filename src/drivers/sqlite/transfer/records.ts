@@ -1,10 +1,10 @@
 /**
  * The records of a SQLite file, for `holdfast move`.
  */
-import type { Collection } from '../../../ports/transfer/collection.ts'
-import type { RecordItem } from '../../../ports/transfer/transfer.ts'
-import type { SqlValue } from '../../../runtime/sql.ts'
-import { numberPlaceholders } from '../../../runtime/text/sql-text.ts'
+import type { Collection } from '../../../core/ports/transfer/collection.ts'
+import type { RecordItem } from '../../../core/ports/transfer/transfer.ts'
+import type { SqlValue } from '../../../core/runtime/sql.ts'
+import { numberPlaceholders } from '../../../core/runtime/text/sql-text.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { sqlRecordReader } from '../../shared/transfer/sql-records.ts'
 import { type SqlStore, sqlStore, type Value } from '../../shared/transfer/sql-store.ts'

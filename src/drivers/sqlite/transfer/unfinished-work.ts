@@ -1,10 +1,10 @@
 /**
  * Finds unfinished work in the default SQLite file of a node that is configured with another engine.
  */
-import { errorText } from '../../../errors/describe-error.ts'
-import type { DriverContext } from '../../../ports/driver.ts'
-import { type MovablePort, parseMark } from '../../../ports/transfer/move-mark.ts'
-import { hasTable } from '../../../runtime/migrations/sql-target.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import type { DriverContext } from '../../../core/ports/driver.ts'
+import { type MovablePort, parseMark } from '../../../core/ports/transfer/move-mark.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { databaseFromFile } from '../database.ts'
 import { migrations } from '../migrations.ts'

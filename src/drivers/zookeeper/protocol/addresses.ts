@@ -1,7 +1,7 @@
 /**
  * The servers of an ensemble, and the chroot that may follow their addresses: `zk-1:2181/apps/shop`.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { formatServer } from '../../shared/credentials.ts'
 import type { Server } from './connection.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Writes of a session below its chroot, and the access lists of the nodes that they create.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { fallbackOn, NodeRefusedError } from './errors.ts'
 import {
   type Acl,

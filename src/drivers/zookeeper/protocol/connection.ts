@@ -4,11 +4,14 @@
 
 import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectSecurely, TLSSocket } from 'node:tls'
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { UnavailableError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import { requireValid, watchServerCertificate } from '../../../runtime/nodejs/tls/certificates.ts'
-import { scheduleTimeout } from '../../../runtime/sleep.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import {
+  requireValid,
+  watchServerCertificate,
+} from '../../../core/runtime/nodejs/tls/certificates.ts'
+import { scheduleTimeout } from '../../../core/runtime/sleep.ts'
 import type { Tls } from '../../shared/credentials.ts'
 import { frameSplitter } from './frames.ts'
 

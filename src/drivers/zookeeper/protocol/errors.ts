@@ -9,7 +9,7 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 
 const reasons = {
   [-101]: 'no-node',

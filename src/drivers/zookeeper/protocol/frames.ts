@@ -1,7 +1,7 @@
 /**
  * Splits the bytes from a ZooKeeper server into messages, each of which follows its length.
  */
-import { LimitExceededError, UnavailableError } from '../../../errors.ts'
+import { LimitExceededError, UnavailableError } from '../../../core/errors/errors.ts'
 
 /** Servers do not limit their responses. This holds the names of some million children. */
 export const messageBytesMax = 67_108_864

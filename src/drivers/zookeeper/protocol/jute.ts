@@ -2,7 +2,7 @@
  * Jute, the encoding of ZooKeeper's protocol: big-endian numbers, and texts and lists after their length. A length of -1
  * stands for nothing.
  */
-import { OutcomeUnknownError } from '../../../errors.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
 
 export class JuteWriter {
   private readonly parts: Buffer[] = []

@@ -6,7 +6,7 @@
  * crash first. A session lasts at least two ticks, so the leader's view lags by at most a quarter of it.
  */
 
-import { errorMessage } from '../../../errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   ClosedError,
   ConfigurationError,
@@ -14,15 +14,15 @@ import {
   LimitExceededError,
   outcomeOf,
   UnavailableError,
-} from '../../../errors.ts'
-import { leaseDriftMargin } from '../../../ports/lease-store.ts'
-import { backoffMs } from '../../../runtime/backoff.ts'
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Outage } from '../../../runtime/lifecycle/outage.ts'
-import { type ProcessHold, processHold } from '../../../runtime/lifecycle/process-hold.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { scheduleTimeout, sleep } from '../../../runtime/sleep.ts'
-import { loadTls } from '../../../runtime/tls/credentials.ts'
+} from '../../../core/errors/errors.ts'
+import { leaseDriftMargin } from '../../../core/ports/lease-store.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
+import { type ProcessHold, processHold } from '../../../core/runtime/lifecycle/process-hold.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { scheduleTimeout, sleep } from '../../../core/runtime/sleep.ts'
+import { loadTls } from '../../../core/runtime/tls/credentials.ts'
 import type { Credentials } from '../../shared/credentials.ts'
 import type { Ensemble } from './addresses.ts'
 import { type Connection, openConnection, type Server } from './connection.ts'

@@ -1,8 +1,8 @@
 /**
  * A scan of `shop` also meets rows of `shop:eu` and `shop/eu`. A rotation must neither count them nor encrypt them with its secret.
  */
-import type { StoredValue } from '../../../ports/data/stored-values.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
+import type { StoredValue } from '../../../core/ports/data/stored-values.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 
 /** Maps a kind of value to its feature, for places that contain the feature's plain name. */
 const byName: Readonly<Record<string, string>> = {

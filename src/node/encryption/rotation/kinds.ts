@@ -18,14 +18,14 @@ export interface ValueKind {
 const messages = ['node/encryption/messages.ts']
 const raft = {
   writers: [
-    'coordination/consensus/member/replica.ts',
-    'coordination/consensus/member/digest-file.ts',
+    'features/coordination/consensus/member/replica.ts',
+    'features/coordination/consensus/member/digest-file.ts',
   ],
   rotation: 'local',
   until: 'every member has replaced its older log entries and snapshots',
 } as const
 const replicas = {
-  writers: ['data/keyspace/replica-file.ts'],
+  writers: ['features/peer-to-peer/keyspace/replica-file.ts'],
   rotation: 'local',
   until: 'every member has started with the new secret first',
 } as const
@@ -42,34 +42,40 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
     until: 'they are consumed or discarded',
   },
   reason: {
-    ...rewritten('reasons of dead letters', ...messages, 'messaging/outbox/relay.ts'),
+    ...rewritten('reasons of dead letters', ...messages, 'features/messaging/outbox/relay.ts'),
     until: 'the dead letters are redriven or discarded',
   },
   log: { ...rewritten('entries of topics', ...messages), until: "the topic's retainMs is over" },
-  job: rewritten('values of jobs and workflows', 'jobs/core/values.ts'),
-  event: rewritten('events of aggregates', 'data/event-sourcing/event-store.ts'),
-  snapshot: rewritten('snapshots of aggregates', 'data/event-sourcing/snapshots.ts'),
-  outbox: rewritten('messages of outboxes', 'messaging/outbox/outbox.ts'),
-  answer: rewritten('results of idempotency keys', 'transactions/idempotency/response-table.ts'),
-  effect: rewritten('results of participants', 'transactions/participant/node-participant.ts'),
+  job: rewritten('values of jobs and workflows', 'features/jobs/core/values.ts'),
+  event: rewritten('events of aggregates', 'features/events/event-sourcing/event-store.ts'),
+  snapshot: rewritten('snapshots of aggregates', 'features/events/event-sourcing/snapshots.ts'),
+  outbox: rewritten('messages of outboxes', 'features/messaging/outbox/outbox.ts'),
+  answer: rewritten(
+    'results of idempotency keys',
+    'features/transactions/idempotency/response-table.ts',
+  ),
+  effect: rewritten(
+    'results of participants',
+    'features/transactions/participant/node-participant.ts',
+  ),
   branch: rewritten(
     'results of two-phase commits',
-    'transactions/two-phase-commit/last-resource.ts',
+    'features/transactions/two-phase-commit/last-resource.ts',
   ),
   'workflow-step': rewritten(
     'results of transactional workflow steps',
-    'jobs/workflow/transactions/transaction-steps.ts',
+    'features/jobs/workflow/transactions/transaction-steps.ts',
   ),
   audit: {
     about: 'entries of audit logs',
-    writers: ['data/audit-log/hash-chain.ts'],
+    writers: ['features/events/audit-log/hash-chain.ts'],
     rotation: 'counted',
     until: 'the log is deleted, because a rewrite would break its hash chain and your checkpoints',
   },
   cache: { about: 'cache entries', writers: ['node/encryption/cache.ts'], rotation: 'disposable' },
   peer: {
     about: 'messages between peers',
-    writers: ['primitives/peers/envelope.ts'],
+    writers: ['core/primitives/peers/envelope.ts'],
     rotation: 'disposable',
   },
   consensus: { about: 'consensus logs', ...raft },
@@ -78,24 +84,24 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
   sessions: { about: 'replicated sessions', ...replicas },
   shuffle: {
     about: 'intermediate data of MapReduce',
-    writers: ['compute/map-reduce/block-store.ts'],
+    writers: ['features/batch/map-reduce/block-store.ts'],
     rotation: 'local',
     until: 'the jobs that began before the rotation have ended',
   },
   'branch-input': {
     about: 'inputs of branches on a sqliteDatabase',
-    writers: ['transactions/branch/batches.ts'],
+    writers: ['features/transactions/branch/batches.ts'],
     rotation: 'local',
     until: 'the transactions that began before the rotation have ended',
   },
   backup: {
     about: 'backup archives',
-    writers: ['data/backup/object-format.ts'],
+    writers: ['features/recovery/backup/object-format.ts'],
     rotation: 'own-secret',
   },
   cookie: {
     about: 'session cookies',
-    writers: ['data/sessions/token-stores.ts'],
+    writers: ['features/stores/sessions/token-stores.ts'],
     rotation: 'own-secret',
   },
 }

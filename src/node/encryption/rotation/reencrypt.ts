@@ -2,18 +2,18 @@
  * The public entry to key rotation. Its code loads on first use.
  */
 
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireList,
   requireNode,
   requireOptions,
   requireText,
   shownValue,
-} from '../../../ports/arguments.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import { checkOptionNames, optionNames } from '../../../ports/options/option-names.ts'
-import { lazyModule } from '../../../runtime/lazy-module.ts'
-import { limitCall } from '../../../runtime/lifecycle/calls/call-limit.ts'
+} from '../../../core/options/arguments.ts'
+import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { lazyModule } from '../../../core/runtime/lazy-module.ts'
+import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import type { ReencryptOptions, RotationReport } from './types.ts'
 import type { NodeKeyring } from './usage.ts'
 

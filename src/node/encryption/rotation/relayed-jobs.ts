@@ -2,13 +2,14 @@
  * Jobs in the outbox. Their input is encrypted as in the job store, inside a message that is encrypted again. The relay stores
  * the input as it is, so both need the new secret.
  */
+
+import type { StoredValue } from '../../../core/ports/data/stored-values.ts'
+import type { NewJob } from '../../../core/ports/jobs/job-store.ts'
 import { inputPlace } from '../../../drivers/shared/stored-values/job-places.ts'
-import type { StoredValue } from '../../../ports/data/stored-values.ts'
-import type { NewJob } from '../../../ports/jobs/job-store.ts'
 import { tryDecrypt } from './try-decrypt.ts'
 import type { NodeKeyring } from './usage.ts'
 
-/** As `src/jobs/core/outbox/destination.ts` stores them. */
+/** As `src/features/jobs/core/outbox/destination.ts` stores them. */
 const outboxName = 'holdfast-jobs'
 interface Message {
   readonly payload: { readonly name: string; readonly job: NewJob }

@@ -1,12 +1,12 @@
 /**
  * Key rotation: rewrites the values of older secrets, and then counts what still needs one.
  */
-import { CancelledError } from '../../../errors.ts'
-import { encryptedPrefix, isEncrypted } from '../../../ports/data/encryption.ts'
-import type { StoredValue } from '../../../ports/data/stored-values.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import { keyIdOf, unencrypted } from '../../../primitives/encryption/keyring.ts'
+import { CancelledError } from '../../../core/errors/errors.ts'
+import { encryptedPrefix, isEncrypted } from '../../../core/ports/data/encryption.ts'
+import type { StoredValue } from '../../../core/ports/data/stored-values.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { keyIdOf, unencrypted } from '../../../core/primitives/encryption/keyring.ts'
 import { kindOf } from './kinds.ts'
 import { allValues, type Scan, type UncheckedKind } from './sources.ts'
 import { tryDecrypt } from './try-decrypt.ts'

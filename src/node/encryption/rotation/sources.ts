@@ -1,17 +1,18 @@
 /**
  * Scans the encrypted values of a namespace for a key rotation, and reports what it cannot inspect.
  */
+
+import { baseQueueName } from '../../../core/ports/data/encryption.ts'
+import type { StoredValue, StoredValues } from '../../../core/ports/data/stored-values.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Port, Stores } from '../../../core/ports/driver.ts'
+import type { LogStore } from '../../../core/ports/log-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { QueueStore } from '../../../core/ports/queue-store.ts'
+import { engineFamily } from '../../../core/ports/transaction.ts'
+import type { PortMark } from '../../../core/ports/transfer/move-mark.ts'
+import { isMissingTable } from '../../../core/sql/join/join.ts'
 import { columnValues } from '../../../drivers/shared/stored-values/table-scan.ts'
-import { baseQueueName } from '../../../ports/data/encryption.ts'
-import type { StoredValue, StoredValues } from '../../../ports/data/stored-values.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { Port, Stores } from '../../../ports/driver.ts'
-import type { LogStore } from '../../../ports/log-store.ts'
-import type { HoldfastNode } from '../../../ports/node.ts'
-import type { QueueStore } from '../../../ports/queue-store.ts'
-import { engineFamily } from '../../../ports/transaction.ts'
-import type { PortMark } from '../../../ports/transfer/move-mark.ts'
-import { isMissingTable } from '../../../primitives/join/join.ts'
 import { allRecords, recordValues } from '../records.ts'
 import { featureColumns } from './feature-columns.ts'
 import { createForeignValueCheck } from './foreign-values.ts'

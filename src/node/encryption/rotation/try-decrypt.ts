@@ -1,8 +1,8 @@
 /**
  * Decryption for a rotation, which goes on past a value that it cannot read.
  */
-import { outcomeOf } from '../../../errors.ts'
-import { type Keyring, keyIdOf } from '../../../primitives/encryption/keyring.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import { type Keyring, keyIdOf } from '../../../core/primitives/encryption/keyring.ts'
 
 /** @returns `undefined` if its secret is missing or it is damaged. The report then counts it as remaining. */
 export function tryDecrypt(

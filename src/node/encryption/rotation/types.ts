@@ -1,8 +1,8 @@
 /**
  * The options and the report of `reencrypt`.
  */
-import type { Driver } from '../../../ports/driver.ts'
-import type { Waiting } from '../../../ports/node.ts'
+import type { Driver } from '../../../core/ports/driver.ts'
+import type { Waiting } from '../../../core/ports/node.ts'
 
 export interface ReencryptOptions extends Waiting {
   /**

@@ -2,12 +2,12 @@
  * Records which kinds of values a namespace encrypts, and on which engine. A rotation can then report that it was given the
  * wrong engines, or that it does not know a kind, instead of finding nothing.
  */
-import { errorFields } from '../../../errors/describe-error.ts'
-import { ClosedError } from '../../../errors.ts'
-import type { Observer } from '../../../observability/observer.ts'
-import type { Port, Stores } from '../../../ports/driver.ts'
-import type { Keyring } from '../../../primitives/encryption/keyring.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { errorFields } from '../../../core/errors/describe-error.ts'
+import { ClosedError } from '../../../core/errors/errors.ts'
+import type { Observer } from '../../../core/observability/observer.ts'
+import type { Port, Stores } from '../../../core/ports/driver.ts'
+import type { Keyring } from '../../../core/primitives/encryption/keyring.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 export interface Usage {
   readonly kind: string

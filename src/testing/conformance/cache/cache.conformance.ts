@@ -1,8 +1,8 @@
 /**
  * Conformance of CacheStore: every case that a driver must pass.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { CacheStore, FillRight } from '../../../ports/data/cache-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { CacheStore, FillRight } from '../../../core/ports/data/cache-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { eventually, type NetworkContext } from '../network-fixture.ts'

@@ -1,10 +1,10 @@
 /**
  * The contract of `DatabaseStore` as cases.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { PartAnswer } from '../../../ports/transaction.ts'
-import type { SqlValue } from '../../../runtime/sql.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { PartAnswer } from '../../../core/ports/transaction.ts'
+import type { SqlValue } from '../../../core/runtime/sql.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import type { CaseContext, ConformanceCase } from '../conformance.ts'
 

@@ -1,10 +1,10 @@
 /**
  * Conformance of `JobAdmin`: announcements, leases and retention.
  */
-import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
-import { type JobMove, maintenanceBatchMax } from '../../../ports/jobs/job-exchange.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import type { EndStatus } from '../../../ports/jobs/stored-job.ts'
+import type { JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
+import { type JobMove, maintenanceBatchMax } from '../../../core/ports/jobs/job-exchange.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
+import type { EndStatus } from '../../../core/ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { adminJobCase, endMove, idsOf, type JobFixture, oddText } from './job-fixture.ts'

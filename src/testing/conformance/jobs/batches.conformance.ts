@@ -6,8 +6,12 @@ import {
   type Exchange,
   maintenanceBatchMax,
   takeLengthMax,
-} from '../../../ports/jobs/job-exchange.ts'
-import type { BatchExchangeResult, JobBatchStore, JobStore } from '../../../ports/jobs/job-store.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import type {
+  BatchExchangeResult,
+  JobBatchStore,
+  JobStore,
+} from '../../../core/ports/jobs/job-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { endMove, idsOf, type JobFixture, jobCase } from './job-fixture.ts'

@@ -1,7 +1,7 @@
 /**
  * Conformance of the history in `JobAdmin`.
  */
-import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import type { JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import {
   type BucketWidthMs,
   bucketKeptMs,
@@ -9,8 +9,8 @@ import {
   type HistoryBucket,
   minuteMs,
   quarterHourMs,
-} from '../../../ports/jobs/job-history.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
+} from '../../../core/ports/jobs/job-history.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
 import { checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { adminJobCase, type JobFixture, oddText } from './job-fixture.ts'

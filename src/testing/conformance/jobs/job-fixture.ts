@@ -1,16 +1,16 @@
 /**
  * Short forms of the calls of a `JobStore`, for one name.
  */
-import type { DatabaseStore } from '../../../ports/database-store.ts'
-import type { JobAdmin } from '../../../ports/jobs/job-admin.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import type {
   ExchangeResult,
   JobMove,
   JobWrite,
   WriteResult,
-} from '../../../ports/jobs/job-exchange.ts'
-import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
-import { neverMs, type StoredJob } from '../../../ports/jobs/stored-job.ts'
+} from '../../../core/ports/jobs/job-exchange.ts'
+import type { AddResult, JobPage, JobStore, NewJob } from '../../../core/ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import { check } from '../assertions.ts'
 import type { CaseContext, ConformanceCase } from '../conformance.ts'
 

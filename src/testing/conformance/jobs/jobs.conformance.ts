@@ -2,9 +2,9 @@
  * Conformance of a `JobStore`: taking jobs in a fair order, limits, reads and notifications.
  */
 
-import type { Share, SurveyResult } from '../../../ports/jobs/job-exchange.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import type { Share, SurveyResult } from '../../../core/ports/jobs/job-exchange.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
+import { neverMs } from '../../../core/ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { adminCases } from './admin.conformance.ts'

@@ -1,10 +1,10 @@
 /**
  * Conformance of a `JobStore` that has `output`: the output of a job, and clearing a part of its journal.
  */
-import type { StoredValue } from '../../../ports/data/stored-values.ts'
-import type { JobWrite } from '../../../ports/jobs/job-exchange.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import { type JournalEntry, neverMs } from '../../../ports/jobs/stored-job.ts'
+import type { StoredValue } from '../../../core/ports/data/stored-values.ts'
+import type { JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
+import { type JournalEntry, neverMs } from '../../../core/ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { endMove, idsOf, oddText, optionalJobCase } from './job-fixture.ts'

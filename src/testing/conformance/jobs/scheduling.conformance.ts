@@ -1,8 +1,8 @@
 /**
  * Conformance of a `JobStore` that has `admin`: absolute due times, `reschedule`, and what a job tells of its earlier attempts.
  */
-import type { JobMove, JobWrite } from '../../../ports/jobs/job-exchange.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
+import type { JobMove, JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { adminJobCase, endMove, idsOf, oddText } from './job-fixture.ts'

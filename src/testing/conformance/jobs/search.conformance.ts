@@ -1,9 +1,9 @@
 /**
  * Conformance of a `JobStore` that has `search` or `pauseFor`.
  */
-import type { JobSearch, StoredJobFilter } from '../../../ports/jobs/job-search.ts'
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import type { JobSearch, StoredJobFilter } from '../../../core/ports/jobs/job-search.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
+import { neverMs } from '../../../core/ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { endMove, idsOf, type JobFixture, jobCase, oddText } from './job-fixture.ts'

@@ -1,9 +1,9 @@
 /**
  * Conformance of a `JobStore` that has `output`: the tags of jobs, and listing by them.
  */
-import type { JobWrite } from '../../../ports/jobs/job-exchange.ts'
-import type { AddResult, JobPage, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
-import type { JobTags, StoredStatus } from '../../../ports/jobs/stored-job.ts'
+import type { JobWrite } from '../../../core/ports/jobs/job-exchange.ts'
+import type { AddResult, JobPage, JobStore, NewJob } from '../../../core/ports/jobs/job-store.ts'
+import type { JobTags, StoredStatus } from '../../../core/ports/jobs/stored-job.ts'
 import { checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import {

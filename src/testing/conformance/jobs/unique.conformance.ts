@@ -1,7 +1,7 @@
 /**
  * Conformance of a `JobStore` that has `admin`: unique keys.
  */
-import type { AddResult, JobStore, NewJob } from '../../../ports/jobs/job-store.ts'
+import type { AddResult, JobStore, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import { checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { addInStatements, adminJobCase, endMove, type JobFixture, oddText } from './job-fixture.ts'

@@ -1,8 +1,8 @@
 /**
  * Conformance of a `JobStore`: adding and changing jobs.
  */
-import type { JobStore } from '../../../ports/jobs/job-store.ts'
-import { neverMs } from '../../../ports/jobs/stored-job.ts'
+import type { JobStore } from '../../../core/ports/jobs/job-store.ts'
+import { neverMs } from '../../../core/ports/jobs/stored-job.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { endMove, idsOf, jobCase, oddText as odd } from './job-fixture.ts'

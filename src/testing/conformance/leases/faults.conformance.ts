@@ -1,6 +1,6 @@
 /** Lease cases for lost replies and engine crashes: outcomes are reported accurately, and no lease is leaked. */
-import { outcomeOf } from '../../../errors.ts'
-import type { Lease, LeaseAnswer, Released } from '../../../ports/lease-store.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import type { Lease, LeaseAnswer, Released } from '../../../core/ports/lease-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import { checkLostReply, eventually } from '../network-fixture.ts'
 import {

@@ -1,5 +1,5 @@
 /** Lease cases for mutual exclusion, increasing tokens, and stale holders. */
-import { LeaseLostError } from '../../../errors.ts'
+import { LeaseLostError } from '../../../core/errors/errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {

@@ -1,8 +1,8 @@
 /**
  * Helpers for the lease cases: TTLs that suit the driver, requests, and a waiter that follows the contract.
  */
-import type { Lease, LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
-import { notifier } from '../../../runtime/notifier.ts'
+import type { Lease, LeaseRequest, LeaseStore } from '../../../core/ports/lease-store.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
 import { check } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import type { NetworkContext } from '../network-fixture.ts'

@@ -1,6 +1,6 @@
 /** Lease cases for argument validation, inspection and eviction. */
-import { InvalidArgumentError, LeaseLostError } from '../../../errors.ts'
-import type { LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
+import { InvalidArgumentError, LeaseLostError } from '../../../core/errors/errors.ts'
+import type { LeaseRequest, LeaseStore } from '../../../core/ports/lease-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import {
   acquire,

@@ -1,5 +1,5 @@
 /** Lease cases for shared leases: semaphores and read-write locks. */
-import { LeaseLostError, outcomeOf } from '../../../errors.ts'
+import { LeaseLostError, outcomeOf } from '../../../core/errors/errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {

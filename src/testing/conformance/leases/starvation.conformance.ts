@@ -1,5 +1,9 @@
 /** Lease cases for waiters that are not fair: a long wait gives priority, and the priority of dead waiters lapses. */
-import { type LeaseRequest, type LeaseStore, overtakingMsMax } from '../../../ports/lease-store.ts'
+import {
+  type LeaseRequest,
+  type LeaseStore,
+  overtakingMsMax,
+} from '../../../core/ports/lease-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
   acquire,

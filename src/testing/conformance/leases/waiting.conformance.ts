@@ -1,6 +1,6 @@
 /** Lease cases for the wait queue: exclusion under contention, order, wake-ups, dead waiters, and the cost of waiting. */
-import type { Lease, LeaseRequest, LeaseStore } from '../../../ports/lease-store.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import type { Lease, LeaseRequest, LeaseStore } from '../../../core/ports/lease-store.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import { check, checkEqual } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import {

@@ -1,7 +1,7 @@
 /**
  * Log cases for consumer groups. Each partition has one reader at a time, and its successor resumes from the last commit.
  */
-import type { Partition } from '../../../ports/log-store.ts'
+import type { Partition } from '../../../core/ports/log-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
   entry,

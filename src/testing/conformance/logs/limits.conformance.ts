@@ -1,8 +1,8 @@
 /**
  * Log cases for argument validation.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { LogStore } from '../../../ports/log-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { LogStore } from '../../../core/ports/log-store.ts'
 import { checkRejects } from '../assertions.ts'
 import { entry, type LogCase, onLog, partitions } from './log-fixture.ts'
 

@@ -10,7 +10,7 @@ import type {
   Partition,
   Position,
   StoredEntry,
-} from '../../../ports/log-store.ts'
+} from '../../../core/ports/log-store.ts'
 import { check } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { eventually, type NetworkContext } from '../network-fixture.ts'

@@ -1,7 +1,7 @@
 /**
  * Log cases for reads: a reader gets every entry in order, from any starting position.
  */
-import type { Position, StoredEntry } from '../../../ports/log-store.ts'
+import type { Position, StoredEntry } from '../../../core/ports/log-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import { entry, idsOf, type LogCase, onLog, partitions, spread } from './log-fixture.ts'
 

@@ -1,14 +1,14 @@
 /**
  * `QueueAdmin`: names, lists, searches, discarding and pausing.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type {
   ListedMessage,
   MessageQuery,
   MessageState,
   QueueAdmin,
-} from '../../../ports/data/queue-admin.ts'
-import type { QueueStore } from '../../../ports/queue-store.ts'
+} from '../../../core/ports/data/queue-admin.ts'
+import type { QueueStore } from '../../../core/ports/queue-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import {
   dead,

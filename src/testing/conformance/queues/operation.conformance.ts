@@ -1,8 +1,8 @@
 /**
  * Queue cases for operators: dead letters, redrive, statistics, limits and argument validation.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { QueueMessage, QueueStats } from '../../../ports/queue-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { QueueMessage, QueueStats } from '../../../core/ports/queue-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import {
   cancellable,

@@ -2,7 +2,7 @@
  * Queue cases for ordering. Messages with one key are delivered one at a time in publish order, despite retries,
  * dead-lettering and crashes.
  */
-import type { Delivery } from '../../../ports/queue-store.ts'
+import type { Delivery } from '../../../core/ports/queue-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
   cancellable,

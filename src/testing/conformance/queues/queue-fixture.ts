@@ -10,7 +10,7 @@ import type {
   QueueStore,
   ReceiveOptions,
   Settlement,
-} from '../../../ports/queue-store.ts'
+} from '../../../core/ports/queue-store.ts'
 import { CheckFailed, check, checkEqual } from '../assertions.ts'
 import type { CaseContext, ConformanceCase } from '../conformance.ts'
 

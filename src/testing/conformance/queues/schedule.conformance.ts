@@ -1,7 +1,7 @@
 /**
  * Queue cases for delays, priority, deduplication and cancellation.
  */
-import type { QueueStore } from '../../../ports/queue-store.ts'
+import type { QueueStore } from '../../../core/ports/queue-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
   cancellable,

@@ -6,7 +6,7 @@ import {
   type RateAsk,
   type RateStore,
   rateDurationMaxMs,
-} from '../../../ports/rate-store.ts'
+} from '../../../core/ports/rate-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 

@@ -1,8 +1,8 @@
 /**
  * Conformance of RateStore: every case that a driver must pass.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { RateAsk, RateStore } from '../../../ports/rate-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { RateAsk, RateStore } from '../../../core/ports/rate-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { rateChangeCases } from './changes.conformance.ts'

@@ -1,8 +1,8 @@
 /**
  * Record cases for counters: concurrent additions, bounds under load, and idempotency by id.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { RecordStore } from '../../../ports/record-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { creation, mustPut, type RecordCase, shortMs } from './record-fixture.ts'
 

@@ -1,8 +1,8 @@
 /**
  * Record cases for due times. A due record is leased to one taker, and becomes due again if that taker dies.
  */
-import { CapabilityMissingError } from '../../../errors.ts'
-import type { StoredRecord } from '../../../ports/record-store.ts'
+import { CapabilityMissingError } from '../../../core/errors/errors.ts'
+import type { StoredRecord } from '../../../core/ports/record-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import { creation, mustPut, type RecordCase, shortMs, withoutDue } from './record-fixture.ts'

@@ -1,8 +1,8 @@
 /**
  * Record cases for the optional `entries`.
  */
-import { type EntryStore, entrySpacePrefix } from '../../../ports/data/entry-store.ts'
-import type { RecordStore } from '../../../ports/record-store.ts'
+import { type EntryStore, entrySpacePrefix } from '../../../core/ports/data/entry-store.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import type { RecordCase } from './record-fixture.ts'
 

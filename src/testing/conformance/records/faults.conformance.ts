@@ -2,8 +2,8 @@
  * Record cases for network faults. A lost reply gives an unknown outcome, never a conflict, and a client library's retries
  * apply nothing twice.
  */
-import { outcomeOf } from '../../../errors.ts'
-import type { RecordStore, Taken } from '../../../ports/record-store.ts'
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import type { RecordStore, Taken } from '../../../core/ports/record-store.ts'
 import { check, checkEqual } from '../assertions.ts'
 import {
   checkLostReply,

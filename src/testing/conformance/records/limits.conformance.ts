@@ -2,8 +2,8 @@
  * Record cases for argument validation. A value at each limit is accepted, and one beyond it is rejected before anything is
  * sent.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
-import type { Addition, RecordWrite } from '../../../ports/record-store.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { Addition, RecordWrite } from '../../../core/ports/record-store.ts'
 import { checkEqual, checkRejects } from '../assertions.ts'
 import { creation, mustPut, type RecordCase } from './record-fixture.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The fixture of the record cases: short writes, and durations that a store can tell apart.
  */
-import type { RecordStore, RecordWrite } from '../../../ports/record-store.ts'
+import type { RecordStore, RecordWrite } from '../../../core/ports/record-store.ts'
 import { check } from '../assertions.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import type { NetworkContext } from '../network-fixture.ts'

@@ -2,7 +2,7 @@
  * Helpers for the registry cases. A follower mirrors a watch as a consumer does: it replaces its entries on a snapshot,
  * applies changes, and otherwise keeps what it has.
  */
-import type { Registry, RegistryEntry, Session } from '../../../ports/registry.ts'
+import type { Registry, RegistryEntry, Session } from '../../../core/ports/registry.ts'
 import type { ConformanceCase } from '../conformance.ts'
 import { eventually, type NetworkContext } from '../network-fixture.ts'
 

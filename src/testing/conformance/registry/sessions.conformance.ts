@@ -1,7 +1,7 @@
 /**
  * Registry cases for sessions. An entry lasts as long as its session, and only that session may change it.
  */
-import { ClosedError, InvalidArgumentError, LeaseLostError } from '../../../errors.ts'
+import { ClosedError, InvalidArgumentError, LeaseLostError } from '../../../core/errors/errors.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import { openSession, type RegistryCase, shortMs } from './registry-fixture.ts'

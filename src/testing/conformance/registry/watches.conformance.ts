@@ -1,7 +1,7 @@
 /**
  * Registry cases for watches. A watcher converges to the current state after any fault.
  */
-import type { RegistryNews } from '../../../ports/registry.ts'
+import type { RegistryNews } from '../../../core/ports/registry.ts'
 import { check, checkEqual } from '../assertions.ts'
 import { eventually } from '../network-fixture.ts'
 import { follow, openSession, type RegistryCase, shortMs } from './registry-fixture.ts'

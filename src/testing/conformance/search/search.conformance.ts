@@ -1,14 +1,14 @@
 /**
  * Conformance of SearchStore: every case that a driver must pass.
  */
-import { ConfigurationError, UnavailableError } from '../../../errors.ts'
+import { ConfigurationError, UnavailableError } from '../../../core/errors/errors.ts'
 import type {
   IndexedDocument,
   SearchShard,
   SearchStore,
   ShardDefinition,
   ShardQuery,
-} from '../../../ports/search/search-store.ts'
+} from '../../../core/ports/search/search-store.ts'
 import { check, checkEqual, checkRejects } from '../assertions.ts'
 import type { CaseContext, ConformanceCase } from '../conformance.ts'
 

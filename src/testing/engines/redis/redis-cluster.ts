@@ -2,7 +2,7 @@
  * A Redis Cluster: primaries that share the slots, each with a replica that takes over by itself. Needs Redis 7.
  */
 import { Buffer } from 'node:buffer'
-import { requireInteger } from '../../../ports/arguments.ts'
+import { requireInteger } from '../../../core/options/arguments.ts'
 import type { EngineServer } from '../engine-server.ts'
 import { freePorts } from '../ports.ts'
 import { until, untilOne } from '../until.ts'

@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Tls } from '../../../runtime/tls/credentials.ts'
+import type { Tls } from '../../../core/runtime/tls/credentials.ts'
 
 export interface CertificateAuthority {
   /**

@@ -5,8 +5,8 @@
  * There is no nondeterminism guard here: use of the real clock or randomness is detected only by a second run of the seed.
  * SQLite is available only if the caller provides it.
  */
-import { ConfigurationError } from '../../../errors.ts'
-import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { SyncDatabase } from '../../../core/runtime/sqlite/sqlite.ts'
 import type { Platform } from '../simulation-context.ts'
 
 export interface BrowserPlatformOptions {

@@ -5,7 +5,7 @@
  * This is sound only if the code under test treats the names alike. Leave a name out of `names` if the code compares it (to
  * break a tie, for example) or the initial state favours it.
  */
-import { InvalidArgumentError } from '../../../errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 
 /** Returns all permutations of at most 7 items (5_040 permutations). */
 export function permutations<Item>(items: readonly Item[]): readonly (readonly Item[])[] {

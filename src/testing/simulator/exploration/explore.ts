@@ -9,8 +9,8 @@
  *
  * Liveness is not checked. `mayEnd` detects deadlocks, but not infinite cycles.
  */
-import { errorText } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError } from '../../../errors.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { createStateSet } from './state-set.ts'
 
 export interface Exploration<State> {

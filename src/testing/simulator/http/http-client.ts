@@ -2,8 +2,8 @@
  * Simulated HTTP requests. They go to receivers that the scenario registers by address, outside any machine. Certificates are
  * not modelled.
  */
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
-import type { HttpClientResponse, HttpRequest, Network } from '../../../runtime/network.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { HttpClientResponse, HttpRequest, Network } from '../../../core/runtime/network.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import type { SimulationContext } from '../simulation-context.ts'
 

@@ -3,7 +3,7 @@
  * events are dropped, as after SIGKILL: no promise settles, no `finally` block runs, and no abort signal fires.
  */
 
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 /** `exit` closes sockets gracefully, `kill` breaks them, and `power-cut` notifies no peer. */
 export type ExitKind = 'exit' | 'kill' | 'power-cut'

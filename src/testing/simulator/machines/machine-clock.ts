@@ -2,7 +2,7 @@
  * The clocks of one machine. The monotonic clock has an arbitrary origin at each boot, and may drift slightly. The wall clock
  * starts out correct, and faults make it jump or drift.
  */
-import type { Clock } from '../../../runtime/clock.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import { drawId } from '../seeded-random.ts'
 import type { SimulationContext } from '../simulation-context.ts'

@@ -2,8 +2,8 @@
  * Work that a program has begun and not awaited. Node keeps such a process alive, so a promise that was forgotten still
  * rejects. The simulator waits for it too, but for a limited time.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
-import { sleep } from '../../../runtime/sleep.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
 import type { Incarnation } from './incarnation.ts'
 
 /** A timer with a longer delay does not count as pending work. */

@@ -3,11 +3,11 @@
  * dead, calls do nothing and their promises never settle.
  */
 
-import { CapabilityMissingError } from '../../../errors.ts'
-import type { Timers } from '../../../runtime/clock.ts'
-import type { RandomSource } from '../../../runtime/random.ts'
-import type { Probe, Runtime } from '../../../runtime/runtime.ts'
-import type { Tasks } from '../../../runtime/tasks.ts'
+import { CapabilityMissingError } from '../../../core/errors/errors.ts'
+import type { Timers } from '../../../core/runtime/clock.ts'
+import type { RandomSource } from '../../../core/runtime/random.ts'
+import type { Probe, Runtime } from '../../../core/runtime/runtime.ts'
+import type { Tasks } from '../../../core/runtime/tasks.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import { createDraws, type Draws, drawId, hashText, mix } from '../seeded-random.ts'
 import type { SimulationContext } from '../simulation-context.ts'

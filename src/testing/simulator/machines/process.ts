@@ -3,7 +3,7 @@
  * previous one except what is on disk.
  */
 
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { hashText, mix } from '../seeded-random.ts'
 import type { SimulationContext } from '../simulation-context.ts'
 import { createIncarnation, type Incarnation } from './incarnation.ts'

@@ -2,9 +2,9 @@
  * Simulated machines and their processes, which refer to each other.
  */
 
-import type { Disk } from '../../../runtime/disk.ts'
-import type { Network } from '../../../runtime/network.ts'
-import type { SqlEngine } from '../../../runtime/sql.ts'
+import type { Disk } from '../../../core/runtime/disk.ts'
+import type { Network } from '../../../core/runtime/network.ts'
+import type { SqlEngine } from '../../../core/runtime/sql.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { MayRot } from '../storage/disk.ts'
 import type { ExitKind, Incarnation } from './incarnation.ts'

@@ -8,7 +8,7 @@ import {
   ConfigurationError,
   InvalidArgumentError,
   UnavailableError,
-} from '../../../errors.ts'
+} from '../../../core/errors/errors.ts'
 import type {
   ByteStream,
   ConnectOptions,
@@ -18,7 +18,7 @@ import type {
   Network,
   RecordsByType,
   StreamOptions,
-} from '../../../runtime/network.ts'
+} from '../../../core/runtime/network.ts'
 import { type HttpReceiver, httpClient } from '../http/http-client.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { createDraws, type Draws, hashBytes } from '../seeded-random.ts'

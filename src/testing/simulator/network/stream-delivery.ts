@@ -2,7 +2,7 @@
  * Delivers received segments from the kernel to the process in order, one per event. The end of the stream or its failure
  * comes last.
  */
-import { streamHighWaterBytes } from '../../../runtime/network.ts'
+import { streamHighWaterBytes } from '../../../core/runtime/network.ts'
 import type { Scheduler } from '../scheduler.ts'
 import type { StreamEnd } from './stream-end.ts'
 

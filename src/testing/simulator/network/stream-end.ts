@@ -1,7 +1,7 @@
 /**
  * The state and buffers of one end of a simulated connection.
  */
-import type { StreamReceiver } from '../../../runtime/network.ts'
+import type { StreamReceiver } from '../../../core/runtime/network.ts'
 import type { ExitKind, Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { Message } from '../timeline/recorder.ts'

@@ -2,7 +2,7 @@
  * Carries segments between two kernels in order. Segments stall on a cut link and are retransmitted when it is restored. A
  * sender times out if it stalls for too long, and receives a reset if its peer is dead.
  */
-import { UnavailableError } from '../../../errors.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
 import { hashBytes } from '../seeded-random.ts'
 import type { SimulationContext } from '../simulation-context.ts'
 import type { Delivery } from './stream-delivery.ts'

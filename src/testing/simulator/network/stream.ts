@@ -3,8 +3,8 @@
  * sent. A cut link stalls the stream until the sender times out. The other end then stays half-open until it sends something
  * and receives a reset.
  */
-import { UnavailableError } from '../../../errors.ts'
-import { type ByteStream, streamHighWaterBytes } from '../../../runtime/network.ts'
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import { type ByteStream, streamHighWaterBytes } from '../../../core/runtime/network.ts'
 import type { ExitKind } from '../machines/incarnation.ts'
 import type { SimulationContext } from '../simulation-context.ts'
 import { createDelivery } from './stream-delivery.ts'

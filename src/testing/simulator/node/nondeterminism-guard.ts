@@ -2,7 +2,7 @@
  * During a simulation, code must get time, randomness and timers from Runtime. A call to the real ones throws at once, with
  * the caller's stack. Uncaught errors are passed to the simulation instead of ending the real process.
  */
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { RuntimeBypassedError } from '../runtime-bypassed-error.ts'
 import { getSimulatedGlobal, isPatched, setCurrentRuntime } from './patched.ts'
 

@@ -2,8 +2,8 @@
  * The simulator's platform on Node. It provides an in-memory SQLite, and drains all microtasks of one event before the next
  * event starts.
  */
-import { nodeCryptography } from '../../../runtime/nodejs/crypto/cryptography.ts'
-import { loadSqlite } from '../../../runtime/nodejs/sqlite/sqlite-library.ts'
+import { nodeCryptography } from '../../../core/runtime/nodejs/crypto/cryptography.ts'
+import { loadSqlite } from '../../../core/runtime/nodejs/sqlite/sqlite-library.ts'
 import type { Platform } from '../simulation-context.ts'
 import { enterSimulation } from './nondeterminism-guard.ts'
 

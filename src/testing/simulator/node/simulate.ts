@@ -4,8 +4,8 @@
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileMode } from '../../../runtime/disk.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import { fileMode } from '../../../core/runtime/disk.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { inVirtualTimeOn } from '../in-virtual-time.ts'
 import { type Scenario, simulateOn } from '../simulate.ts'
 import type { SimulateOptions, SimulationFailure, SimulationReport, World } from '../world.ts'

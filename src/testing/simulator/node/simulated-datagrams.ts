@@ -2,8 +2,8 @@
  * The commonly used part of `dgram.Socket`, on the simulated network. Broadcast and multicast methods throw.
  */
 import { EventEmitter } from 'node:events'
-import type { DatagramSocket } from '../../../runtime/network.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { DatagramSocket } from '../../../core/runtime/network.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 type SendCallback = (error: Error | null, bytes?: number) => void
 

@@ -1,7 +1,7 @@
 /**
  * Node's `FileHandle` for patched programs, on the simulated disk and with Node's error codes.
  */
-import type { DiskFile } from '../../../runtime/disk.ts'
+import type { DiskFile } from '../../../core/runtime/disk.ts'
 
 export type Encoding =
   | BufferEncoding

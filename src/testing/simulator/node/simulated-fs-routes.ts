@@ -3,7 +3,7 @@
  * program's real files, and all other functions throw.
  */
 import fs from 'node:fs'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { RuntimeBypassedError } from '../runtime-bypassed-error.ts'
 import { createSimulatedFs, isProgramFile } from './simulated-fs.ts'
 import type { Callable } from './simulated-globals.ts'

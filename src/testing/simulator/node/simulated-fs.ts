@@ -5,7 +5,7 @@
  */
 import fs from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import {
   applyEncoding,
   createStats,

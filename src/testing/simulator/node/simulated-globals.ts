@@ -1,8 +1,8 @@
 /**
  * The globals for time and randomness, implemented on the runtime of one simulated process.
  */
-import type { Timer } from '../../../runtime/clock.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { simulatedFetch } from './simulated-fetch.ts'
 
 export type Callable = (...parameters: unknown[]) => unknown

@@ -5,7 +5,7 @@
  * This applies to CommonJS only. ES modules, and modules loaded before the simulation started, are shared by all incarnations.
  */
 import module from 'node:module'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 type Cache = Record<string, unknown>
 

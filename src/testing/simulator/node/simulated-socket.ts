@@ -3,8 +3,8 @@
  * network.
  */
 import { Duplex } from 'node:stream'
-import type { ByteStream } from '../../../runtime/network.ts'
-import type { Runtime } from '../../../runtime/runtime.ts'
+import type { ByteStream } from '../../../core/runtime/network.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 const connectTimeoutMs = 75_000
 

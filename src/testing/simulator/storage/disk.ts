@@ -3,7 +3,7 @@
  * process loses nothing. A power cut keeps what was synced and a random part of the rest: all, nothing, a prefix of the
  * writes, or single sectors.
  */
-import { OutcomeUnknownError, UnavailableError } from '../../../errors.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../core/errors/errors.ts'
 import {
   type Disk,
   type DiskFile,
@@ -11,7 +11,7 @@ import {
   type FolderLock,
   folderInUseError,
   type OpenMode,
-} from '../../../runtime/disk.ts'
+} from '../../../core/runtime/disk.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'

@@ -3,11 +3,11 @@
  * are kept as nested savepoints of a transaction that only a full commit ends, so that a crash can roll
  * back to any of them: always a suffix of the relaxed ones, never a full commit or what came before it.
  */
-import { FormatTooNewError } from '../../../errors.ts'
-import type { SqlBatch } from '../../../runtime/sql.ts'
-import { type BatchResult, batchRunner } from '../../../runtime/sqlite/sql-batch.ts'
-import { toBatchError, toCommitError } from '../../../runtime/sqlite/sql-failure.ts'
-import type { SyncDatabase } from '../../../runtime/sqlite/sqlite.ts'
+import { FormatTooNewError } from '../../../core/errors/errors.ts'
+import type { SqlBatch } from '../../../core/runtime/sql.ts'
+import { type BatchResult, batchRunner } from '../../../core/runtime/sqlite/sql-batch.ts'
+import { toBatchError, toCommitError } from '../../../core/runtime/sqlite/sql-failure.ts'
+import type { SyncDatabase } from '../../../core/runtime/sqlite/sqlite.ts'
 import type { Draws } from '../seeded-random.ts'
 
 export interface DatabaseFile {

@@ -8,9 +8,9 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
   UnavailableError,
-} from '../../../errors.ts'
-import type { SqlBatch, SqlOutcome } from '../../../runtime/sql.ts'
-import type { BatchResult } from '../../../runtime/sqlite/sql-batch.ts'
+} from '../../../core/errors/errors.ts'
+import type { SqlBatch, SqlOutcome } from '../../../core/runtime/sql.ts'
+import type { BatchResult } from '../../../core/runtime/sqlite/sql-batch.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
 import type { Draws } from '../seeded-random.ts'
 import type { SimulationContext } from '../simulation-context.ts'

@@ -3,15 +3,15 @@
  * production code. A batch runs atomically in one event, between the commit window (when the write lock is held) and the
  * delivery of its result. A kill during the window writes nothing. A kill after it leaves an unacknowledged commit.
  */
-import { ClosedError, LimitExceededError } from '../../../errors.ts'
+import { ClosedError, LimitExceededError } from '../../../core/errors/errors.ts'
 import type {
   SqlBatch,
   SqlEngine,
   SqlFile,
   SqlOpenOptions,
   SqlOutcome,
-} from '../../../runtime/sql.ts'
-import { requireBatch, requireTopic } from '../../../runtime/sqlite/sql-limits.ts'
+} from '../../../core/runtime/sql.ts'
+import { requireBatch, requireTopic } from '../../../core/runtime/sqlite/sql-limits.ts'
 import { type Incarnation, never } from '../machines/incarnation.ts'
 import { randomStream } from '../network/network-conditions.ts'
 import type { Draws } from '../seeded-random.ts'

@@ -2,8 +2,8 @@
  * The histories of a run and their checkers, which run after the workload, healing and the final checks. A checker that cannot
  * decide is reported by name and does not count as a pass.
  */
-import { errorText } from '../../../errors/describe-error.ts'
-import { ConfigurationError } from '../../../errors.ts'
+import { errorText } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 import type { SimulationContext } from '../simulation-context.ts'
 import { createHistory, type HistoryOperation, type RecordedHistory } from './history.ts'
 import { shortText } from './history-text.ts'

@@ -4,7 +4,7 @@
  *
  * Each entry takes its process name from the scheduler, so callers need not pass it.
  */
-import { ConfigurationError, outcomeOf } from '../../../errors.ts'
+import { ConfigurationError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { Incarnation } from '../machines/incarnation.ts'
 import type { SimulationContext } from '../simulation-context.ts'
 import { shortText } from './history-text.ts'

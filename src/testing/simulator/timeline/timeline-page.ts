@@ -2,7 +2,7 @@
  * Renders a timeline as a self-contained HTML page. Time runs downwards, each process has a lane, messages are arrows, and
  * faults are bands. The page opens at the end of the run, where the violation is, and can be panned and zoomed.
  */
-import { escapeHtml } from '../../../runtime/text/html.ts'
+import { escapeHtml } from '../../../core/runtime/text/html.ts'
 import type { Recording } from './recorder.ts'
 import { timelineScript } from './timeline-script.ts'
 

@@ -2,14 +2,14 @@
  * A simulated TLS handshake. It rejects wrong credentials as a real one does, but encrypts nothing. Certificates are JSON
  * descriptions, because not every platform of the simulator can parse X.509.
  */
-import { ConfigurationError } from '../../../errors.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 import {
   isPreShared,
   loadTls,
   type NetworkTls,
   type PreSharedKeys,
   type Tls,
-} from '../../../runtime/tls/credentials.ts'
+} from '../../../core/runtime/tls/credentials.ts'
 import {
   authorityProblem,
   type CertificateInfo,
@@ -18,7 +18,7 @@ import {
   nameProblem,
   notAccepted,
   validityProblem,
-} from '../../../runtime/tls/refusals.ts'
+} from '../../../core/runtime/tls/refusals.ts'
 
 export interface SimulatedCertificateOptions {
   /** The authority that signs the certificate, and that its holder trusts. Default `authority`. */

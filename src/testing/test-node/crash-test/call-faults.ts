@@ -1,7 +1,7 @@
 /**
  * Loses, delays or duplicates one request to a remote branch.
  */
-import { OutcomeUnknownError } from '../../../errors.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
 import type { BranchCallRef } from '../spans.ts'
 
 const faults = ['was lost', 'lost its response', 'arrived late', 'arrived twice'] as const

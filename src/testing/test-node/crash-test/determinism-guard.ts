@@ -5,8 +5,8 @@
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import process from 'node:process'
-import type { Observer } from '../../../observability/observer.ts'
-import type { Runtime, TurnListener } from '../../../runtime/runtime.ts'
+import type { Observer } from '../../../core/observability/observer.ts'
+import type { Runtime, TurnListener } from '../../../core/runtime/runtime.ts'
 import type { Scopes } from '../scopes.ts'
 
 export interface DeterminismGuard {

@@ -1,8 +1,8 @@
 /**
  * Finds the workflow runs, sagas and commits that wait for an operator.
  */
-import type { Observer } from '../../../observability/observer.ts'
-import { findTransactions } from '../../../transactions/find-transactions/find-transactions.ts'
+import type { Observer } from '../../../core/observability/observer.ts'
+import { findTransactions } from '../../../features/transactions/find-transactions/find-transactions.ts'
 import type { TestProcess } from '../test-process.ts'
 
 /** How many parked items are listed per workflow, and for all transactions together. */

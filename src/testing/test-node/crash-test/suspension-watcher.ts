@@ -2,7 +2,7 @@
  * Finds the points of a graceful deploy: each state in which a workflow run waits. It reads the run when a worker releases it,
  * and before time moves while a worker holds it, because a short wait is spent in the worker.
  */
-import type { WorkflowCall, WorkflowView } from '../../../jobs/workflow/types.ts'
+import type { WorkflowCall, WorkflowView } from '../../../features/jobs/workflow/types.ts'
 import { nodeScope } from '../scopes.ts'
 import type { RunRef } from '../spans.ts'
 import type { TestMachine } from '../test-machine.ts'

@@ -1,9 +1,9 @@
 /**
  * One run of a crash test's scenario, with at most one restart of its process or one faulty request.
  */
-import { errorMessage } from '../../../errors/describe-error.ts'
-import { DeadlineExceededError, InvalidArgumentError } from '../../../errors.ts'
-import type { Observer } from '../../../observability/observer.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { DeadlineExceededError, InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { Observer } from '../../../core/observability/observer.ts'
 import { nodeScope } from '../scopes.ts'
 import { TestMachine } from '../test-machine.ts'
 import { type TestProcess, testProcess } from '../test-process.ts'

@@ -1,6 +1,6 @@
 import { describe } from 'vitest'
-import { redis } from '../../../../src/drivers/redis/index.ts'
-import { engineSuiteWith, redisServer } from '../../../../src/testing/engines/index.ts'
+import { redis } from '../../../../src/api/drivers/redis.ts'
+import { engineSuiteWith, redisServer } from '../../../../src/api/testing/engines.ts'
 import { places } from '../../../orms/places.ts'
 import { libraryCases } from './library-cases.ts'
 

@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { beforeAll, expect, it } from 'vitest'
-import { expressRateLimitStore } from '../../../../src/adapters/stores/index.ts'
+import { expressRateLimitStore } from '../../../../src/api/stores.ts'
 import { holdfast } from '../../../../src/index.ts'
 
 const paths = {

@@ -7,8 +7,8 @@ import {
   expressRateLimitStore,
   fastifyRateLimitStore,
   throttlerStorage,
-} from '../../../../src/adapters/stores/index.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
+} from '../../../../src/api/stores.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 import { inVirtualTime } from '../../../../src/testing/world.ts'
 

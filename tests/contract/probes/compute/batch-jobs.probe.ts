@@ -5,9 +5,9 @@ import {
   mapReduce,
   sqlJob,
   training,
-} from '../../../../src/compute/index.ts'
-import { files } from '../../../../src/drivers/files/index.ts'
-import { workflow } from '../../../../src/jobs/index.ts'
+} from '../../../../src/api/compute.ts'
+import { files } from '../../../../src/api/drivers/files.ts'
+import { workflow } from '../../../../src/api/jobs.ts'
 import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

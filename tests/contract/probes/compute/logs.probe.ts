@@ -1,5 +1,5 @@
 import { appendFileSync } from 'node:fs'
-import { logs } from '../../../../src/observability/index.ts'
+import { logs } from '../../../../src/api/observability.ts'
 import { check, eventually } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { first } from '../jobs/shared.ts'

@@ -1,5 +1,5 @@
-import { aggregation, sum, tumbling } from '../../../../src/compute/index.ts'
-import { topic } from '../../../../src/messaging/index.ts'
+import { aggregation, sum, tumbling } from '../../../../src/api/compute.ts'
+import { topic } from '../../../../src/api/messaging.ts'
 import { check, eventually, names } from '../../harness/checks.ts'
 import { meter } from '../../harness/meter.ts'
 import { probe } from '../../probe.ts'

@@ -1,10 +1,4 @@
-import {
-  agent,
-  autoscaler,
-  customLoad,
-  supervisor,
-  workload,
-} from '../../../../src/compute/index.ts'
+import { agent, autoscaler, customLoad, supervisor, workload } from '../../../../src/api/compute.ts'
 import { eventually, succeeds } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { finishesAtStop } from '../jobs/shared.ts'

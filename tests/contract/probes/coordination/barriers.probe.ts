@@ -1,4 +1,4 @@
-import { barrier, latch } from '../../../../src/coordination/index.ts'
+import { barrier, latch } from '../../../../src/api/coordination.ts'
 import { check, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { meter } from '../../harness/meter.ts'
 import { probe } from '../../probe.ts'

@@ -1,4 +1,4 @@
-import { consensus, raft, stateMachine } from '../../../../src/coordination/index.ts'
+import { consensus, raft, stateMachine } from '../../../../src/api/coordination.ts'
 import { check, names, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { election } from '../../../../src/coordination/index.ts'
+import { election } from '../../../../src/api/coordination.ts'
 import { check, eventually, pause, succeeds, watch, within } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

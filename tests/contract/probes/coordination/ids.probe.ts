@@ -1,4 +1,4 @@
-import { counter, hybridClock, sequence, snowflake } from '../../../../src/coordination/index.ts'
+import { counter, hybridClock, sequence, snowflake } from '../../../../src/api/coordination.ts'
 import { check, succeeds } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 

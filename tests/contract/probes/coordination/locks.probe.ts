@@ -4,8 +4,8 @@ import {
   lock,
   readWriteLock,
   semaphore,
-} from '../../../../src/coordination/index.ts'
-import { redis } from '../../../../src/drivers/redis/index.ts'
+} from '../../../../src/api/coordination.ts'
+import { redis } from '../../../../src/api/drivers/redis.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { configuration, leased, membership, swim } from '../../../../src/coordination/index.ts'
+import { configuration, leased, membership, swim } from '../../../../src/api/coordination.ts'
 import { check, eventually, names } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

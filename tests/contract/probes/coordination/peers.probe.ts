@@ -1,5 +1,5 @@
-import { distributedSnapshot } from '../../../../src/coordination/index.ts'
-import { dht, gossip, keyspace, lwwMap } from '../../../../src/data/index.ts'
+import { distributedSnapshot } from '../../../../src/api/coordination.ts'
+import { dht, gossip, keyspace, lwwMap } from '../../../../src/api/data.ts'
 import { check, eventually, names, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

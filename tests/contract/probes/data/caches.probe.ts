@@ -1,5 +1,5 @@
 import { deepEqual, equal } from 'node:assert/strict'
-import { cache, lru } from '../../../../src/data/index.ts'
+import { cache, lru } from '../../../../src/api/data.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request, type Scene } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

@@ -1,5 +1,5 @@
 import { equal } from 'node:assert/strict'
-import { aggregate, auditLog, projection } from '../../../../src/data/index.ts'
+import { aggregate, auditLog, projection } from '../../../../src/api/data.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { checkFinishesAtStop, checkQueuedContexts, databaseOf, first } from './support.ts'

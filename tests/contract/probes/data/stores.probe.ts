@@ -1,5 +1,5 @@
 import { equal } from 'node:assert/strict'
-import { jwt, searchIndex, sessions, store, tableChanges } from '../../../../src/data/index.ts'
+import { jwt, searchIndex, sessions, store, tableChanges } from '../../../../src/api/data.ts'
 import { check, names, succeeds } from '../../harness/checks.ts'
 import { query } from '../../harness/servers.ts'
 import { probe } from '../../probe.ts'

@@ -1,4 +1,4 @@
-import { tableChanges } from '../../../../src/data/index.ts'
+import { tableChanges } from '../../../../src/api/data.ts'
 import { query } from '../../harness/servers.ts'
 import { probe } from '../../probe.ts'
 import { databaseOf } from './support.ts'

@@ -1,4 +1,4 @@
-import { allJobs, job } from '../../../../src/jobs/index.ts'
+import { allJobs, job } from '../../../../src/api/jobs.ts'
 import { check, names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import {

@@ -1,5 +1,5 @@
-import { cronCoordinator, schedule } from '../../../../src/compute/index.ts'
-import { job, schedules } from '../../../../src/jobs/index.ts'
+import { cronCoordinator, schedule } from '../../../../src/api/compute.ts'
+import { job, schedules } from '../../../../src/api/jobs.ts'
 import { check, eventually } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { finishesAtStop, first, idOf, payloadOf, versioned } from './shared.ts'

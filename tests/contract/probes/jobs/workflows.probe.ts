@@ -1,5 +1,5 @@
+import { workflow } from '../../../../src/api/jobs.ts'
 import { refuse } from '../../../../src/index.ts'
-import { workflow } from '../../../../src/jobs/index.ts'
 import { probe } from '../../probe.ts'
 import { finishesAtStop, first, inOrder, jobReads, jobWaits, pauseThenResume } from './shared.ts'
 

@@ -1,4 +1,4 @@
-import { queue } from '../../../../src/messaging/index.ts'
+import { queue } from '../../../../src/api/messaging.ts'
 import { check, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { finishesAtStop, first, idOf, inOrder, payloadOf, versioned } from '../jobs/shared.ts'

@@ -1,4 +1,4 @@
-import { topic } from '../../../../src/messaging/index.ts'
+import { topic } from '../../../../src/api/messaging.ts'
 import { eventually, names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { finishesAtStop, first, idOf, payloadOf, versioned } from '../jobs/shared.ts'

@@ -1,5 +1,5 @@
-import { queue, transactionalMessage } from '../../../../src/messaging/index.ts'
-import { decisions } from '../../../../src/primitives/decision/decision.ts'
+import { queue, transactionalMessage } from '../../../../src/api/messaging.ts'
+import { decisions } from '../../../../src/core/primitives/decision/decision.ts'
 import { eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import {

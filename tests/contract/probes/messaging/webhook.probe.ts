@@ -1,4 +1,4 @@
-import { webhook } from '../../../../src/messaging/index.ts'
+import { webhook } from '../../../../src/api/messaging.ts'
 import { eventually, names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import {

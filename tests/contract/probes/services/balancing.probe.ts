@@ -8,7 +8,7 @@ import {
   serve,
   service,
   upstream,
-} from '../../../../src/services/index.ts'
+} from '../../../../src/api/services.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe, type Setup } from '../../probe.ts'

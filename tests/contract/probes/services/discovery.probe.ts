@@ -1,5 +1,5 @@
 import { Resolver } from 'node:dns/promises'
-import { discovery, dnsServer, registration } from '../../../../src/services/index.ts'
+import { discovery, dnsServer, registration } from '../../../../src/api/services.ts'
 import { eventually } from '../../harness/checks.ts'
 import { probe, type Setup } from '../../probe.ts'
 

@@ -3,8 +3,8 @@
  */
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
-import { discovery } from '../../../../src/services/index.ts'
-import { cutter } from '../../../../src/testing/engines/index.ts'
+import { discovery } from '../../../../src/api/services.ts'
+import { cutter } from '../../../../src/api/testing/engines.ts'
 import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import type { Scene } from '../../harness/scene.ts'
 import type { Limit, Setup } from '../../probe.ts'

@@ -1,5 +1,4 @@
 import { setTimeout } from 'node:timers/promises'
-import { dynamicRules } from '../../../../src/index.ts'
 import {
   type Allowance,
   bulkhead,
@@ -10,7 +9,8 @@ import {
   retry,
   timeout,
   tokenBucket,
-} from '../../../../src/resilience/index.ts'
+} from '../../../../src/api/resilience.ts'
+import { dynamicRules } from '../../../../src/index.ts'
 import { check, eventually, gate, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { registration, rollout, upstream } from '../../../../src/services/index.ts'
+import { registration, rollout, upstream } from '../../../../src/api/services.ts'
 import { check, eventually, names } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { holdfast } from '../../../../src/index.ts'
 import {
   client,
   discovery,
@@ -7,7 +6,8 @@ import {
   serve,
   service,
   streamOf,
-} from '../../../../src/services/index.ts'
+} from '../../../../src/api/services.ts'
+import { holdfast } from '../../../../src/index.ts'
 import { names, succeeds } from '../../harness/checks.ts'
 import { drivers } from '../../harness/servers.ts'
 import { probe, type Setup } from '../../probe.ts'

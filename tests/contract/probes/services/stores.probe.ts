@@ -7,7 +7,7 @@ import {
   fastifySessionStore,
   keyvStore,
   throttlerStorage,
-} from '../../../../src/adapters/stores/index.ts'
+} from '../../../../src/api/stores.ts'
 import { probe } from '../../probe.ts'
 
 const shared = {

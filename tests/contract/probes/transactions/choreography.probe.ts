@@ -1,5 +1,5 @@
-import { topic } from '../../../../src/messaging/index.ts'
-import { choreography } from '../../../../src/transactions/index.ts'
+import { topic } from '../../../../src/api/messaging.ts'
+import { choreography } from '../../../../src/api/transactions.ts'
 import { probe } from '../../probe.ts'
 import { handOverStuckWork } from './application.ts'
 

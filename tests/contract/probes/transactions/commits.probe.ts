@@ -3,8 +3,8 @@ import {
   tcc,
   threePhaseCommit,
   twoPhaseCommit,
-} from '../../../../src/transactions/index.ts'
-import { branchPrefix } from '../../../../src/transactions/two-phase-commit/resources.ts'
+} from '../../../../src/api/transactions.ts'
+import { branchPrefix } from '../../../../src/features/transactions/two-phase-commit/resources.ts'
 import { check, eventually } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import {

@@ -1,4 +1,4 @@
-import { idempotency, participant } from '../../../../src/transactions/index.ts'
+import { idempotency, participant } from '../../../../src/api/transactions.ts'
 import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { databaseOf } from './application.ts'

@@ -1,4 +1,4 @@
-import { mvcc, transaction, transactionalStore } from '../../../../src/transactions/index.ts'
+import { mvcc, transaction, transactionalStore } from '../../../../src/api/transactions.ts'
 import { check, eventually, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { databaseOf } from './application.ts'

@@ -1,5 +1,5 @@
+import { findTransactions, saga } from '../../../../src/api/transactions.ts'
 import { refuse } from '../../../../src/index.ts'
-import { findTransactions, saga } from '../../../../src/transactions/index.ts'
 import { check, eventually, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { callFromDrainedStep, cancelFromAnotherRequest, handOverStuckWork } from './application.ts'

@@ -1,9 +1,10 @@
 // One member in a process that may be killed, stopped and starved. It dials the others through the wires of the
 // scenario, and says which part it plays. Two things can be wrong with it on purpose: a disk that refuses to sync
 // from a given moment on, and (the mutant) answers that do not wait for the disk.
+
+import { nodeRuntime } from '../../../../dist/api/runtime/nodejs.js'
+import { raftStorage } from '../../../../dist/core/protocols/hosts/raft/storage/storage.js'
 import { startMember } from '../../../../dist/drivers/cluster/member.js'
-import { raftStorage } from '../../../../dist/protocol-hosts/raft/storage/storage.js'
-import { nodeRuntime } from '../../../../dist/runtime/nodejs/index.js'
 
 const {
   id,

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { LimitExceededError } from '../../../../src/core/errors/errors.ts'
+import type { ByteStream } from '../../../../src/core/runtime/network.ts'
 import {
   frameBytesMax,
   messageReader,
@@ -8,8 +10,6 @@ import {
   frameWriter,
 } from '../../../../src/drivers/cluster/connection/frame-writer.ts'
 import { toMarkedJson } from '../../../../src/drivers/cluster/connection/marked-json.ts'
-import { LimitExceededError } from '../../../../src/errors.ts'
-import type { ByteStream } from '../../../../src/runtime/network.ts'
 
 function readIn(pieces: readonly Uint8Array[]): unknown[] {
   const messages: unknown[] = []

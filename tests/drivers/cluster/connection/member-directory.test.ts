@@ -4,9 +4,9 @@ import {
   clusterMember,
   clusterOperator,
   clusterStores,
-} from '../../../../src/drivers/cluster/index.ts'
-import { type Runtime, sleep } from '../../../../src/runtime/index.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
+} from '../../../../src/api/drivers/cluster.ts'
+import { type Runtime, sleep } from '../../../../src/api/runtime.ts'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
 import { type ClusterWorld, clusterWorld } from '../../../scenarios/cluster/cluster-world.sim.ts'
 
 /** Removes each member before it adds its successor, so that the last connection of a client never knows all new ones. */

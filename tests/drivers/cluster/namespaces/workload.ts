@@ -5,8 +5,8 @@ import {
   counter,
   counterexample,
   perKey,
-} from '../../../../src/verification/index.ts'
-import type { PartitionedNetwork } from '../../../protocols/partitions/network.ts'
+} from '../../../../src/api/verification.ts'
+import type { PartitionedNetwork } from '../../../core/protocols/partitions/network.ts'
 import { recordModel } from '../../../scenarios/cluster/record-model.sim.ts'
 import { seededRandom } from '../chaos/clients.mjs'
 

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { createSessionRecords } from '../../../../src/data/sessions/session-records.ts'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import { silentObserver } from '../../../../src/core/observability/observer.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { clientRuntime } from '../../../../src/drivers/cluster/client-network.ts'
 import { createLink } from '../../../../src/drivers/cluster/connection/client-connection.ts'
 import { heapBudget } from '../../../../src/drivers/cluster/quota/heap-budget.ts'
 import { decodeReply } from '../../../../src/drivers/cluster/state-machine/command.ts'
-import { silentObserver } from '../../../../src/observability/observer.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
+import { createSessionRecords } from '../../../../src/features/stores/sessions/session-records.ts'
 import { type ClusterWorld, clusterWorld } from '../../../scenarios/cluster/cluster-world.sim.ts'
 
 const quotaBytes = 200_000

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { LimitExceededError } from '../../../../src/core/errors/errors.ts'
 import {
   type Command,
   type CommandReply,
@@ -10,7 +11,6 @@ import {
   type ClusterMachine,
   clusterMachine,
 } from '../../../../src/drivers/cluster/state-machine/state-machine.ts'
-import { LimitExceededError } from '../../../../src/errors.ts'
 import { numbers } from '../../../scenarios/cluster/seeded-random.sim.ts'
 
 interface Fixture {

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
+import { trackOutage } from '../../../../src/core/runtime/lifecycle/outage.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { classifyGrpcError } from '../../../../src/drivers/etcd/protocol/errors.ts'
 import { failover } from '../../../../src/drivers/etcd/protocol/failover.ts'
 import type { Gateway } from '../../../../src/drivers/etcd/protocol/gateway.ts'
-import { trackOutage } from '../../../../src/runtime/lifecycle/outage.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
 it.each([

@@ -1,8 +1,8 @@
 /** Three brokers, of which the groups' coordinator crashes or freezes while members of both clients share a group. */
 import { setTimeout as passMs } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { topic } from '../../../../src/messaging/index.ts'
-import { engineSuiteWith, kafkaCluster } from '../../../../src/testing/engines/index.ts'
+import { topic } from '../../../../src/api/messaging.ts'
+import { engineSuiteWith, kafkaCluster } from '../../../../src/api/testing/engines.ts'
 import { until } from '../../../../src/testing/engines/until.ts'
 import { brokerNodes, kafkaJsAt } from '../../../../tests/drivers/live-brokers.ts'
 import { kafkaClients, kafkaGroupDrivers, numbers } from '../groups.ts'

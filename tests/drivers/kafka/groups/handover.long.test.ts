@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { setTimeout as passMs } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { patience } from '../../../../tests/drivers/live-brokers.ts'
 import { builtRelease, previousRelease } from '../../../../tests/golden/stores.mjs'
 import { consumed, groupFixture, kafkaClients, numbers, sendAll, sorted } from '../groups.ts'

@@ -1,10 +1,10 @@
 /** The handover against record-based members, in virtual time. */
 import { describe, expect, test } from 'vitest'
+import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { handover } from '../../../../src/drivers/kafka/groups/handover.ts'
 import { positionOf } from '../../../../src/drivers/shared/logs/offset-log.ts'
 import { recordGroups } from '../../../../src/drivers/shared/logs/record-groups.ts'
-import type { HoldfastNode } from '../../../../src/ports/node.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
 const identity = { partitions: 2, id: 'first' }

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { setTimeout as passMs } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { kafkaJsAt, patience } from '../../../../tests/drivers/live-brokers.ts'
 import {
   consumed,

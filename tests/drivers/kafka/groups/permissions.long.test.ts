@@ -6,7 +6,7 @@ import {
   ResourcePatternTypes,
 } from 'kafkajs'
 import { describe, expect, test } from 'vitest'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { patience } from '../../../../tests/drivers/live-brokers.ts'
 import { consumed, groupFixture, kafkaClients } from '../groups.ts'
 

@@ -2,8 +2,8 @@
 import { once } from 'node:events'
 import { setTimeout as passMs } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { refuse } from '../../../../src/errors.ts'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
+import { refuse } from '../../../../src/core/errors/errors.ts'
 import { patience } from '../../../../tests/drivers/live-brokers.ts'
 import { consumed, groupFixture, kafkaClients, numbers, sendAll, sorted } from '../groups.ts'
 

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { type PartitionAssigner, PartitionAssigners } from 'kafkajs'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { kafkaJsAt, patience } from '../../../../tests/drivers/live-brokers.ts'
 import { consumed, groupFixture, kafkaClients, kafkaProgram, numbers, sorted } from '../groups.ts'
 

@@ -1,10 +1,10 @@
 /** Retries and outcomes of appends, in virtual time, with scripted answers of a library's producer. */
 import { expect, test } from 'vitest'
+import { outcomeOf } from '../../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
 import { topicDelivery } from '../../../../src/drivers/kafka/producer/delivery.ts'
 import { topicWriter } from '../../../../src/drivers/kafka/producer/writer.ts'
 import { unreported } from '../../../../src/drivers/shared/connection/outages.ts'
-import { outcomeOf } from '../../../../src/errors.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
 import { inVirtualTime } from '../../../../src/testing/world.ts'
 
 const protocol = (apiId: string) => Object.assign(new Error(apiId), { apiId })

@@ -4,14 +4,14 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createPool, type Pool } from 'mysql2/promise'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
-import { holdfast } from '../../../../src/node/holdfast.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
-} from '../../../../src/testing/engines/index.ts'
+} from '../../../../src/api/testing/engines.ts'
+import { procedureName } from '../../../../src/drivers/mysql-family/schema.ts'
+import { holdfast } from '../../../../src/node/holdfast.ts'
 import { driverOn } from '../conformance.ts'
 
 const request = (name: string, more = {}) => ({

@@ -1,8 +1,8 @@
 /** What moving jobs depends on in these servers: the rows of release 0.3, the size of a packet, and query plans. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { engineCases } from '../../../../tests/move/jobs/cases.ts'
-import { contentsOf, copy, newContext, sideOf } from '../../../../tests/move/jobs/sides.ts'
+import { engineCases } from '../../../tools/move/jobs/cases.ts'
+import { contentsOf, copy, newContext, sideOf } from '../../../tools/move/jobs/sides.ts'
 import { driverOn } from '../conformance.ts'
 import {
   debounced,

@@ -1,9 +1,9 @@
 /** Queues on the streams of another program, and another program on ours. */
 import { describe, expect, test } from 'vitest'
-import { rawBytes } from '../../../../src/codecs/index.ts'
+import { rawBytes } from '../../../../src/api/codecs.ts'
+import { queue, topic } from '../../../../src/api/messaging.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { nats } from '../../../../src/drivers/nats/driver.ts'
-import { queue, topic } from '../../../../src/messaging/index.ts'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
 import { freePorts } from '../../../../src/testing/engines/ports.ts'
 import {
   listed,

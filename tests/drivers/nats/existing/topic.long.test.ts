@@ -1,9 +1,9 @@
 /** Topics on the streams of another program. */
 import { describe, expect, test } from 'vitest'
-import { rawBytes } from '../../../../src/codecs/index.ts'
+import { rawBytes } from '../../../../src/api/codecs.ts'
+import { topic } from '../../../../src/api/messaging.ts'
+import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { nats } from '../../../../src/drivers/nats/driver.ts'
-import { topic } from '../../../../src/messaging/index.ts'
-import { engineSuiteWith } from '../../../../src/testing/engines/index.ts'
 import {
   listed,
   otherProgram,

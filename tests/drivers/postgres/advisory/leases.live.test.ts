@@ -1,16 +1,12 @@
 /** Every lease case on advisory locks of a real Postgres, and what only they meet: poolers and sessions that end. */
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, pgbouncer, postgresServer } from '../../../../src/api/testing/engines.ts'
 import { advisoryLeases } from '../../../../src/drivers/postgres/advisory/leases.ts'
 import { script as advisoryTables } from '../../../../src/drivers/postgres/advisory/migrations/001-baseline.sql'
 import { createPostgresConnection } from '../../../../src/drivers/postgres/client.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
 import { leaseStoreCases } from '../../../../src/testing/conformance/leases/leases.conformance.ts'
-import {
-  engineSuiteWith,
-  pgbouncer,
-  postgresServer,
-} from '../../../../src/testing/engines/index.ts'
 import { conformsLive, postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 
 conformsLive(

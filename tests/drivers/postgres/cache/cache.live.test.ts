@@ -1,7 +1,7 @@
 /** Every cache case on a real Postgres. */
 
+import { silentObserver } from '../../../../src/api/observability.ts'
 import { postgres } from '../../../../src/drivers/postgres/driver.ts'
-import { silentObserver } from '../../../../src/observability/index.ts'
 import { cacheStoreCases } from '../../../../src/testing/conformance/cache/cache.conformance.ts'
 import { conformsLive, postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 

@@ -1,14 +1,14 @@
 /** Statements that time out behind a lock: cancelled on the server, with a bounded number of connections. */
 import pg from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createPostgresConnection } from '../../../../src/drivers/postgres/client.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
 import {
   engineSuiteWith,
   pgbouncer,
   postgresReplicated,
   postgresServer,
-} from '../../../../src/testing/engines/index.ts'
+} from '../../../../src/api/testing/engines.ts'
+import { createPostgresConnection } from '../../../../src/drivers/postgres/client.ts'
 import { postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { postgres } from '../../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
+import { job } from '../../../../src/api/jobs.ts'
 import { holdfast } from '../../../../src/index.ts'
-import { job } from '../../../../src/jobs/index.ts'
 
 function message(type: string, body: string): Buffer {
   const head = Buffer.from(`${type}\0\0\0\0`)

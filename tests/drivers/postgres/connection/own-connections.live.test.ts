@@ -1,13 +1,13 @@
 /** Signs of life beside a busy pool: a lock and a session outlive queries that take every connection of the user. */
 import pg from 'pg'
 import { describe, expect, test } from 'vitest'
-import { lock } from '../../../../src/coordination/index.ts'
+import { lock } from '../../../../src/api/coordination.ts'
+import { sleep } from '../../../../src/api/runtime.ts'
+import { discovery, registration } from '../../../../src/api/services.ts'
+import { engineSuiteWith, postgresServer } from '../../../../src/api/testing/engines.ts'
 import type { PostgresClient } from '../../../../src/drivers/postgres/client.ts'
 import { postgres } from '../../../../src/drivers/postgres/driver.ts'
 import { holdfast } from '../../../../src/index.ts'
-import { sleep } from '../../../../src/runtime/index.ts'
-import { discovery, registration } from '../../../../src/services/index.ts'
-import { engineSuiteWith, postgresServer } from '../../../../src/testing/engines/index.ts'
 import { postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

@@ -1,9 +1,9 @@
 /** Flat cost of jobs in Postgres: the server counts the rows that a call fetches from the table while many jobs wait. */
 import { Client, Pool } from 'pg'
 import { describe, expect, it } from 'vitest'
-import { postgres } from '../../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
+import { engineSuiteWith, postgresServer } from '../../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../../src/index.ts'
-import { engineSuiteWith, postgresServer } from '../../../../src/testing/engines/index.ts'
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'many jobs in Postgres', () => {
   it('counts 20,000 waiting jobs from an index, and reads none of them for unique keys, leases or trim', async () => {

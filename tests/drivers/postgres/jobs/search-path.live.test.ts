@@ -2,17 +2,17 @@
 import { execFileSync } from 'node:child_process'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { postgresJobSchema } from '../../../../src/drivers/postgres/jobs/schema.ts'
-import { postgresStoreSchema } from '../../../../src/drivers/postgres/server/schema.ts'
-import {
-  qualifyStatements,
-  schemaStatements,
-} from '../../../../src/runtime/migrations/sql-statements.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   postgresServer,
-} from '../../../../src/testing/engines/index.ts'
+} from '../../../../src/api/testing/engines.ts'
+import {
+  qualifyStatements,
+  schemaStatements,
+} from '../../../../src/core/runtime/migrations/sql-statements.ts'
+import { postgresJobSchema } from '../../../../src/drivers/postgres/jobs/schema.ts'
+import { postgresStoreSchema } from '../../../../src/drivers/postgres/server/schema.ts'
 import { installed } from '../store-sql.ts'
 
 const statements = [postgresStoreSchema, postgresJobSchema].flatMap((schema) =>

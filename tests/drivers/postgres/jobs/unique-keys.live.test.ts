@@ -1,10 +1,10 @@
 /** Unique keys of jobs in Postgres: races between connections, and users' transactions. */
 import { Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { postgres } from '../../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
+import { engineSuiteWith, postgresServer } from '../../../../src/api/testing/engines.ts'
+import { join } from '../../../../src/core/sql/join/join.ts'
 import { holdfast } from '../../../../src/index.ts'
-import { join } from '../../../../src/primitives/join/join.ts'
-import { engineSuiteWith, postgresServer } from '../../../../src/testing/engines/index.ts'
 
 const made = (id, until = 'ended', key = 'k') => ({
   id,

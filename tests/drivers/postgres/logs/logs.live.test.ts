@@ -1,9 +1,9 @@
 /** Every log case on a real Postgres. */
 
+import { migrate } from '../../../../src/api/migrations.ts'
 import { createPostgresConnection } from '../../../../src/drivers/postgres/client.ts'
 import { postgres } from '../../../../src/drivers/postgres/driver.ts'
 import { postgresLogs } from '../../../../src/drivers/postgres/logs/logs.ts'
-import { migrate } from '../../../../src/migrations/index.ts'
 import { logStoreCases } from '../../../../src/testing/conformance/logs/logs.conformance.ts'
 import { conformsLive, postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 

@@ -5,6 +5,15 @@
 
 import { Pool, type PoolClient } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { migrate } from '../../../../src/api/migrations.ts'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
+import {
+  type EngineServer,
+  engineSuiteWith,
+  postgresServer,
+} from '../../../../src/api/testing/engines.ts'
+import type { Position } from '../../../../src/core/ports/log-store.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import {
   createPostgresConnection,
   type PostgresConnection,
@@ -13,15 +22,6 @@ import { postgres } from '../../../../src/drivers/postgres/driver.ts'
 import { postgresLogs } from '../../../../src/drivers/postgres/logs/logs.ts'
 import { logStatements } from '../../../../src/drivers/postgres/logs/statements.ts'
 import type { ClosableLogStore } from '../../../../src/drivers/shared/logs/log-engine.ts'
-import { migrate } from '../../../../src/migrations/index.ts'
-import type { Position } from '../../../../src/ports/log-store.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import {
-  type EngineServer,
-  engineSuiteWith,
-  postgresServer,
-} from '../../../../src/testing/engines/index.ts'
 import { installed } from '../store-sql.ts'
 
 engineSuiteWith(describe)('postgres', 'logs in Postgres and open transactions', () => {

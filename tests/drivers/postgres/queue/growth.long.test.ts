@@ -1,15 +1,15 @@
 /** Flat cost of queues in Postgres: the server counts the rows that one delivery reads while many messages wait. */
 import { Client } from 'pg'
 import { describe, expect, it } from 'vitest'
-import { postgres } from '../../../../src/drivers/postgres/index.ts'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
+import { migrate } from '../../../../src/api/migrations.ts'
+import { engineSuiteWith, postgresServer } from '../../../../src/api/testing/engines.ts'
+import { schemaStatements } from '../../../../src/core/runtime/migrations/sql-statements.ts'
 import {
   addConsumerStatement,
   isFullStatement,
 } from '../../../../src/drivers/postgres/queue/statements.ts'
 import { postgresStoreSchema } from '../../../../src/drivers/postgres/server/schema.ts'
-import { migrate } from '../../../../src/migrations/index.ts'
-import { schemaStatements } from '../../../../src/runtime/migrations/sql-statements.ts'
-import { engineSuiteWith, postgresServer } from '../../../../src/testing/engines/index.ts'
 import { installed } from '../store-sql.ts'
 
 const rowsRead = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables

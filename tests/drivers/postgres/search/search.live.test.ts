@@ -1,7 +1,7 @@
 /** Every search case on a real Postgres. */
 
+import { silentObserver } from '../../../../src/api/observability.ts'
 import { postgres } from '../../../../src/drivers/postgres/driver.ts'
-import { silentObserver } from '../../../../src/observability/index.ts'
 import { searchStoreCases } from '../../../../src/testing/conformance/search/search.conformance.ts'
 import { conformsLive, postgresClients } from '../../../../tests/drivers/live-conformance.ts'
 

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { nullBody } from '../../../../src/core/ports/data/byte-text.ts'
 import type { AmqpMessage, AmqpProperties } from '../../../../src/drivers/rabbitmq/client.ts'
 import {
   decodeMessage,
@@ -6,7 +7,6 @@ import {
   encodePlain,
   retryCopy,
 } from '../../../../src/drivers/rabbitmq/wire/message.ts'
-import { nullBody } from '../../../../src/ports/data/byte-text.ts'
 
 function decoded(properties: AmqpProperties, content: Uint8Array = Buffer.from('1')) {
   const fields = { deliveryTag: 1, redelivered: false, exchange: '', routingKey: 'orders' }

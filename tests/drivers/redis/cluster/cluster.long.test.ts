@@ -3,18 +3,7 @@ import process from 'node:process'
 import { Cluster } from 'ioredis'
 import { createCluster } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import type { Address, RedisClusterClient } from '../../../../src/drivers/redis/cluster/clients.ts'
-import { createClusterConnection } from '../../../../src/drivers/redis/cluster/connection.ts'
-import { slotOf } from '../../../../src/drivers/redis/cluster/slots.ts'
-import { redis } from '../../../../src/drivers/redis/driver.ts'
-import { holdfast } from '../../../../src/index.ts'
-import type { LeaseStore } from '../../../../src/ports/lease-store.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { formatTitle } from '../../../../src/testing/conformance/conformance.ts'
-import { faultCases } from '../../../../src/testing/conformance/leases/faults.conformance.ts'
-import { acquire } from '../../../../src/testing/conformance/leases/lease-fixture.ts'
-import { leaseStoreCases } from '../../../../src/testing/conformance/leases/leases.conformance.ts'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
 import {
   type Cutter,
   cutter,
@@ -22,7 +11,18 @@ import {
   engineSuiteWith,
   type RedisClusterGroup,
   redisCluster,
-} from '../../../../src/testing/engines/index.ts'
+} from '../../../../src/api/testing/engines.ts'
+import type { LeaseStore } from '../../../../src/core/ports/lease-store.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
+import type { Address, RedisClusterClient } from '../../../../src/drivers/redis/cluster/clients.ts'
+import { createClusterConnection } from '../../../../src/drivers/redis/cluster/connection.ts'
+import { slotOf } from '../../../../src/drivers/redis/cluster/slots.ts'
+import { redis } from '../../../../src/drivers/redis/driver.ts'
+import { holdfast } from '../../../../src/index.ts'
+import { formatTitle } from '../../../../src/testing/conformance/conformance.ts'
+import { faultCases } from '../../../../src/testing/conformance/leases/faults.conformance.ts'
+import { acquire } from '../../../../src/testing/conformance/leases/lease-fixture.ts'
+import { leaseStoreCases } from '../../../../src/testing/conformance/leases/leases.conformance.ts'
 import { redisCommand } from '../../../../src/testing/engines/redis/redis-command.ts'
 
 type AddressMap = Record<string, Address>

@@ -1,10 +1,10 @@
 /** What output, tags, unique keys and retention cost in Redis, counted in commands, and what they leave behind. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { redis } from '../../../../src/drivers/redis/index.ts'
-import { silentObserver } from '../../../../src/observability/index.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
-import { engineSuiteWith, redisServer } from '../../../../src/testing/engines/index.ts'
+import { redis } from '../../../../src/api/drivers/redis.ts'
+import { silentObserver } from '../../../../src/api/observability.ts'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
+import { engineSuiteWith, redisServer } from '../../../../src/api/testing/engines.ts'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
 const take = { lease: 'L', ttlMs: 600_000, pins: false, after: '', limit: 1_000 }

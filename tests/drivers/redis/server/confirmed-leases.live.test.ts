@@ -1,10 +1,10 @@
 /** `confirmedBy` on a real primary whose replica stands still. */
 import { Redis } from 'ioredis'
 import { describe, expect, it, vi } from 'vitest'
+import { engineSuiteWith, redisServer } from '../../../../src/api/testing/engines.ts'
 import { redis } from '../../../../src/drivers/redis/driver.ts'
 import { holdfast } from '../../../../src/index.ts'
 import { acquire } from '../../../../src/testing/conformance/leases/lease-fixture.ts'
-import { engineSuiteWith, redisServer } from '../../../../src/testing/engines/index.ts'
 
 engineSuiteWith(describe, { controlled: true })('redis', 'confirmedBy', () => {
   it('LR-2: a grant, a renewal or a hand-over that no replica has does not count', async () => {

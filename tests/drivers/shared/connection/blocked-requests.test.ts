@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import { UnavailableError } from '../../../../src/core/errors/errors.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import {
   isolateBlocked,
   lockTimeoutsMs,
 } from '../../../../src/drivers/shared/connection/blocked-requests.ts'
-import { UnavailableError } from '../../../../src/errors.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
 
 it('retries blocked requests on two connections, and fails them when their rows stay locked', () =>
   inVirtualTime(async (_, { timers }) => {

@@ -1,14 +1,14 @@
 /** Old clients and servers are refused as invalid. The stand-ins have the shape of the real versions that they name. */
 import { expect, it } from 'vitest'
+import { nats } from '../../../../src/api/drivers/nats.ts'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
+import { rabbitmq } from '../../../../src/api/drivers/rabbitmq.ts'
+import { fencedCommands, redis, redlock } from '../../../../src/api/drivers/redis.ts'
+import type { Driver } from '../../../../src/core/ports/driver.ts'
 import { requireUsableLibrary } from '../../../../src/drivers/kafka/platformatic-api.ts'
 import { findRefusalReason } from '../../../../src/drivers/mysql-family/server/preflight.ts'
-import { nats } from '../../../../src/drivers/nats/index.ts'
-import { postgres } from '../../../../src/drivers/postgres/index.ts'
-import { rabbitmq } from '../../../../src/drivers/rabbitmq/index.ts'
-import { fencedCommands, redis, redlock } from '../../../../src/drivers/redis/index.ts'
 import { isOlderThan } from '../../../../src/drivers/shared/connection/versions.ts'
 import { holdfast } from '../../../../src/index.ts'
-import type { Driver } from '../../../../src/ports/driver.ts'
 
 const method = async (): Promise<void> => {}
 const redis3 = { duplicate: method, subscribe: method, eval: method, send_command: method } as never

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
+import { UnavailableError } from '../../../../src/core/errors/errors.ts'
+import type { Lease, LeaseStore } from '../../../../src/core/ports/lease-store.ts'
 import { withCleanup } from '../../../../src/drivers/shared/coordination/lease-cleanup.ts'
-import { UnavailableError } from '../../../../src/errors.ts'
-import type { Lease, LeaseStore } from '../../../../src/ports/lease-store.ts'
 import { withLeases } from '../../../scenarios/lease/lease-fixture.sim.ts'
 
 /** Longer than any test: as if it lived as long as its process. */

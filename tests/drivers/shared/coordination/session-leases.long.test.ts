@@ -3,22 +3,22 @@
  * stands still, a majority is gone. Never two holders who both believe in their lease.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { etcd } from '../../../../src/drivers/etcd/index.ts'
-import { zookeeper } from '../../../../src/drivers/zookeeper/index.ts'
-import { outcomeOf } from '../../../../src/errors.ts'
-import { silentObserver } from '../../../../src/observability/observer.ts'
-import type { Driver } from '../../../../src/ports/driver.ts'
-import type { Lease, LeaseRequest, LeaseStore } from '../../../../src/ports/lease-store.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
-import { notifier } from '../../../../src/runtime/notifier.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
+import { etcd } from '../../../../src/api/drivers/etcd.ts'
+import { zookeeper } from '../../../../src/api/drivers/zookeeper.ts'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
 import {
   cutter,
   type EngineServer,
   engineSuiteWith,
   etcdCluster,
   zookeeperEnsemble,
-} from '../../../../src/testing/engines/index.ts'
+} from '../../../../src/api/testing/engines.ts'
+import { outcomeOf } from '../../../../src/core/errors/errors.ts'
+import { silentObserver } from '../../../../src/core/observability/observer.ts'
+import type { Driver } from '../../../../src/core/ports/driver.ts'
+import type { Lease, LeaseRequest, LeaseStore } from '../../../../src/core/ports/lease-store.ts'
+import { notifier } from '../../../../src/core/runtime/notifier.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { until } from '../../../../src/testing/engines/until.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })

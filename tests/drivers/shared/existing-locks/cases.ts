@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { lock } from '../../../../src/coordination/index.ts'
+import { lock } from '../../../../src/api/coordination.ts'
 import { holdfast } from '../../../../src/index.ts'
 import { type Peer, startProcess, ttlMs } from './peers.ts'
 

@@ -1,6 +1,6 @@
 /** Holds a shared lock until it is killed, or its parent is gone. */
 
-import { lock } from '../../../../dist/coordination/index.js'
+import { lock } from '../../../../dist/api/coordination.js'
 import { holdfast } from '../../../../dist/index.js'
 
 const { driver, url, existing, options, key } = JSON.parse(process.argv[2])

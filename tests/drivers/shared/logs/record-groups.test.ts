@@ -2,16 +2,16 @@
  * Consumer groups over records in virtual time: the log cases with entries in SQLite, and members that race.
  */
 import { describe, expect, test } from 'vitest'
+import type { Driver } from '../../../../src/core/ports/driver.ts'
+import type { RecordStore } from '../../../../src/core/ports/record-store.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import type { LogEngine, PartitionClaim } from '../../../../src/drivers/shared/logs/log-engine.ts'
 import { logStore } from '../../../../src/drivers/shared/logs/log-store.ts'
 import { recordGroups } from '../../../../src/drivers/shared/logs/record-groups.ts'
 import { sqliteLogEngine } from '../../../../src/drivers/sqlite/logs/logs.ts'
 import { migrations } from '../../../../src/drivers/sqlite/migrations.ts'
 import { sqliteRecords } from '../../../../src/drivers/sqlite/records/records.ts'
-import type { Driver } from '../../../../src/ports/driver.ts'
-import type { RecordStore } from '../../../../src/ports/record-store.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import {
   groupCases,
   lossCases,

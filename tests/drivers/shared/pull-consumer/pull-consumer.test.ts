@@ -1,15 +1,15 @@
 import { expect, it, onTestFinished } from 'vitest'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import { UnavailableError } from '../../../../src/core/errors/errors.ts'
+import type { Delivery, Inflow, QueueCapabilities } from '../../../../src/core/ports/queue-store.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import {
   createPullConsumer,
   type ExchangeRequest,
   type ExchangeResponse,
 } from '../../../../src/drivers/shared/pull-consumer/pull-consumer.ts'
-import { UnavailableError } from '../../../../src/errors.ts'
-import type { Delivery, Inflow, QueueCapabilities } from '../../../../src/ports/queue-store.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
 
 const ttlMs = 4_000
 const done = { outcome: 'done' } as const

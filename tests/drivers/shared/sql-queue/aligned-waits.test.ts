@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import { notifier } from '../../../../src/core/runtime/notifier.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { alignedWaits } from '../../../../src/drivers/shared/sql-queue/aligned-waits.ts'
-import { notifier } from '../../../../src/runtime/notifier.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
 
 /** Each waiter starts after its delay, and waits for a second three times. @returns when those waits ended. */
 async function endsOf(runtime: Runtime, delaysMs: readonly number[]): Promise<number[][]> {

@@ -2,6 +2,17 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { nodeRuntime } from '../../../../src/api/runtime/nodejs.ts'
+import {
+  type EngineServer,
+  engineSuiteWith,
+  mariadbServer,
+  mysqlServer,
+  postgresServer,
+} from '../../../../src/api/testing/engines.ts'
+import type { Delivery, QueueStore } from '../../../../src/core/ports/queue-store.ts'
+import { schemaStatements } from '../../../../src/core/runtime/migrations/sql-statements.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { createMysqlConnection } from '../../../../src/drivers/mysql-family/client.ts'
 import { mysqlQueues } from '../../../../src/drivers/mysql-family/queues.ts'
 import { mysqlSchemas } from '../../../../src/drivers/mysql-family/schema.ts'
@@ -9,17 +20,6 @@ import { createPostgresConnection } from '../../../../src/drivers/postgres/clien
 import { postgresQueues } from '../../../../src/drivers/postgres/queues.ts'
 import { sqlStateOf } from '../../../../src/drivers/postgres/server/errors.ts'
 import { postgresStoreSchema } from '../../../../src/drivers/postgres/server/schema.ts'
-import type { Delivery, QueueStore } from '../../../../src/ports/queue-store.ts'
-import { schemaStatements } from '../../../../src/runtime/migrations/sql-statements.ts'
-import { nodeRuntime } from '../../../../src/runtime/nodejs/index.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import {
-  type EngineServer,
-  engineSuiteWith,
-  mariadbServer,
-  mysqlServer,
-  postgresServer,
-} from '../../../../src/testing/engines/index.ts'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
 const runtime = nodeRuntime()

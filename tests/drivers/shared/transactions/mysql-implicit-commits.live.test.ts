@@ -1,15 +1,11 @@
 /** The server decides which statements commit: no work that fails may leave a row behind. */
 import { createPool } from 'mysql2/promise'
 import { describe, expect, it } from 'vitest'
-import { mariadb } from '../../../../src/drivers/mariadb/index.ts'
-import { mysql } from '../../../../src/drivers/mysql/index.ts'
+import { mariadb } from '../../../../src/api/drivers/mariadb.ts'
+import { mysql } from '../../../../src/api/drivers/mysql.ts'
+import { engineSuiteWith, mariadbServer, mysqlServer } from '../../../../src/api/testing/engines.ts'
+import { transaction } from '../../../../src/api/transactions.ts'
 import { holdfast, refuse } from '../../../../src/index.ts'
-import {
-  engineSuiteWith,
-  mariadbServer,
-  mysqlServer,
-} from '../../../../src/testing/engines/index.ts'
-import { transaction } from '../../../../src/transactions/index.ts'
 
 const committing = [
   'OPTIMIZE TABLES other',

@@ -7,12 +7,12 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { env } from 'node:process'
 import { beforeAll, describe, expect, it } from 'vitest'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import type { Delivery, QueueStore } from '../../../../src/core/ports/queue-store.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { migrations } from '../../../../src/drivers/sqlite/migrations.ts'
 import { openSqliteStores, type SqliteStores } from '../../../../src/drivers/sqlite/stores.ts'
-import type { Delivery, QueueStore } from '../../../../src/ports/queue-store.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
 
 const options = { namespace: 'shop', path: '/golden.db', durability: 'full' } as const
 /** Format 1 is that of version 0.1, which `tests/golden/0.1` covers. */

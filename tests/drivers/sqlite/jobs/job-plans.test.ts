@@ -1,5 +1,7 @@
 /** What a job costs does not grow with the number of jobs: SQLite's plan for each statement reads no whole table or name. */
 import { afterAll, expect, it } from 'vitest'
+import { schemaStatements } from '../../../../src/core/runtime/migrations/sql-statements.ts'
+import { loadSqlite } from '../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { planAdd } from '../../../../src/drivers/sqlite/jobs/add.ts'
 import {
   expiredCounts,
@@ -18,8 +20,6 @@ import {
 import { planWrite } from '../../../../src/drivers/sqlite/jobs/write.ts'
 import { script as counterTable } from '../../../../src/drivers/sqlite/migrations/002-counter.sql'
 import { jobsSql, partsAfterSql, partsSql } from '../../../../src/drivers/sqlite/transfer/jobs.ts'
-import { schemaStatements } from '../../../../src/runtime/migrations/sql-statements.ts'
-import { loadSqlite } from '../../../../src/runtime/nodejs/sqlite/sqlite-library.ts'
 
 const database = loadSqlite().open(':memory:')
 database.exec([counterTable, ...schemaStatements(sqliteJobSchema, 'sqlite')].join(';'))

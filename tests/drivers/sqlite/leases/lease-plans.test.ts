@@ -1,9 +1,9 @@
 /** What a lease costs does not grow with the number of names: asked of SQLite itself. */
 import { afterAll, expect, it } from 'vitest'
+import { loadSqlite } from '../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
+import type { SqlStatement } from '../../../../src/core/runtime/sql.ts'
 import * as leases from '../../../../src/drivers/sqlite/leases/lease-statements.ts'
 import { script as leaseTables } from '../../../../src/drivers/sqlite/migrations/002-leases.sql'
-import { loadSqlite } from '../../../../src/runtime/nodejs/sqlite/sqlite-library.ts'
-import type { SqlStatement } from '../../../../src/runtime/sql.ts'
 
 const database = loadSqlite().open(':memory:')
 database.exec(leaseTables)

@@ -1,12 +1,12 @@
 /** What a power cut may take from leases in SQLite, what they cost, and a trial under faults. */
 import { describe, expect, it } from 'vitest'
+import { expectClean, inVirtualTime, simulate } from '../../../../src/api/testing.ts'
+import type { Lease, LeaseStore } from '../../../../src/core/ports/lease-store.ts'
+import { notifier } from '../../../../src/core/runtime/notifier.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { sqliteLeases } from '../../../../src/drivers/sqlite/leases/leases.ts'
 import { script as leaseTables } from '../../../../src/drivers/sqlite/migrations/002-leases.sql'
-import type { Lease, LeaseStore } from '../../../../src/ports/lease-store.ts'
-import { notifier } from '../../../../src/runtime/notifier.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, inVirtualTime, simulate } from '../../../../src/testing/index.ts'
 
 const path = '/leases.db'
 

@@ -2,11 +2,11 @@
  * What logs in SQLite cost while nothing happens, in virtual time.
  */
 import { expect, test } from 'vitest'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
+import type { SqlFile } from '../../../../src/core/runtime/sql.ts'
 import { sqliteLogs } from '../../../../src/drivers/sqlite/logs/logs.ts'
 import { migrations } from '../../../../src/drivers/sqlite/migrations.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import type { SqlFile } from '../../../../src/runtime/sql.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
 
 test('QU-8: a member with nothing to do asks once in five seconds, whatever it has', () =>
   inVirtualTime(async (_, runtime) => {

@@ -1,8 +1,8 @@
 /** Query plans of publishing: what a message costs does not grow with the number of those that wait. */
 import { expect, it } from 'vitest'
+import { loadSqlite } from '../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { migrations } from '../../../../src/drivers/sqlite/migrations.ts'
 import { publishStatements } from '../../../../src/drivers/sqlite/queues/publish.ts'
-import { loadSqlite } from '../../../../src/runtime/nodejs/sqlite/sqlite-library.ts'
 
 it('no statement scans the messages, or builds an index of them', () => {
   const database = loadSqlite().open(':memory:')

@@ -1,10 +1,10 @@
 /** What a consumer in SQLite may still do that was stopped for too long. */
 import { expect, it } from 'vitest'
+import { inVirtualTime } from '../../../../src/api/testing.ts'
+import type { Delivery, QueueStore, Settlement } from '../../../../src/core/ports/queue-store.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { openSqliteStores } from '../../../../src/drivers/sqlite/stores.ts'
-import type { Delivery, QueueStore, Settlement } from '../../../../src/ports/queue-store.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { inVirtualTime } from '../../../../src/testing/index.ts'
 
 const openQueues = async (runtime: Runtime): Promise<QueueStore> => {
   const options = { runtime, namespace: 'test', path: '/queues.db', durability: 'full' } as const

@@ -1,9 +1,9 @@
 /** What happens to entries in SQLite when their process is killed, or their machine loses power. */
 import { describe, expect, it } from 'vitest'
+import { expectClean, inVirtualTime, simulate } from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { script as registryTables } from '../../../../src/drivers/sqlite/migrations/002-registry.sql'
 import { sqliteRegistry } from '../../../../src/drivers/sqlite/registry/registry.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, inVirtualTime, simulate } from '../../../../src/testing/index.ts'
 
 const path = '/registry.db'
 const namespace = 'test'

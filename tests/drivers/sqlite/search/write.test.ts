@@ -1,11 +1,11 @@
 /** A bulk write leaves a shard as the trigger would have. */
 import fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
+import type { IndexedDocument } from '../../../../src/core/ports/search/search-store.ts'
+import { loadSqlite } from '../../../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
 import { statements as catalogTables } from '../../../../src/drivers/sqlite/search/migrations/001-baseline.sql'
 import { bulkTable, shardTable, shardTables } from '../../../../src/drivers/sqlite/search/tables.ts'
 import { createShardWriter } from '../../../../src/drivers/sqlite/search/write.ts'
-import type { IndexedDocument } from '../../../../src/ports/search/search-store.ts'
-import { loadSqlite } from '../../../../src/runtime/nodejs/sqlite/sqlite-library.ts'
 
 const table = shardTable('a')
 

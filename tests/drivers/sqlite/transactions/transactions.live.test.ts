@@ -1,9 +1,9 @@
 import { DatabaseSync } from '@photostructure/sqlite'
 import { afterAll, beforeEach, describe, expect, it } from 'vitest'
-import { sqlite } from '../../../../src/drivers/sqlite/index.ts'
-import { refuse } from '../../../../src/errors.ts'
+import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
+import { transaction } from '../../../../src/api/transactions.ts'
+import { refuse } from '../../../../src/core/errors/errors.ts'
 import { holdfast } from '../../../../src/node/index.ts'
-import { transaction } from '../../../../src/transactions/index.ts'
 
 const node = holdfast({ namespace: 'isolation', observe: [] })
 const one = new DatabaseSync(':memory:')

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { isHoldfastError } from '../../../../src/core/errors/errors.ts'
 import { requireEnsemble } from '../../../../src/drivers/zookeeper/protocol/addresses.ts'
 import {
   frameSplitter,
@@ -12,7 +13,6 @@ import {
   readMultiResults,
   requestTypes,
 } from '../../../../src/drivers/zookeeper/protocol/requests.ts'
-import { isHoldfastError } from '../../../../src/errors.ts'
 import {
   chunksOf,
   damaged,

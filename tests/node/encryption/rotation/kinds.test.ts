@@ -33,6 +33,6 @@ it('SC-5: every kind that is rewritten or counted has a source', () => {
 })
 
 it('SC-5: the encryption guide lists every kind', () => {
-  const guide = readFileSync('docs/guides/encryption.md', 'utf8')
+  const guide = readFileSync('docs/guides/node/encryption.md', 'utf8')
   expect(Object.keys(kinds).filter((kind) => !guide.includes(`\`${kind}\``))).toEqual([])
 })

@@ -1,10 +1,10 @@
 /** The verdict of a rotation that looks in the wrong place. */
 import { expect, it } from 'vitest'
-import { queue } from '../../../../src/messaging/index.ts'
+import { queue } from '../../../../src/api/messaging.ts'
+import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
 import { rotate } from '../../../../src/node/encryption/rotation/rotation.ts'
 import type { ReencryptOptions } from '../../../../src/node/encryption/rotation/types.ts'
 import type { NodeKeyring } from '../../../../src/node/encryption/rotation/usage.ts'
-import type { HoldfastNode } from '../../../../src/ports/node.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
 const [older, newer] = ['o'.repeat(32), 'n'.repeat(32)]

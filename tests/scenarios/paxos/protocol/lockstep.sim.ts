@@ -2,16 +2,16 @@
  * A group on a perfect day: every write is done at once and every message arrives, unless a test says
  * otherwise. For rules that need no misfortune, or exactly one.
  */
-import type { NodeId } from '../../../../src/protocols/paxos/ballot.ts'
-import { applyRecord, newMember } from '../../../../src/protocols/paxos/durable.ts'
-import type { Message } from '../../../../src/protocols/paxos/message.ts'
-import { type PaxosState, paxos, step, take } from '../../../../src/protocols/paxos/paxos.ts'
+import type { NodeId } from '../../../../src/core/protocols/paxos/ballot.ts'
+import { applyRecord, newMember } from '../../../../src/core/protocols/paxos/durable.ts'
+import type { Message } from '../../../../src/core/protocols/paxos/message.ts'
+import { type PaxosState, paxos, step, take } from '../../../../src/core/protocols/paxos/paxos.ts'
 import type {
   DurableState,
   Genesis,
   PaxosInput,
   PaxosOutputs,
-} from '../../../../src/protocols/paxos/types.ts'
+} from '../../../../src/core/protocols/paxos/types.ts'
 
 export interface Lockstep {
   readonly messages: Message[]

@@ -9,13 +9,13 @@
  * Checked in every state: whatever any member ever knew to be chosen in a slot is what all know, and it was
  * somebody's command or nothing at all.
  */
-import type { NodeId } from '../../../../src/protocols/paxos/ballot.ts'
-import { applyRecord, newMember } from '../../../../src/protocols/paxos/durable.ts'
-import type { Value } from '../../../../src/protocols/paxos/entry.ts'
-import type { Message } from '../../../../src/protocols/paxos/message.ts'
-import { type PaxosState, paxos, step, take } from '../../../../src/protocols/paxos/paxos.ts'
-import { quorums } from '../../../../src/protocols/paxos/quorum.ts'
-import type { DurableState } from '../../../../src/protocols/paxos/types.ts'
+import type { NodeId } from '../../../../src/core/protocols/paxos/ballot.ts'
+import { applyRecord, newMember } from '../../../../src/core/protocols/paxos/durable.ts'
+import type { Value } from '../../../../src/core/protocols/paxos/entry.ts'
+import type { Message } from '../../../../src/core/protocols/paxos/message.ts'
+import { type PaxosState, paxos, step, take } from '../../../../src/core/protocols/paxos/paxos.ts'
+import { quorums } from '../../../../src/core/protocols/paxos/quorum.ts'
+import type { DurableState } from '../../../../src/core/protocols/paxos/types.ts'
 import type { Action, Exploration } from '../../../../src/testing/simulator/exploration/explore.ts'
 import type { Mutant } from './mutants.sim.ts'
 

@@ -5,16 +5,16 @@
  * A ballot used again is not among them: a member's own acceptances keep it from that, even if its rounds
  * were lost. `single-decree.test.ts` has it, where proposers have no such memory.
  */
-import type { NodeId } from '../../../../src/protocols/paxos/ballot.ts'
-import type { Message } from '../../../../src/protocols/paxos/message.ts'
-import { type PaxosState, step, take } from '../../../../src/protocols/paxos/paxos.ts'
-import type { Quorums } from '../../../../src/protocols/paxos/quorum.ts'
-import { record } from '../../../../src/protocols/paxos/state.ts'
+import type { NodeId } from '../../../../src/core/protocols/paxos/ballot.ts'
+import type { Message } from '../../../../src/core/protocols/paxos/message.ts'
+import { type PaxosState, step, take } from '../../../../src/core/protocols/paxos/paxos.ts'
+import type { Quorums } from '../../../../src/core/protocols/paxos/quorum.ts'
+import { record } from '../../../../src/core/protocols/paxos/state.ts'
 import type {
   DurableRecord,
   PaxosInput,
   PaxosOutputs,
-} from '../../../../src/protocols/paxos/types.ts'
+} from '../../../../src/core/protocols/paxos/types.ts'
 
 export interface Mutant {
   readonly protocol?: Protocol

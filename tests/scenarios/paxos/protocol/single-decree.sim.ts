@@ -7,21 +7,33 @@
  * Checked in every state: at most one value was ever accepted by a quorum in one ballot (agreement), it was
  * somebody's wish (validity), the learner has found exactly it, and no ballot was begun twice.
  */
-import { type Acceptor, acceptor, acceptorStep } from '../../../../src/protocols/paxos/acceptor.ts'
-import { type Ballot, type NodeId, sameBallot } from '../../../../src/protocols/paxos/ballot.ts'
+import {
+  type Acceptor,
+  acceptor,
+  acceptorStep,
+} from '../../../../src/core/protocols/paxos/acceptor.ts'
+import {
+  type Ballot,
+  type NodeId,
+  sameBallot,
+} from '../../../../src/core/protocols/paxos/ballot.ts'
 import {
   type Learner,
   learner,
   learnerStep,
-} from '../../../../src/protocols/paxos/multi-decree/learner.ts'
+} from '../../../../src/core/protocols/paxos/multi-decree/learner.ts'
 import {
   type Proposer,
   prepare,
   proposer,
   proposerStep,
-} from '../../../../src/protocols/paxos/proposer.ts'
-import type { Quorums } from '../../../../src/protocols/paxos/quorum.ts'
-import type { Acceptance, Answer, Proposal } from '../../../../src/protocols/paxos/single-decree.ts'
+} from '../../../../src/core/protocols/paxos/proposer.ts'
+import type { Quorums } from '../../../../src/core/protocols/paxos/quorum.ts'
+import type {
+  Acceptance,
+  Answer,
+  Proposal,
+} from '../../../../src/core/protocols/paxos/single-decree.ts'
 import type { Action, Exploration } from '../../../../src/testing/simulator/exploration/explore.ts'
 
 export interface SmallWorld {

@@ -4,14 +4,17 @@
  * test says what happens next. One event touches one member, and the checkers look at that one.
  */
 
-import { type RaftInvariants, raftInvariants } from '../../../../src/protocols/raft/invariants.ts'
+import {
+  type RaftInvariants,
+  raftInvariants,
+} from '../../../../src/core/protocols/raft/invariants.ts'
 import type {
   Configuration,
   Entry,
   MemberId,
   SnapshotMark,
-} from '../../../../src/protocols/raft/log/entry.ts'
-import type { Message } from '../../../../src/protocols/raft/message.ts'
+} from '../../../../src/core/protocols/raft/log/entry.ts'
+import type { Message } from '../../../../src/core/protocols/raft/message.ts'
 import {
   deadlineMs,
   type RaftState,
@@ -19,13 +22,13 @@ import {
   snapshotMark,
   step,
   take,
-} from '../../../../src/protocols/raft/raft.ts'
+} from '../../../../src/core/protocols/raft/raft.ts'
 import type {
   RaftInput,
   RaftOutputs,
   RaftWrite,
   RestoredState,
-} from '../../../../src/protocols/raft/types.ts'
+} from '../../../../src/core/protocols/raft/types.ts'
 
 /** The machine under test; a mutant is another one. */
 export interface Core {

@@ -3,19 +3,19 @@
  * its inputs, outputs or state. The package does not ship them.
  */
 
-import { advanceCommit } from '../../../../src/protocols/raft/leader/commit.ts'
-import { settleChange } from '../../../../src/protocols/raft/leader/membership.ts'
-import { activeConfiguration } from '../../../../src/protocols/raft/log/configurations.ts'
-import type { Configuration } from '../../../../src/protocols/raft/log/entry.ts'
+import { advanceCommit } from '../../../../src/core/protocols/raft/leader/commit.ts'
+import { settleChange } from '../../../../src/core/protocols/raft/leader/membership.ts'
+import { activeConfiguration } from '../../../../src/core/protocols/raft/log/configurations.ts'
+import type { Configuration } from '../../../../src/core/protocols/raft/log/entry.ts'
 import {
   entryAt,
   lastIndexOf,
   termAt,
   truncateLog,
-} from '../../../../src/protocols/raft/log/log.ts'
-import { quorumValue } from '../../../../src/protocols/raft/quorum.ts'
-import type { PlacedConfiguration, RaftState } from '../../../../src/protocols/raft/state.ts'
-import type { RaftOutputs } from '../../../../src/protocols/raft/types.ts'
+} from '../../../../src/core/protocols/raft/log/log.ts'
+import { quorumValue } from '../../../../src/core/protocols/raft/quorum.ts'
+import type { PlacedConfiguration, RaftState } from '../../../../src/core/protocols/raft/state.ts'
+import type { RaftOutputs } from '../../../../src/core/protocols/raft/types.ts'
 import { type Core, soundCore } from './group.sim.ts'
 import type { Weights } from './schedule.sim.ts'
 

@@ -4,11 +4,15 @@
  * happen and nothing may break; then all is healed, and the group must agree again.
  */
 
-import { activeConfiguration } from '../../../../src/protocols/raft/log/configurations.ts'
-import type { MemberId } from '../../../../src/protocols/raft/log/entry.ts'
-import { membersOf } from '../../../../src/protocols/raft/quorum.ts'
-import { nextRandom, seedRandom, toFraction } from '../../../../src/protocols/raft/seeded-random.ts'
-import type { ConfigurationChange } from '../../../../src/protocols/raft/types.ts'
+import { activeConfiguration } from '../../../../src/core/protocols/raft/log/configurations.ts'
+import type { MemberId } from '../../../../src/core/protocols/raft/log/entry.ts'
+import { membersOf } from '../../../../src/core/protocols/raft/quorum.ts'
+import {
+  nextRandom,
+  seedRandom,
+  toFraction,
+} from '../../../../src/core/protocols/raft/seeded-random.ts'
+import type { ConfigurationChange } from '../../../../src/core/protocols/raft/types.ts'
 import { Broken, type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
 
 export interface ScheduleOptions {

@@ -7,12 +7,12 @@
  * more than a real group allows, so what holds here holds there.
  */
 
-import type { Entry, MemberId } from '../../../../src/protocols/raft/log/entry.ts'
-import { lastIndexOf, termAt } from '../../../../src/protocols/raft/log/log.ts'
-import type { Message } from '../../../../src/protocols/raft/message.ts'
-import { emptyOutbox } from '../../../../src/protocols/raft/outbox.ts'
-import type { RaftState } from '../../../../src/protocols/raft/state.ts'
-import type { RaftInput } from '../../../../src/protocols/raft/types.ts'
+import type { Entry, MemberId } from '../../../../src/core/protocols/raft/log/entry.ts'
+import { lastIndexOf, termAt } from '../../../../src/core/protocols/raft/log/log.ts'
+import type { Message } from '../../../../src/core/protocols/raft/message.ts'
+import { emptyOutbox } from '../../../../src/core/protocols/raft/outbox.ts'
+import type { RaftState } from '../../../../src/core/protocols/raft/state.ts'
+import type { RaftInput } from '../../../../src/core/protocols/raft/types.ts'
 import { type Core, configurationOf, soundCore } from './group.sim.ts'
 
 export interface Scope {

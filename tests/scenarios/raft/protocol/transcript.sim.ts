@@ -6,10 +6,10 @@
  * else does one thing. Times do not pass by themselves.
  */
 
-import { activeConfiguration } from '../../../../src/protocols/raft/log/configurations.ts'
-import type { Entry, MemberId } from '../../../../src/protocols/raft/log/entry.ts'
-import type { Message } from '../../../../src/protocols/raft/message.ts'
-import type { RaftInput, RaftOutputs } from '../../../../src/protocols/raft/types.ts'
+import { activeConfiguration } from '../../../../src/core/protocols/raft/log/configurations.ts'
+import type { Entry, MemberId } from '../../../../src/core/protocols/raft/log/entry.ts'
+import type { Message } from '../../../../src/core/protocols/raft/message.ts'
+import type { RaftInput, RaftOutputs } from '../../../../src/core/protocols/raft/types.ts'
 import { type Core, type Group, group, type Member, type Parcel } from './group.sim.ts'
 
 interface Stage {

@@ -1,7 +1,7 @@
 /** Two clocks that disagree on purpose, and pauses in which only the clocks go on. */
 import { describe, expect, it } from 'vitest'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, inVirtualTime, simulate } from '../../../../src/testing/index.ts'
+import { expectClean, inVirtualTime, simulate } from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 describe('clocks', () => {
   it('a step moves the wall clock of one machine and no monotonic clock', async () => {

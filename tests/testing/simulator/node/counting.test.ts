@@ -1,13 +1,13 @@
 /** A green seed that did nothing proves nothing: which runs count, and what is said of the others. */
 import { describe, expect, it } from 'vitest'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import {
   type Fault,
   type SimulationReport,
   simulate,
   type World,
-} from '../../../../src/testing/index.ts'
+} from '../../../../src/api/testing.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const kills = (...timesMs: readonly number[]): readonly Fault[] =>
   timesMs.map((atMs, index) => ({

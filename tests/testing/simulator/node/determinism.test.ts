@@ -1,13 +1,13 @@
 /** The simulator under test: what it must notice about the scenarios, and about itself. */
 import { describe, expect, it } from 'vitest'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import {
   expectClean,
   faultKinds,
   inVirtualTime,
   simulate,
   type World,
-} from '../../../../src/testing/index.ts'
+} from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 /** Three processes that chat over datagrams at random intervals. */
 function chatter(world: World): void {

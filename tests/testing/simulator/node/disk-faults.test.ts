@@ -3,9 +3,6 @@
  * must survive it, and on a careless one, which must be caught: a fault that harms nobody is no fault.
  */
 import { describe, expect, it } from 'vitest'
-import { OutcomeUnknownError, UnavailableError } from '../../../../src/errors.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import {
   type Fault,
   type FaultKind,
@@ -13,7 +10,10 @@ import {
   type SimulationReport,
   simulate,
   type World,
-} from '../../../../src/testing/index.ts'
+} from '../../../../src/api/testing.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const fault = (kind: FaultKind, atMs: number, durationMs: number, amount = 1): Fault => ({
   id: `${kind}@${atMs}`,

@@ -1,15 +1,15 @@
 /** The notebook of a world: what it says of the living and the dead, and what checkers make of it. */
 import { describe, expect, it } from 'vitest'
-import { OutcomeUnknownError, UnavailableError } from '../../../../src/errors.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import {
   expectClean,
   type HistoryJudge,
   simulate,
   type World,
-} from '../../../../src/testing/index.ts'
-import { linearizable, type RegisterInput, register } from '../../../../src/verification/index.ts'
+} from '../../../../src/api/testing.ts'
+import { linearizable, type RegisterInput, register } from '../../../../src/api/verification.ts'
+import { OutcomeUnknownError, UnavailableError } from '../../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 /** A register in memory on a machine of its own, reached by datagrams; it may lie. */
 async function memory(runtime: Runtime, lie: () => boolean): Promise<never> {

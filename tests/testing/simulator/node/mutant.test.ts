@@ -3,14 +3,14 @@
  * before it is synced) and without. The bug must be found and shrunk; the right one must stay clean.
  */
 import { describe, expect, it } from 'vitest'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
 import {
   type FaultKind,
   type SimulationReport,
   simulate,
   type World,
-} from '../../../../src/testing/index.ts'
+} from '../../../../src/api/testing.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const voters = ['v1', 'v2', 'v3']
 

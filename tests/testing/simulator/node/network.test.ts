@@ -1,10 +1,10 @@
 /** Streams that break, stall and end; datagrams that are lost, doubled and overtaken. */
 import { describe, expect, it } from 'vitest'
-import { UnavailableError } from '../../../../src/errors.ts'
-import type { ByteStream } from '../../../../src/runtime/network.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, inVirtualTime, simulate, type World } from '../../../../src/testing/index.ts'
+import { expectClean, inVirtualTime, simulate, type World } from '../../../../src/api/testing.ts'
+import { UnavailableError } from '../../../../src/core/errors/errors.ts'
+import type { ByteStream } from '../../../../src/core/runtime/network.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const forever = (): Promise<never> => new Promise(() => {})
 

@@ -1,8 +1,8 @@
 /** `fetch` in a world: a client and a server that know nothing of us. */
 import http from 'node:http'
 import { describe, expect, it } from 'vitest'
-import { expectClean, simulate } from '../../../../src/testing/index.ts'
-import { patched } from '../../../../src/testing/simulator/node/index.ts'
+import { patched } from '../../../../src/api/testing/simulator/node.ts'
+import { expectClean, simulate } from '../../../../src/api/testing.ts'
 
 /** Answers by path. */
 async function serve(): Promise<void> {

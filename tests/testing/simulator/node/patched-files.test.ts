@@ -15,9 +15,9 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, simulate } from '../../../../src/testing/index.ts'
-import { patched } from '../../../../src/testing/simulator/node/index.ts'
+import { patched } from '../../../../src/api/testing/simulator/node.ts'
+import { expectClean, simulate } from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const codeOf = (work: Promise<unknown>): Promise<unknown> =>

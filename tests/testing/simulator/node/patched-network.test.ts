@@ -3,8 +3,8 @@ import dgram from 'node:dgram'
 import http from 'node:http'
 import net from 'node:net'
 import { describe, expect, it } from 'vitest'
-import { expectClean, simulate } from '../../../../src/testing/index.ts'
-import { patched } from '../../../../src/testing/simulator/node/index.ts'
+import { patched } from '../../../../src/api/testing/simulator/node.ts'
+import { expectClean, simulate } from '../../../../src/api/testing.ts'
 
 /** Counts up by POST. */
 async function serve(): Promise<void> {

@@ -2,9 +2,9 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as wait } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, simulate } from '../../../../src/testing/index.ts'
-import { patched } from '../../../../src/testing/simulator/node/index.ts'
+import { patched } from '../../../../src/api/testing/simulator/node.ts'
+import { expectClean, simulate } from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 interface Seen {
   readonly wallMs: number

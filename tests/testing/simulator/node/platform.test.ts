@@ -1,7 +1,7 @@
 /** Both ways to let promises settle between two events give the same world. */
 import { expect, it, onTestFinished } from 'vitest'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { nodePlatform } from '../../../../src/testing/simulator/node/platform.ts'
 import { simulateOn } from '../../../../src/testing/simulator/simulate.ts'
 import type { World } from '../../../../src/testing/simulator/world.ts'

@@ -1,8 +1,8 @@
 /** What dies with a process, what dies with a machine, and what does not. */
 import { describe, expect, it } from 'vitest'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, inVirtualTime, simulate } from '../../../../src/testing/index.ts'
+import { expectClean, inVirtualTime, simulate } from '../../../../src/api/testing.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (read: Uint8Array): string => new TextDecoder().decode(read)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { expectClean, inVirtualTime, simulate } from '../../../../src/testing/index.ts'
+import { expectClean, inVirtualTime, simulate } from '../../../../src/api/testing.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 describe('a world without faults', () => {
   it('passes an hour in a blink', async () => {

@@ -1,10 +1,10 @@
 /** Where a kill, a pause or a neighbour can get between a batch and its answer. */
 import { describe, expect, it } from 'vitest'
-import { StoreBusyError } from '../../../../src/errors.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import type { SqlBatch, SqlFile, SqlOpenOptions } from '../../../../src/runtime/sql.ts'
-import { expectClean, inVirtualTime, simulate } from '../../../../src/testing/index.ts'
+import { expectClean, inVirtualTime, simulate } from '../../../../src/api/testing.ts'
+import { StoreBusyError } from '../../../../src/core/errors/errors.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
+import type { SqlBatch, SqlFile, SqlOpenOptions } from '../../../../src/core/runtime/sql.ts'
 
 const options = { path: 'a.db', migrations: ['CREATE TABLE t (n INTEGER PRIMARY KEY) STRICT'] }
 const insert = (n: number): SqlBatch => ({

@@ -1,9 +1,9 @@
 /** Clocks that part, stand still and freeze; connections that nobody told they are over; late datagrams. */
 import { describe, expect, it } from 'vitest'
-import { leaseDriftMargin } from '../../../../src/ports/index.ts'
-import type { Runtime } from '../../../../src/runtime/runtime.ts'
-import { sleep } from '../../../../src/runtime/sleep.ts'
-import { type Fault, type FaultKind, simulate, type World } from '../../../../src/testing/index.ts'
+import { leaseDriftMargin } from '../../../../src/api/ports.ts'
+import { type Fault, type FaultKind, simulate, type World } from '../../../../src/api/testing.ts'
+import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 
 const forever = (): Promise<never> => new Promise(() => {})
 const fault = (kind: FaultKind, target: string, amount: number, durationMs = 600_000): Fault => ({

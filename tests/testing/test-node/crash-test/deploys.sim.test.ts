@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { workflow } from '../../../../src/api/jobs.ts'
+import { saga } from '../../../../src/api/transactions.ts'
 import { refuse } from '../../../../src/index.ts'
-import { workflow } from '../../../../src/jobs/index.ts'
 import { crashAtEveryStep } from '../../../../src/testing/test-node/crash-at-every-step.ts'
-import { saga } from '../../../../src/transactions/index.ts'
 
 const day = 86_400_000
 const failureOf = (scenario, options?) =>

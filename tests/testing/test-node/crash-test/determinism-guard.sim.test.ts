@@ -3,7 +3,7 @@ import nodeCrypto, { randomBytes, randomUUID } from 'node:crypto'
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { afterEach, expect, it } from 'vitest'
-import { job, workflow } from '../../../../src/jobs/index.ts'
+import { job, workflow } from '../../../../src/api/jobs.ts'
 import { crashAtEveryStep } from '../../../../src/testing/test-node/crash-at-every-step.ts'
 
 const globalsNow = () => [

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { job, workflow } from '../../../../src/jobs/index.ts'
-import { queue } from '../../../../src/messaging/index.ts'
+import { job, workflow } from '../../../../src/api/jobs.ts'
+import { queue } from '../../../../src/api/messaging.ts'
 import { crashAtEveryStep } from '../../../../src/testing/test-node/crash-at-every-step.ts'
 
 const day = 86_400_000

@@ -1,8 +1,8 @@
 /**
  * `JobStore.counts` on Postgres.
  */
-import type { JobCounts } from '../../../../ports/jobs/job-store.ts'
-import type { Clock } from '../../../../runtime/clock.ts'
+import type { JobCounts } from '../../../../core/ports/jobs/job-store.ts'
+import type { Clock } from '../../../../core/runtime/clock.ts'
 import { toJobCounts } from '../../../shared/jobs/job-rows.ts'
 import type { Query } from '../admin.ts'
 import { nowMs, pausedUntil } from '../sql.ts'

@@ -1,1 +1,0 @@
-export { type ClientAddressOptions, clientAddress, type RequestValues, type RequestSession, type SessionData, deadline, limited, idempotent, withSession, health, problems, traced } from './express.ts'

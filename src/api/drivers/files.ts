@@ -1,0 +1,1 @@
+export { files } from '../../drivers/files/files.ts'

@@ -1,0 +1,3 @@
+export { type MariadbOptions, mariadb } from '../../drivers/mariadb/driver.ts'
+export type { Mysql2Pool, Mysql2PoolConnection } from '../../drivers/mysql-family/client.ts'
+export type { Mysql2CallbackPool } from '../../drivers/mysql-family/driver.ts'

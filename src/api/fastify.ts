@@ -1,0 +1,15 @@
+export {
+  type ClientAddressOptions,
+  clientAddress,
+  deadline,
+  type Hook,
+  health,
+  idempotent,
+  limited,
+  problems,
+  type RequestSession,
+  type RequestValues,
+  type SessionData,
+  traced,
+  withSession,
+} from '../adapters/fastify/fastify.ts'

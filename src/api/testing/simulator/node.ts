@@ -1,0 +1,1 @@
+export { inVirtualTime, patched, simulate } from '../../../testing/simulator/node/simulate.ts'

@@ -1,0 +1,222 @@
+/**
+ * Describes any thrown value for logs, spans and stored records.
+ *
+ * JavaScript can throw anything: `null`, an object without a prototype, a proxy, an error whose getters throw or whose
+ * cause is itself. No function here throws. Every result is bounded, free of credentials that `redact` recognises, and
+ * valid in every store (no NUL, no unpaired surrogate).
+ */
+
+import { isHoldfastError, type Outcome } from './errors.ts'
+import { withoutQuotedValues } from './foreign-values.ts'
+import { isSecretName, redact } from './redact.ts'
+import { shorten } from './shorten.ts'
+
+/** A thrown value as JSON. */
+export interface ErrorDescription {
+  /** `TypeError`. Absent for a value that is not an error. */
+  readonly name?: string
+  readonly message: string
+  /** `ECONNREFUSED`, `23505`, or a Holdfast error code. */
+  readonly code?: string
+  /** The frames of the stack trace, one on each line, without the message. */
+  readonly stack?: string
+  readonly cause?: ErrorDescription
+  /** The first members of an `AggregateError`. */
+  readonly errors?: readonly ErrorDescription[]
+}
+
+/** The fields with which an event reports a failure. */
+export type ErrorFields = {
+  /** One line, from `errorText`. */
+  readonly error: string
+  readonly errorCode?: string
+  /** Set only for Holdfast's errors. It describes the call that threw, not the callback around it. */
+  readonly errorOutcome?: Outcome
+  /** From `errorReport`: the stack traces of the error and its causes. */
+  readonly errorStack?: string
+}
+
+const messageLengthMax = 1_000
+const textLengthMax = 1_000
+const reportLengthMax = 4_000
+const framesMax = 12
+const causesMax = 8
+const membersMax = 5
+/** The limit for the whole tree of causes and members. */
+const errorsMax = 16
+const fieldsMax = 12
+const fieldDepthMax = 3
+
+/** Describes a thrown value with its code, stack and chain of causes. Never throws. */
+export function describeError(thrown: unknown): ErrorDescription {
+  return describeTree(thrown, new Set(), 0)
+}
+
+/** The message alone, for a new error that has `thrown` as its `cause`. Never throws. */
+export function errorMessage(thrown: unknown): string {
+  const { message, name = '', errors = [], code } = describeError(thrown)
+  return message || errors.map((member) => member.message).join('; ') || code || name
+}
+
+/** One line with the chain of causes: `TypeError: fetch failed; caused by: connect ECONNREFUSED`. Never throws. */
+export function errorText(thrown: unknown): string {
+  return formatErrorText(describeError(thrown))
+}
+
+/** Several lines, as an uncaught error prints: the stack traces of the error and of its causes. Never throws. */
+export function errorReport(thrown: unknown): string {
+  return formatErrorReport(describeError(thrown))
+}
+
+/** `observer.event('messageFailed', { id, ...errorFields(error) })`. Never throws. */
+export function errorFields(thrown: unknown): ErrorFields {
+  const description = describeError(thrown)
+  const { code, stack, cause } = description
+  return {
+    error: formatErrorText(description),
+    ...(code === undefined ? {} : { errorCode: code }),
+    ...(isHoldfastError(thrown) ? { errorOutcome: thrown.outcome } : {}),
+    ...(stack === undefined && cause === undefined
+      ? {}
+      : { errorStack: formatErrorReport(description) }),
+  }
+}
+
+function describeTree(thrown: unknown, seen: Set<unknown>, depth: number): ErrorDescription {
+  if (!isObject(thrown))
+    return { message: sanitize(formatValue(thrown, 0, true), messageLengthMax) }
+  seen.add(thrown)
+  const next = (value: unknown): ErrorDescription[] =>
+    value === undefined || seen.has(value) || depth >= causesMax || seen.size >= errorsMax
+      ? []
+      : [describeTree(value, seen, depth + 1)]
+
+  const [name, message, stack, code] = ['name', 'message', 'stack', 'code'].map((key) =>
+    readField(thrown, key),
+  )
+  // Not `instanceof Error`: errors also come from other realms, such as Jest's.
+  const isError = typeof stack === 'string' || tryGet(() => thrown instanceof Error) === true
+  const text = isError ? formatValue(message ?? '', 0, true) : formatValue(thrown, 0, false)
+  const frames = typeof stack === 'string' ? parseFrames(stack) : ''
+  const [cause] = next(readField(thrown, 'cause'))
+  const errors = isError ? firstItems(readField(thrown, 'errors'), membersMax).flatMap(next) : []
+  const hasCode = typeof code === 'string' || typeof code === 'number'
+  return {
+    ...(isError ? { name: typeof name === 'string' ? sanitize(name, 100) : 'Error' } : {}),
+    message: sanitize(text, messageLengthMax),
+    ...(hasCode ? { code: sanitize(String(code), 100) } : {}),
+    ...(frames === '' ? {} : { stack: frames }),
+    ...(cause === undefined ? {} : { cause }),
+    ...(errors.length === 0 ? {} : { errors }),
+  }
+}
+
+function parseFrames(stack: string): string {
+  const frames = stack
+    .slice(-16_000)
+    .split('\n')
+    .filter((line) => /^\s+at /.test(line))
+  // What drained the microtask queue says nothing about the error, and differs between two runs of a simulation.
+  const drain = frames.findIndex((line) => line.includes('node:internal/process/task_queues'))
+  const relevant = frames.filter(
+    (line, at) => drain < 1 || at < drain || line.includes(' at async '),
+  )
+  return sanitize(relevant.slice(0, framesMax).join('\n'), reportLengthMax)
+}
+
+/** `TypeError: message (code)`. The class of a Holdfast error already stands for its lower-case code. */
+function formatHeading({ name, message, code }: ErrorDescription): string {
+  const head = name === undefined ? message : message === '' ? name : `${name}: ${message}`
+  const isShown = code === undefined || head.includes(code) || /^[a-z-]+$/.test(code)
+  return isShown ? head : `${head} (${code})`
+}
+
+/** `errorText` of an error that was stored as its description. */
+export function formatErrorText(description: ErrorDescription): string {
+  let text = ''
+  for (
+    let error: ErrorDescription | undefined = description;
+    error !== undefined;
+    error = error.cause
+  ) {
+    const members =
+      error.errors === undefined ? '' : ` [${error.errors.map(formatErrorText).join('; ')}]`
+    if (text === '') text = formatHeading(error) + members
+    // A wrapper often quotes the message of its cause.
+    else if (error.message === '' || !text.includes(error.message)) {
+      text += `; caused by: ${formatHeading(error)}${members}`
+    }
+  }
+  return shorten(text, textLengthMax)
+}
+
+/** Drops stack frames before it shortens any message, so that a long stack cannot hide the root cause. */
+export function formatErrorReport(description: ErrorDescription): string {
+  const parts: { readonly head: string; readonly frames: readonly string[] }[] = []
+  const add = (error: ErrorDescription, label: string): void => {
+    parts.push({ head: label + formatHeading(error), frames: error.stack?.split('\n') ?? [] })
+    for (const member of error.errors ?? []) add(member, 'Contains: ')
+    if (error.cause !== undefined) add(error.cause, 'Caused by: ')
+  }
+  add(description, '')
+  for (let frames = framesMax; ; frames -= 1) {
+    const report = parts.flatMap((part) => [part.head, ...part.frames.slice(0, frames)]).join('\n')
+    if (report.length <= reportLengthMax) return report
+    if (frames === 0) {
+      const share = Math.floor(reportLengthMax / parts.length) - 1
+      return parts.map(({ head }) => shorten(head, share)).join('\n')
+    }
+  }
+}
+
+/** Any value as short text. Fields that are named like a secret are hidden. */
+function formatValue(value: unknown, depth: number, isBare: boolean): string {
+  if (typeof value === 'string') return isBare ? value : JSON.stringify(value.slice(0, 2_000))
+  if (typeof value === 'function') return '[function]'
+  if (!isObject(value)) return String(value)
+  if (depth >= fieldDepthMax) return '…'
+  if (tryGet(() => Array.isArray(value))) {
+    const items = firstItems(value, fieldsMax).map((item) => formatValue(item, depth + 1, false))
+    return `[${items.join(', ')}]`
+  }
+  const keys = tryGet(() => (ArrayBuffer.isView(value) ? [] : Object.keys(value))) ?? []
+  const fields = keys.slice(0, fieldsMax).map((key) => {
+    return `${key}: ${isSecretName(key) ? '***' : formatValue(readField(value, key), depth + 1, false)}`
+  })
+  if (fields.length > 0) return `{ ${fields.join(', ')} }`
+  const text = tryGet(() => (ArrayBuffer.isView(value) ? '[bytes]' : String(value)))
+  return text === undefined || text === '[object Object]' ? '{}' : text
+}
+
+function firstItems(value: unknown, lengthMax: number): readonly unknown[] {
+  return tryGet(() => (Array.isArray(value) ? [...value.slice(0, lengthMax)] : [])) ?? []
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
+
+function readField(value: object, key: string): unknown {
+  return tryGet(() => (value as Record<string, unknown>)[key])
+}
+
+/** Returns `undefined` if a getter or a proxy throws. */
+function tryGet<Value>(get: () => Value): Value | undefined {
+  try {
+    return get()
+  } catch {
+    return undefined
+  }
+}
+
+/** Redacts before it cuts: half a URL would no longer be recognised. */
+function sanitize(text: string, lengthMax: number): string {
+  const shown = redact(withoutQuotedValues(text.slice(0, lengthMax + 4_000)))
+  return shorten(shown, lengthMax)
+}
+
+/** The thrown value if it is an error, and otherwise an error that has it as its cause. Never throws. */
+export function asError(thrown: unknown): Error {
+  const isError = tryGet(() => thrown instanceof Error) === true
+  return isError ? (thrown as Error) : new Error(errorMessage(thrown), { cause: thrown })
+}

@@ -1,0 +1,154 @@
+/**
+ * The trace recorder: an observer that keeps the recent, slow and failed traces of its process in memory. It needs no SDK
+ * and no server. The console asks all processes and puts their parts together.
+ *
+ * Not promised: a whole trace. Each process decides alone what it keeps, and forgets all when it ends.
+ */
+
+import { ConfigurationError } from '../../../errors/errors.ts'
+import {
+  requireBoolean,
+  requireInteger,
+  requireList,
+  requireNumber,
+  requireOneOf,
+  requireOptions,
+  requireText,
+} from '../../../options/arguments.ts'
+import { checkOptionNames, optionNames } from '../../../options/option-names.ts'
+import type { Clock } from '../../../runtime/clock.ts'
+import { asyncContext } from '../../../runtime/lifecycle/async-context.ts'
+import { textMatcher } from '../../../runtime/text/text-match.ts'
+import { type Observer, silentObserver } from '../../observer.ts'
+import type { FoundTrace, RecordedTrace, TraceQuery } from '../recorded-trace.ts'
+import type { SpanRecord } from './span-record.ts'
+import { type TraceBuffer, traceBuffer } from './trace-buffer.ts'
+import { createTracer } from './tracer.ts'
+
+export interface TraceRecorderOptions {
+  /**
+   * A trace is slow if its part in this process takes at least this long. Range: 1 to 86_400_000.
+   * @defaultValue 500
+   */
+  readonly slowMs?: number
+  /**
+   * How many traces of each kind are kept: recent, slow, failed and running. Range: 1 to 1_000.
+   * @defaultValue 100
+   */
+  readonly tracesMax?: number
+  /**
+   * The share of traces to record, chosen by trace id so that processes agree. Other traces are not kept even if they
+   * fail. Range: 0 to 1.
+   * @defaultValue 1
+   */
+  readonly sampleShare?: number
+}
+
+export interface TraceRecorder extends Pick<Observer, 'span' | 'event' | 'attach' | 'adoptsIds'> {
+  /** Lists the recorded traces that match. */
+  find(query?: TraceQuery): readonly FoundTrace[]
+  /** @returns `undefined` if this process has nothing of it. */
+  read(traceId: string): RecordedTrace | undefined
+  /** The ids of the active span, for log lines: `pino({ mixin: traces.logFields })`. */
+  logFields(): { trace_id?: string; span_id?: string }
+}
+
+const names = optionNames<TraceRecorderOptions>(
+  { slowMs: true, tracesMax: true, sampleShare: true },
+  { sampleRate: 'sampleShare' },
+)
+
+/**
+ * An observer that keeps the recent, slow and failed traces of its process in memory, for the console. Each node needs
+ * its own.
+ */
+export function traceRecorder(options: TraceRecorderOptions = {}): TraceRecorder {
+  requireOptions('options of traceRecorder', options)
+  const { slowMs = 500, tracesMax = 100, sampleShare = 1 } = options
+  requireInteger('slowMs', slowMs, 1, 86_400_000)
+  requireInteger('tracesMax', tracesMax, 1, 1_000)
+  requireNumber('sampleShare', sampleShare, 0, 1)
+  const buffer = traceBuffer(tracesMax, slowMs)
+  const context = asyncContext<SpanRecord>()
+  let clock: Clock | undefined
+  let run = silentObserver.span
+
+  const recorder: TraceRecorder = {
+    adoptsIds: true,
+    attach(node) {
+      const { runtime, observer, signal } = node
+      checkOptionNames(node, 'traceRecorder()', options, names)
+      if (clock !== undefined) {
+        throw new ConfigurationError('two nodes have one traceRecorder(); expected one for each')
+      }
+      clock = runtime.clock
+      run = createTracer(runtime, context, buffer, sampleShare)
+      registerCommands(observer, recorder)
+      signal.addEventListener('abort', () => {
+        run = silentObserver.span
+        context.disable()
+      })
+    },
+    span: (name, spanOptions, work, outer) => run(name, spanOptions, work, outer),
+    event(name, fields = {}) {
+      const span = context.getStore()
+      if (clock !== undefined && span?.isOpen) span.addEvent(clock.monotonicMs(), name, fields)
+    },
+    find(query = {}) {
+      const parsed = parseQuery(query)
+      return clock === undefined ? [] : find(buffer, clock, parsed)
+    },
+    read(traceId) {
+      requireText('traceId', traceId, 32)
+      const trace = buffer.traces.get(traceId)
+      if (trace === undefined || clock === undefined) return undefined
+      const nowMs = clock.monotonicMs()
+      const bootMs = clock.wallMs() - nowMs
+      const spans = trace.spans.map((span) => span.read(nowMs, bootMs))
+      return { traceId, spans, dropped: trace.dropped }
+    },
+    logFields() {
+      const span = context.getStore()
+      return span === undefined ? {} : { trace_id: span.traceId, span_id: span.spanId }
+    },
+  }
+  return recorder
+}
+
+function registerCommands(observer: Observer, { find, read }: TraceRecorder): void {
+  observer.command('traces/find', { access: 'view' }, (query) => find(query ?? {}))
+  observer.command('traces/read', { access: 'view' }, (input) => {
+    const traceIds = input as readonly string[]
+    requireList('trace ids', traceIds, 50)
+    return traceIds.flatMap((traceId) => read(traceId) ?? [])
+  })
+}
+
+function parseQuery(query: TraceQuery): Required<TraceQuery> {
+  requireOptions('query', query)
+  const { text = '', tookMsMin = 0, failed = false, order = 'slowest', limit = 50 } = query
+  if (text !== '') requireText('text', text, 200)
+  requireInteger('tookMsMin', tookMsMin, 0, 86_400_000)
+  requireBoolean('failed', failed)
+  requireOneOf('order', order, ['slowest', 'newest'])
+  requireInteger('limit', limit, 1, 1_000)
+  return { text, tookMsMin, failed, order, limit }
+}
+
+function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>): FoundTrace[] {
+  const nowMs = clock.monotonicMs()
+  const bootMs = clock.wallMs() - nowMs
+  const words = query.text.match(/\S+/g)?.map(textMatcher)
+  const matches: FoundTrace[] = []
+  for (const { traceId, spans, startMs, endMs, open, hasFailed } of traces.values()) {
+    const tookMs = (open > 0 ? nowMs : endMs) - startMs
+    if (tookMs < query.tookMsMin || (query.failed && !hasFailed)) continue
+    if (words !== undefined) {
+      const text = [traceId, ...spans.map((span) => span.text())].join(' ')
+      if (!words.every((isIn) => isIn(text))) continue
+    }
+    matches.push({ traceId, startMs: bootMs + startMs, tookMs })
+  }
+  const by = query.order === 'slowest' ? 'tookMs' : 'startMs'
+  return matches.sort((a, b) => b[by] - a[by]).slice(0, query.limit)
+}

@@ -1,0 +1,93 @@
+/**
+ * Unknown options. JavaScript callers get no compiler error for `{ delay: 5000 }`, so every function that takes options
+ * compares their names with a list that the compiler keeps complete.
+ */
+import { closestWord } from '../errors/suggestion.ts'
+import { type Misuse, type MisuseContext, reportMisuse } from './misuse.ts'
+
+export interface OptionNames {
+  readonly known: ReadonlySet<string>
+  readonly aliases: Readonly<Record<string, string>>
+}
+
+type KeysOf<Options> = Options extends unknown ? keyof Options & string : never
+
+/**
+ * At the top of a file: `optionNames<SendOptions>({ id: true, delayMs: true }, { jobId: 'id' })`.
+ * @param aliases what other libraries call an option, where spelling alone does not lead to ours.
+ */
+export function optionNames<Options>(
+  names: Readonly<Record<KeysOf<Options>, true>>,
+  aliases: Readonly<Record<string, KeysOf<Options>>> = {},
+): OptionNames {
+  return { known: new Set(Object.keys(names)), aliases }
+}
+
+/**
+ * Warns once of each option that is not in `names`. Allocates nothing if all are known.
+ * @param subject whose options they are: `send() of queue "orders"`.
+ * @throws {InvalidArgumentError} the node is strict.
+ */
+export function checkOptionNames(
+  context: MisuseContext,
+  subject: string,
+  options: object | undefined,
+  names: OptionNames,
+): void {
+  if (typeof options !== 'object') return
+  for (const name in options) {
+    if (!names.known.has(name) && isSet(options, name)) {
+      reportMisuse(context, unknownOption(subject, name, names))
+    }
+  }
+}
+
+/**
+ * Lists the unknown options of a value that is created without a node, such as a policy. Pass each to `reportMisuse` once
+ * there is a node.
+ */
+export function unknownOptions(
+  subject: string,
+  options: object | undefined,
+  names: OptionNames,
+): readonly Misuse[] {
+  if (typeof options !== 'object' || options === null) return []
+  return Object.keys(options)
+    .filter((name) => !names.known.has(name) && isSet(options, name))
+    .map((name) => unknownOption(subject, name, names))
+}
+
+function isSet(options: object, name: string): boolean {
+  return Object.hasOwn(options, name) && (options as Record<string, unknown>)[name] !== undefined
+}
+
+function unknownOption(subject: string, name: string, names: OptionNames): Misuse {
+  const option = name.slice(0, 60)
+  const suggestion = suggestionFor(option, names)
+  const advice =
+    suggestion === undefined
+      ? `its options are ${[...names.known].join(', ') || 'none'}`
+      : `did you mean "${suggestion}"?`
+  return {
+    event: 'optionUnknown',
+    key: `${subject} ${option}`,
+    message: `${subject} has no option ${JSON.stringify(option)}; ${advice}`,
+    fields: { subject, option, ...(suggestion === undefined ? {} : { suggestion }) },
+  }
+}
+
+function suggestionFor(option: string, { known, aliases }: OptionNames): string | undefined {
+  if (Object.hasOwn(aliases, option)) return aliases[option]
+  const words = normalizeName(option)
+  return [...known].find((name) => normalizeName(name) === words) ?? closestWord(option, [...known])
+}
+
+/** `maxAttempts`, `max_attempts` and `attemptsMax` have the same words. Units do not count. */
+function normalizeName(name: string): string {
+  return name
+    .split(/[-_]|(?<=[a-z])(?=[A-Z])/)
+    .map((word) => word.toLowerCase())
+    .filter((word) => !/^(ms|millis|milliseconds|s|sec|secs|seconds|bytes)$/.test(word))
+    .sort()
+    .join('')
+}

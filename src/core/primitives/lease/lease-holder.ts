@@ -1,0 +1,272 @@
+/**
+ * The lease primitive. The store decides who holds a name. A lease holder waits for the name, renews the lease while the work
+ * runs, signals the work if the lease is lost, and releases it.
+ *
+ * Guaranteed: by the local monotonic clock, `isHeld()` is never true at a time when the store could have granted the name to
+ * another holder. Not guaranteed: that the lease is still held when the process acts. It can be paused after the check, so the
+ * protected resource must reject old fencing tokens (M. Kleppmann, "How to do distributed locking", 2016).
+ *
+ * Read next: `wait-queue.ts` (local waiters), `lease-attempt.ts` (requests and cleanup), `held-lease.ts` (renewal and release)
+ * and `lease-renewals.ts` (the shared timer).
+ */
+
+import {
+  CancelledError,
+  type ClosedError,
+  type LeaseLostError,
+  LimitExceededError,
+} from '../../errors/errors.ts'
+import { type Observer, silentObserver } from '../../observability/observer.ts'
+import {
+  requireInteger,
+  requireLength,
+  requireNumber,
+  requireText,
+} from '../../options/arguments.ts'
+import type { LeaseStore } from '../../ports/lease-store.ts'
+import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { isTransient } from './lease-attempt.ts'
+import { getRenewals } from './lease-renewals.ts'
+import { LeaseWaiter } from './lease-waiter.ts'
+import { monitorLongWaits } from './long-waits.ts'
+import { publishWaiters } from './published-waiters.ts'
+import type { HeldLease, HolderContext, RenewableLease } from './types.ts'
+import { LeaseWaitQueue } from './wait-queue.ts'
+
+export type { HeldLease } from './types.ts'
+
+export interface LeaseHolderOptions {
+  /**
+   * How long after the last renewal another process can acquire the name. From the store's `ttlMinMs` to 86_400_000.
+   */
+  readonly ttlMs: number
+  /**
+   * A lease ends this long after it was acquired, even if its holder is alive. 1 to 31_536_000_000.
+   * @defaultValue no limit
+   */
+  readonly holdMaxMs?: number | undefined
+  /**
+   * Serves waiting processes in FIFO order, which is slower.
+   * @defaultValue false
+   */
+  readonly fair?: boolean | undefined
+  /**
+   * How many can hold a name at once, from 1 to the store's `capacityMax`.
+   * @defaultValue 1
+   */
+  readonly capacity?: number | undefined
+  /** `true` acquires shared read leases, and `false` exclusive write leases. `capacity` must be absent. */
+  readonly shared?: boolean | undefined
+  /**
+   * The holder's name, for display. At most 200 characters.
+   * @defaultValue `machine/process`
+   */
+  readonly holder?: string
+  /** Receives the events and metrics. */
+  readonly observer?: Observer
+  /** What the leases are for, in reports of an outage: `the lock "invoice"`. */
+  readonly subject?: string
+  /** Called for each lease that ends before it is released. */
+  readonly lost?: (name: string, reason: LeaseLostError) => void
+  /** Called when a call without a time limit has been at the head of the wait queue for 15 to 30 seconds. */
+  readonly waitsLong?: (name: string, waiting: number) => void
+}
+
+export interface LeaseHolder {
+  /**
+   * Waits until the name is acquired.
+   * @throws {CancelledError} the signal aborted. A late grant is released in the background, or expires after `ttlMs`.
+   * @throws {UnavailableError | StoreBusyError} the store has failed for 10 seconds.
+   * @throws {OutcomeUnknownError} the same, and the lease may have been granted. It is cleaned up as after a
+   * cancellation.
+   * @throws {LimitExceededError} 10_000 calls of this holder already wait for this name, or the store's wait queue is full.
+   * @throws {ClosedError | InvalidArgumentError}
+   */
+  acquire(name: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<HeldLease>
+  /**
+   * Like `acquire`, with a time limit, which also replaces the 10 seconds for an outage.
+   * @param options `waitMs` is the longest wait. The default, 0, tries once.
+   * @returns `undefined` if the name stayed taken.
+   * @throws {DeadlineExceededError} `waitMs` was given, and the store has not answered a second after it.
+   */
+  tryAcquire(name: string, options?: TryAcquireOptions): Promise<HeldLease | undefined>
+  /** Renews the leases of this name now, to detect an eviction before the next regular renewal. */
+  recheck(name: string): void
+  /** Rejects all waiters with this reason, and releases all leases. It never fails, because unreleased leases expire. */
+  close(reason: ClosedError): Promise<void>
+}
+
+export interface TryAcquireOptions {
+  /** The longest wait. 0 tries once. Default 0. */
+  readonly waitMs?: number | undefined
+  /** Ends the wait. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Calls of one holder that may wait for one name. */
+const waitersMax = 10_000
+/** Below the time for which a stopping node waits. It then cancels its timers, and a retry would never end. */
+const closeRetriesMs = 2_000
+const noLimit = Number.POSITIVE_INFINITY
+
+/**
+ * Acquires, renews and releases leases in a store. It is the primitive below locks, semaphores and elections.
+ *
+ * Use one holder for each name in a process, because two would each join the store's wait queue. All holders of a store
+ * share one renewal timer, which has the runtime and observer of the first.
+ * @throws {InvalidArgumentError}
+ */
+export function leaseHolder(
+  baseRuntime: Runtime,
+  store: LeaseStore,
+  options: LeaseHolderOptions,
+): LeaseHolder {
+  const runtime =
+    baseRuntime?.leaseClock === undefined
+      ? baseRuntime
+      : { ...baseRuntime, clock: baseRuntime.leaseClock }
+  const context = createContext(runtime, store, options)
+  const { clock, timers } = runtime
+  /** The wait queue of each name that this holder holds or is acquiring. */
+  const queues = new Map<string, LeaseWaitQueue>()
+  /** Separate queues for calls that try once while the name already has a queue. */
+  const tryOnceQueues = new Set<LeaseWaitQueue>()
+  const unpublish = publishWaiters(context, queues)
+  const longWaitMonitor = options.waitsLong && monitorLongWaits(timers, queues, options.waitsLong)
+  let closed: ClosedError | undefined
+
+  function onEmpty(queue: LeaseWaitQueue): void {
+    tryOnceQueues.delete(queue)
+    if (queues.get(queue.name) === queue) queues.delete(queue.name)
+  }
+
+  function getQueue(name: string, triesOnce: boolean): LeaseWaitQueue {
+    const existing = queues.get(name)
+    if (existing !== undefined && !triesOnce) return existing
+    const queue = new LeaseWaitQueue(context, name, onEmpty)
+    if (existing === undefined) queues.set(name, queue)
+    else tryOnceQueues.add(queue)
+    return queue
+  }
+
+  const heldLeases = (): readonly RenewableLease[] =>
+    context.renewals.all().filter((lease) => lease.context === context)
+
+  /** @param triesOnce the store's first answer settles the call, also before `waitMs`. */
+  function enqueue(
+    name: string,
+    waitMs: number,
+    signal: AbortSignal | undefined,
+    triesOnce: boolean,
+  ): Promise<HeldLease | undefined> {
+    return new Promise((resolve, reject) => {
+      requireText('name', name, 512)
+      if (closed !== undefined) throw closed
+      if (signal?.aborted) throw cancelledError(name, signal)
+      const queue = getQueue(name, triesOnce)
+      if (queue.waiting.length >= waitersMax) {
+        throw new LimitExceededError(`${waitersMax} calls already wait for "${name}"`)
+      }
+      const waiter = new LeaseWaiter(resolve, reject)
+      waiter.isTimedOut = triesOnce
+      if (waitMs === 0) queue.limitResponse(waiter)
+      else if (waitMs !== noLimit) {
+        waiter.hasTimeLeft = true
+        waiter.timer = timers.schedule(waitMs, () => queue.onTimeout(waiter))
+      } else if (!triesOnce) longWaitMonitor?.watch()
+      if (signal !== undefined) {
+        waiter.listen(signal, () => queue.leave(waiter, cancelledError(name, signal)))
+      }
+      queue.join(waiter)
+    })
+  }
+
+  /**
+   * For a name with several holders, each caller first tries once, concurrently. Only refused callers join the wait queue,
+   * where the process still has a single entry.
+   */
+  async function acquireShared(
+    name: string,
+    waitMs: number,
+    signal: AbortSignal | undefined,
+    triesOnce: boolean,
+  ): Promise<HeldLease | undefined> {
+    if (triesOnce || queues.get(name)?.isQueuedInStore)
+      return enqueue(name, waitMs, signal, triesOnce)
+    const endMs = clock.monotonicMs() + waitMs
+    try {
+      const lease = await enqueue(name, waitMs, signal, true)
+      if (lease !== undefined || clock.monotonicMs() >= endMs) return lease
+    } catch (error) {
+      if (clock.monotonicMs() >= endMs || !isTransient(error)) throw error
+    }
+    return enqueue(name, Math.max(1, endMs - clock.monotonicMs()), signal, false)
+  }
+
+  const isShared = context.sharing?.capacity !== undefined || context.sharing?.shared === true
+  const acquire = isShared ? acquireShared : enqueue
+
+  return {
+    // Without a time limit, the result is never `undefined`.
+    acquire: (name, { signal } = {}) => acquire(name, noLimit, signal, false) as Promise<HeldLease>,
+    async tryAcquire(name, { waitMs, signal } = {}) {
+      if (waitMs === undefined) return acquire(name, noLimit, signal, true)
+      requireNumber('waitMs', waitMs, 0, Number.POSITIVE_INFINITY)
+      return acquire(name, waitMs, signal, waitMs === 0)
+    },
+    recheck(name) {
+      for (const lease of heldLeases()) if (lease.name === name && lease.isHeld()) lease.recheck()
+    },
+    async close(reason) {
+      closed ??= reason
+      context.retriesEndMs = clock.monotonicMs() + closeRetriesMs
+      unpublish()
+      longWaitMonitor?.close()
+      for (const queue of [...queues.values(), ...tryOnceQueues]) queue.close(closed)
+      // `release` reports its own failures.
+      for (const lease of heldLeases()) lease.release().catch(() => {})
+      await Promise.allSettled(context.releases)
+      context.isClosed = true
+    },
+  }
+}
+
+function createContext(
+  runtime: Runtime,
+  store: LeaseStore,
+  options: LeaseHolderOptions,
+): HolderContext {
+  const { identity } = runtime
+  const { ttlMs, holdMaxMs, fair = false, capacity = 1, shared, lost = () => {} } = options
+  const { holder = `${identity.machine}/${identity.process}`.slice(0, 200) } = options
+  const { observer = silentObserver } = options
+  const { ttlMinMs, capacityMax } = store.capabilities
+  requireInteger('ttlMs', ttlMs, ttlMinMs, 86_400_000)
+  requireInteger('capacity', capacity, 1, capacityMax)
+  requireLength('holder', holder, 200)
+  if (holdMaxMs !== undefined) requireInteger('holdMaxMs', holdMaxMs, 1, 31_536_000_000)
+  return {
+    runtime,
+    store,
+    observer,
+    renewals: getRenewals(runtime, store, observer),
+    outage: trackOutage(
+      { runtime, observer },
+      { task: `the lease store${options.subject === undefined ? '' : ` of ${options.subject}`}` },
+    ),
+    ttlMs,
+    holdMaxMs: holdMaxMs ?? Number.POSITIVE_INFINITY,
+    holder,
+    fair,
+    sharing: shared === undefined ? (capacity === 1 ? undefined : { capacity }) : { shared },
+    onLost: lost,
+    releases: new Set(),
+    retriesEndMs: noLimit,
+    isClosed: false,
+  }
+}
+
+function cancelledError(name: string, signal: AbortSignal): CancelledError {
+  return new CancelledError(`waiting for "${name}" was aborted`, { cause: signal.reason })
+}

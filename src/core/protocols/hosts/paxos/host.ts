@@ -1,0 +1,219 @@
+/**
+ * Runs a Paxos member on a `Runtime`. It passes socket, timer and disk events to the pure protocol, and executes the outputs
+ * in order.
+ *
+ * After a failed write, a promise may or may not be on disk. The member therefore stops, and recovers from the disk at its
+ * next start.
+ */
+import {
+  ConfigurationError,
+  OutcomeUnknownError,
+  UnavailableError,
+} from '../../../errors/errors.ts'
+import type { Runtime } from '../../../runtime/runtime.ts'
+import { sleep } from '../../../runtime/sleep.ts'
+import type { Message } from '../../paxos/message.ts'
+import { changed } from '../../paxos/multi-decree/reconfiguration.ts'
+import { deadlineMs, type PaxosState, paxos, status, step, take } from '../../paxos/paxos.ts'
+import { isDiskStalled } from '../../paxos/state.ts'
+import type { PaxosInput, PaxosOutputs } from '../../paxos/types.ts'
+import { diskStall } from '../wal/disk-stall.ts'
+import { encode } from './codec.ts'
+import { withDeduplication } from './deduplication.ts'
+import { parseMemberInput } from './message-shape.ts'
+import { addressBook } from './peers.ts'
+import { clientRequests } from './requests.ts'
+import { paxosStorage } from './storage.ts'
+import type { ClientMessage, PaxosHost, PaxosHostOptions, StopReason } from './types.ts'
+import { writer } from './writer.ts'
+
+const datagramBytesMax = 65_507
+
+function unlessUnavailable(snapshot: () => Uint8Array): Uint8Array | undefined {
+  try {
+    return snapshot()
+  } catch (error) {
+    if (error instanceof UnavailableError) return undefined
+    throw error
+  }
+}
+
+/**
+ * Starts a member on its folder.
+ * @throws {CorruptDataError} Its stored state is damaged. Replace the member under a new name.
+ */
+export async function paxosHost(runtime: Runtime, options: PaxosHostOptions): Promise<PaxosHost> {
+  const { id, genesis, folder, machine, snapshotEvery = 1_000 } = options
+  const { keep = 2 * genesis.alpha, sessionsMax = 10_000 } = options
+  const { protocol = { step, take }, watch } = options
+  const { clock, timers, tasks, random } = runtime
+  // Binding comes first, so that a duplicate process fails before it repairs the running member's log.
+  let onDatagram = (_bytes: Uint8Array, _source: string): void => {}
+  const socket = await runtime.network.bind(options.address, ({ bytes, source }) => {
+    onDatagram(bytes, source)
+  })
+  const opened = await paxosStorage(runtime, {
+    folder,
+    id,
+    genesis,
+    ...(options.segmentBytes === undefined ? {} : { segmentBytes: options.segmentBytes }),
+  }).catch(async (error: unknown) => {
+    await socket.close()
+    throw error
+  })
+  const storage = options.storage?.(opened, id) ?? opened
+  const deduplicated = withDeduplication(machine, sessionsMax)
+  const state: PaxosState = paxos(
+    {
+      id,
+      seed: Math.floor(random.fraction('paxos') * 4_294_967_296),
+      ...(options.electionMs === undefined ? {} : { electionMs: options.electionMs }),
+      ...(options.heartbeatMs === undefined ? {} : { heartbeatMs: options.heartbeatMs }),
+      messageBytesMax: 16_384,
+    },
+    storage.restored,
+    clock.monotonicMs(),
+  )
+  const addresses = addressBook(state)
+  const stall = diskStall(runtime, 2 * state.options.electionMs, {
+    stalled: (forMs) => options.observer?.event('paxosDiskStalled', { id, folder, forMs }),
+    recovered: (forMs) => options.observer?.event('paxosDiskRecovered', { id, forMs }),
+  })
+  let stop: (reason: StopReason) => void = () => {}
+  const stopped = new Promise<StopReason>((resolve) => {
+    stop = resolve
+  })
+  let isStopped = false
+  let applied = 0
+  let snapshotAt = 0
+  let durableSequence = 0
+  let held: PaxosOutputs['sendAfter'][number][] = []
+  let timer = timers.schedule(0, () => {}, { background: true })
+
+  function send(address: string | undefined, message: Message | ClientMessage): void {
+    const bytes = encode(message)
+    if (address !== undefined && bytes.length <= datagramBytesMax) socket.send(address, bytes)
+  }
+
+  const clients = clientRequests({
+    send,
+    leaderAddress: () => addresses.addressOf(status(state).leader),
+    query: machine.query,
+    input,
+  })
+  const disk = writer(
+    storage,
+    (work) => tasks.spawn(`paxos ${id} writes`, work),
+    (writeSequence) => {
+      durableSequence = writeSequence
+      input({ kind: 'written', ticket: writeSequence })
+    },
+    (error) => end({ kind: 'disk', error }),
+  )
+
+  function input(event: PaxosInput): void {
+    if (isStopped) return
+    protocol.step(state, event, clock.monotonicMs())
+    handleOutputs(protocol.take(state))
+    if (isStopped || applied - snapshotAt < snapshotEvery) return
+    snapshotAt = applied
+    const snapshot = stopOnError(() => unlessUnavailable(deduplicated.snapshot))
+    if (snapshot === undefined) return
+    protocol.step(state, { kind: 'snapshot', state: snapshot, keep }, clock.monotonicMs())
+    handleOutputs(protocol.take(state))
+  }
+
+  function handleOutputs(out: PaxosOutputs): void {
+    watch?.(state, out)
+    stall.update(isDiskStalled(state))
+    for (const message of out.send) send(addresses.addressOf(message.to), message)
+    if (out.write !== undefined) disk.add(out.write)
+    held.push(...out.sendAfter)
+    held = held.filter(({ ticket: writeSequence, message }) => {
+      if (writeSequence > durableSequence) return true
+      send(addresses.addressOf(message.to), message)
+      return false
+    })
+    stopOnError(() => applyChosen(out))
+    if (isStopped) return
+    clients.onOutputs(out)
+    if (out.ended !== undefined) end({ kind: out.ended })
+    else rearm()
+  }
+
+  function applyChosen({ install, chosen }: PaxosOutputs): void {
+    if (install !== undefined) {
+      deduplicated.restore(install.state)
+      applied = snapshotAt = install.slot
+    }
+    for (const { slot, value } of chosen) {
+      applied = slot
+      if (value.kind === 'command') clients.onApplied(deduplicated.apply(slot, value.data))
+    }
+  }
+
+  /** A state machine that throws may have diverged from the others, so the member stops. */
+  function stopOnError<Result>(use: () => Result): Result | undefined {
+    try {
+      return use()
+    } catch (error) {
+      end({ kind: 'fault', error })
+      return undefined
+    }
+  }
+
+  function rearm(): void {
+    timer.cancel()
+    const delayMs = Math.min(60_000, Math.max(0, deadlineMs(state) - clock.monotonicMs()))
+    timer = timers.schedule(delayMs, () => input({ kind: 'time' }), { background: true })
+  }
+
+  function end(reason: StopReason): void {
+    if (isStopped) return
+    isStopped = true
+    timer.cancel()
+    tasks.spawn(`paxos ${id} ends`, async () => {
+      await socket.close()
+      await stall.waitForClose(storage.close().catch(() => undefined))
+      stop(reason)
+    })
+  }
+
+  onDatagram = (bytes, source) => {
+    const message = parseMemberInput(bytes)
+    if (message === undefined) return
+    if ('from' in message) {
+      addresses.recordSource(message.from, source)
+      input({ kind: 'message', message })
+    } else clients.onRequest(message, source)
+  }
+  input({ kind: 'time' })
+
+  async function close(): Promise<void> {
+    end({ kind: 'closed' })
+    await stopped
+  }
+
+  return {
+    id,
+    status: () => status(state),
+    async change(change, { timeoutMs }) {
+      // Validates first for a detailed error, because the protocol only rejects the change.
+      changed(status(state).configuration, change)
+      const reason = clients.change(change)
+      if (reason === 'invalid-change') throw new ConfigurationError('the change is not valid')
+      if (reason !== undefined) throw new UnavailableError(`the change was refused: ${reason}`)
+      const wanted = [...change.members].sort().join()
+      const endMs = clock.monotonicMs() + timeoutMs
+      while ([...status(state).configuration.members].sort().join() !== wanted) {
+        if (isStopped || clock.monotonicMs() >= endMs) {
+          throw new OutcomeUnknownError('the new members do not decide yet')
+        }
+        await sleep(timers, 20)
+      }
+    },
+    stopped,
+    close,
+    [Symbol.asyncDispose]: close,
+  }
+}

@@ -1,0 +1,215 @@
+/**
+ * Values with a schema and a version. Each stored value carries its version, and readers upgrade older ones, so that old and
+ * new processes can run side by side during a rolling deploy.
+ */
+import { errorMessage } from '../errors/describe-error.ts'
+import {
+  FormatTooNewError,
+  InvalidArgumentError,
+  isHoldfastError,
+  SchemaMismatchError,
+} from '../errors/errors.ts'
+import { requireFunction, requireInteger } from '../options/arguments.ts'
+import type { MisuseContext } from '../options/misuse.ts'
+import { checkedEncoder, type EncodedValue } from './checked-encoder.ts'
+import { type Codec, requireCodec } from './codec.ts'
+import { isSameValue } from './same-value.ts'
+import { parseWith, requireSchema, type Versioned } from './schema.ts'
+import { createSerializer } from './serializer.ts'
+import { SchemaUpdate, type Written } from './updates/update.ts'
+import { canUpgrade, requireUpgrade, resolveUpgrades } from './upgrades.ts'
+
+export interface StoredValue {
+  readonly version: number
+  /** A JSON value. */
+  readonly value: unknown
+  /** The value is in a codec's form, so a process without the codec cannot read it. */
+  readonly codec?: true
+}
+
+export interface VersionedOptions<Value, Input = unknown> extends Versioned<Value, Input> {
+  /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: JSON. */
+  readonly codec?: Codec | undefined
+}
+
+/** For features whose values every process must be able to read. */
+export interface WriteVersionOptions<Value> {
+  /**
+   * The version in which values are stored. Keep the previous one until no process of that version runs or may be rolled back
+   * to. Default: `version`.
+   */
+  readonly writeVersion?: number | undefined
+  /** Converts a value to the form of `writeVersion`. Default: it is stored as given. */
+  downgrade?(value: Value): unknown
+}
+
+interface ValueOptions<Value, Input>
+  extends VersionedOptions<Value, Input>,
+    WriteVersionOptions<Value> {
+  /** Values that were read are never written back, so one that is stored as given can be taken to have the older form. */
+  readonly isAppendOnly?: boolean
+}
+
+export interface VersionedValues<Value, Input = Value> {
+  /**
+   * Copies the value within the call, and accepts only what `read` will accept.
+   * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
+   */
+  store(value: Input): Promise<StoredValue>
+  /** Gives a new copy each time. @throws {SchemaMismatchError | FormatTooNewError} */
+  read(stored: StoredValue): Promise<Value>
+  /**
+   * Reads a value in order to change it.
+   * @param stored none if there is no value yet, and several after concurrent writes, which `merge` then combines.
+   */
+  beginUpdate(
+    stored: readonly StoredValue[],
+    merge?: (one: Value, other: Value) => Value,
+  ): Promise<ValueUpdate<Value, Input>>
+}
+
+export interface ValueUpdate<Value, Input = Value> {
+  /** For the user's function, which may mutate it. */
+  readonly value: Value | undefined
+  /**
+   * Encodes that function's result. A member that it left alone keeps its stored form, and the others are the schema's input.
+   * @param keepsUnknown members that only another schema knows stay. Default true.
+   * @throws {SchemaMismatchError | InvalidArgumentError}
+   */
+  write(result: Input, keepsUnknown?: boolean): Promise<Written<StoredValue, Value>>
+}
+
+const versionMax = 1_000_000
+
+/** @param subject for messages: `the configuration "pricing"`. @throws {InvalidArgumentError} */
+export function requireVersioned(subject: string, options: ValueOptions<unknown, unknown>): void {
+  const { schema, codec, version = 1, upgrade, writeVersion = version, downgrade } = options
+  requireCodec(`codec of ${subject}`, codec)
+  requireSchema(`schema of ${subject}`, schema)
+  requireInteger(`version of ${subject}`, version, 1, versionMax)
+  requireUpgrade(subject, version, upgrade)
+  requireInteger(`writeVersion of ${subject}`, writeVersion, 1, version)
+  if (downgrade !== undefined) requireFunction(`downgrade of ${subject}`, downgrade)
+  if (writeVersion === version || canUpgrade(upgrade, writeVersion)) return
+  throw new InvalidArgumentError(
+    `writeVersion of ${subject} is ${writeVersion}; expected a version that \`upgrade\` has a function for`,
+  )
+}
+
+/** The options must have passed `requireVersioned`. */
+export function versionedValues<Value, Input = Value>(
+  context: MisuseContext,
+  subject: string,
+  options: ValueOptions<Value, Input>,
+): VersionedValues<Value, Input>
+export function versionedValues(
+  context: MisuseContext,
+  subject: string,
+  options: ValueOptions<unknown, unknown>,
+): VersionedValues<unknown> {
+  const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
+  const upgrades = resolveUpgrades(context, subject, options)
+  const values = createSerializer(context, subject, codec)
+  const encode = checkedEncoder(context, subject, options)
+  const encodeOlder = checkedEncoder(context, subject, { codec })
+
+  function decodeAndUpgrade(stored: StoredValue): unknown {
+    const { version, value } = stored
+    if (stored.codec && codec === undefined) {
+      throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
+    }
+    if (version === currentVersion) return values.decode(value)
+    const read = upgrades.get(version)
+    if (read !== undefined) return read(values.decode(value))
+    const message = `${subject} is stored in version ${version}`
+    if (version > currentVersion)
+      throw new FormatTooNewError(`${message}; this process knows ${currentVersion}`)
+    throw new SchemaMismatchError(`${message}, and \`upgrade\` has no function for it`)
+  }
+
+  async function read(stored: StoredValue): Promise<unknown> {
+    try {
+      return await parseWith(schema, decodeAndUpgrade(stored), subject)
+    } catch (cause) {
+      if (isHoldfastError(cause)) throw cause
+      throw new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, { cause })
+    }
+  }
+
+  const readBack = async (stored: StoredValue): Promise<Written<StoredValue>> => ({
+    stored,
+    value: await read(stored),
+  })
+  const storeCurrent = async (value: unknown): Promise<StoredValue> =>
+    toStored(currentVersion, await encode(value))
+  const writeOlder = async (older: unknown): Promise<Written<StoredValue>> =>
+    readBack(toStored(writeVersion, await encodeOlder(older)))
+
+  async function storeOlder(value: unknown): Promise<StoredValue> {
+    const { downgrade, isAppendOnly } = options
+    if (downgrade !== undefined) return storeDowngraded(await storeCurrent(value), downgrade)
+    const { stored } = await writeOlder(value)
+    if (isAppendOnly) return stored
+    // The value may have the present form, as after an update, and would then be converted twice.
+    if (isContained(values.decode(stored.value), decodeAndUpgrade(stored))) return stored
+    throw new InvalidArgumentError(
+      `${subject} would be changed by \`upgrade\` when it is read; with writeVersion ${writeVersion}, expected the option downgrade`,
+    )
+  }
+
+  async function storeDowngraded(
+    current: StoredValue,
+    downgrade: (value: unknown) => unknown,
+  ): Promise<StoredValue> {
+    const output = await read(current)
+    const input = decodeAndUpgrade(current)
+    if (isSameValue(input, output)) return (await writeOlder(downgrade(output))).stored
+    const update = new SchemaUpdate(subject, [{ input, output }], () => output)
+    return (await update.writeOlder(decodeAndUpgrade(current), downgrade, writeOlder)).stored
+  }
+
+  const store = writeVersion === currentVersion ? storeCurrent : storeOlder
+  const write = async (input: unknown): Promise<Written<StoredValue>> =>
+    readBack(await store(input))
+
+  async function beginUpdate(
+    stored: readonly StoredValue[],
+    merge: (one: unknown, other: unknown) => unknown = (one) => one,
+  ): Promise<ValueUpdate<unknown>> {
+    const outputs = await Promise.all(stored.map(read))
+    const combine = (): unknown =>
+      outputs.length === 0 ? undefined : outputs.reduce((one, other) => merge(one, other))
+    if (schema === undefined) return { value: combine(), write }
+    const parsed = stored.map((one, at) => ({ input: decodeAndUpgrade(one), output: outputs[at] }))
+    // Most schemas only validate.
+    if (parsed.every(({ input, output }) => isSameValue(input, output)))
+      return { value: combine(), write }
+    const update = new SchemaUpdate(subject, parsed, combine)
+    return {
+      value: update.value,
+      write: (result, keepsUnknown = true) => update.write(result, write, keepsUnknown),
+    }
+  }
+
+  return { store, read, beginUpdate }
+}
+
+const toStored = (version: number, { text, needsCodec }: EncodedValue): StoredValue => ({
+  version,
+  value: JSON.parse(text),
+  ...(needsCodec && { codec: true }),
+})
+
+/** Whether `whole` differs from `part` only by further properties, at any depth. */
+function isContained(part: unknown, whole: unknown): boolean {
+  if (isSameValue(part, whole)) return true
+  const isComparable = Array.isArray(part)
+    ? Array.isArray(whole) && whole.length === part.length
+    : [part, whole].every((value) => Object.prototype.toString.call(value) === '[object Object]')
+  return (
+    isComparable &&
+    Object.entries(part as object).every(([key, member]) =>
+      isContained(member, Reflect.get(whole as object, key)),
+    )
+  )
+}

@@ -1,2 +1,0 @@
-export type { Credentials, Tls } from '../shared/credentials.ts'
-export { memcached } from './driver.ts'

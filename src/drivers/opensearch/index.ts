@@ -1,2 +1,0 @@
-export type { OpensearchClient } from './client.ts'
-export { opensearch } from './driver.ts'

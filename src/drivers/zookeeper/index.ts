@@ -1,6 +1,0 @@
-export type { ExistingLock } from '../shared/coordination/existing-options.ts'
-export type { Credentials, Tls } from '../shared/credentials.ts'
-export { type ZookeeperClient, type ZookeeperOptions, zookeeperClient } from './client.ts'
-export { type ZookeeperDriverOptions, zookeeper } from './driver.ts'
-export { NodeRefusedError, type Reason } from './protocol/errors.ts'
-export type { Change, Changed, Node, NodeKind, Stat } from './protocol/requests.ts'

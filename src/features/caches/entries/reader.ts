@@ -1,0 +1,197 @@
+/**
+ * Reads the keys that the near tier lacks: from the shared tier, and then through the loader.
+ */
+import { errorFields } from '../../../core/errors/describe-error.ts'
+import { ClosedError, outcomeOf } from '../../../core/errors/errors.ts'
+import type { CacheAnswer } from '../../../core/ports/data/cache-store.ts'
+import { abortedWaitError, untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import type { CacheContext } from '../context.ts'
+import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
+import type { Pending } from '../invalidation/pending.ts'
+import { isLoadOfFollower } from '../load-slots.ts'
+import type { Loader } from '../loader.ts'
+import type { LoadResult } from '../loads/fills.ts'
+import type { NearTier } from '../near-tier.ts'
+import type { Settings } from '../options.ts'
+import { readsMax, type SharedTier } from '../shared-tier.ts'
+import type { Tags } from './tags.ts'
+import { selectVersion, type VersionAnswer } from './versions.ts'
+
+export interface Reader<Value> {
+  read(key: string, storedKey: string, signal: AbortSignal | undefined): Promise<Value | undefined>
+  readAll(
+    keys: readonly (readonly [key: string, storedKey: string])[],
+    signal: AbortSignal | undefined,
+  ): Promise<(Value | undefined)[]>
+  /** Whether a read would have been served from this answer. */
+  isLive(answer: CacheAnswer): Promise<boolean>
+}
+
+interface ReaderParts<Value> {
+  readonly shared: SharedTier
+  readonly entries: EntryCodec<Value>
+  readonly tags: Tags
+  readonly near: NearTier<Value> | undefined
+  readonly loads: Loader | undefined
+  readonly pending: Pending
+}
+
+type Finder = Pick<Loader, 'find' | 'bypass'>
+
+/** The age of a value is sampled once in this many shared hits. */
+const ageSampling = 64
+
+export function createReader<Value>(
+  { node, name, stopped, calls, counters, tick }: CacheContext,
+  { concurrency, loadAll, coherence, mappings, version = 1 }: Settings<Value>,
+  { shared, entries, tags, near, loads, pending }: ReaderParts<Value>,
+): Reader<Value> {
+  const { runtime, observer } = node
+  const select = (answer: CacheAnswer): VersionAnswer => selectVersion(answer, version)
+
+  /** An outage, which the shared tier reports. Reads with MESI are linearizable, so they cannot miss a value that exists. */
+  const isMiss = (error: unknown): boolean =>
+    coherence !== 'mesi' &&
+    !stopped.aborted &&
+    !(error instanceof ClosedError) &&
+    outcomeOf(error) !== 'invalid'
+
+  function countHit(storedKey: string, { staleMs, retainMs }: Entry<Value>, leftMs: number): void {
+    const counts = counters.forRead(storedKey)
+    if ((counts.sharedHits + counts.staleHits) % ageSampling === 0) {
+      observer.measure('cacheAgeMs', retainMs - leftMs, { cache: name })
+    }
+    if (leftMs > staleMs) counts.sharedHits += 1
+    else counts.staleHits += 1
+  }
+
+  /** @param batched an answer that was requested in this tick, and whose tags are checked. */
+  async function read(
+    key: string,
+    storedKey: string,
+    signal: AbortSignal | undefined,
+    batched?: Promise<CacheAnswer>,
+    finder: Finder | undefined = loads,
+  ): Promise<Value | undefined> {
+    const requestedAt = tick()
+    const requestedMs = runtime.clock.monotonicMs()
+    const end = batched ? undefined : calls.begin()
+    let isDecoding = false
+    let isBypassed = pending.hasKey(storedKey)
+    try {
+      let response = select(await (batched ?? untilAborted(shared.read(storedKey), signal)))
+      if (!batched && hasTags(response.value))
+        response = (await untilAborted(tags.filter([response]), signal))[0] as CacheAnswer
+      isBypassed ||= pending.hasTagOf(response.value, requestedAt)
+      if (response.value !== undefined && !isBypassed) {
+        isDecoding = true
+        const decoded = entries.decode(response.value)
+        const entry = decoded instanceof Promise ? await decoded : decoded
+        const leftMs = Math.min(response.leftMs, entry.retainMs)
+        if (leftMs >= entry.expiredMs) {
+          countHit(storedKey, entry, leftMs)
+          if (leftMs <= entry.refreshMs)
+            loads?.refresh(key, storedKey, entry.refreshMs, response.hasOthers)
+          near?.set(
+            storedKey,
+            entry.value,
+            response.value,
+            requestedMs + leftMs - entry.refreshMs,
+            requestedAt,
+            requestedMs,
+          )
+          return entry.value
+        }
+      }
+    } catch (error) {
+      // The loader meets the same failure, and decides whether it can bypass the store.
+      if (!loads && isDecoding)
+        observer.event('cacheValueRefused', { cache: name, ...errorFields(error) })
+      else if (!loads && (signal?.aborted || !isMiss(error))) throw error
+      // Readers time out one after another, and an earlier one may have loaded the key.
+      const loaded = isBypassed || signal?.aborted ? undefined : near?.get(storedKey)
+      if (loaded) return loaded
+    } finally {
+      end?.()
+    }
+    counters.forRead(storedKey).misses += 1
+    if (!finder) return undefined
+    const found = isBypassed ? undefined : await finder.find(key, storedKey, requestedAt, signal)
+    if (!found || pending.hasKey(storedKey) || pending.hasTagOf(found.text, requestedAt)) {
+      const { text } = await finder.bypass(key, storedKey, requestedAt, signal)
+      return (await entries.decode(text)).value
+    }
+    const { text, endsMs, currentAt, currentAtMs, unstored } = found
+    const { value, refreshMs } = await entries.decode(text)
+    near?.set(storedKey, value, text, endsMs - refreshMs, currentAt, currentAtMs, unstored)
+    return value
+  }
+
+  /** Without `loadAll`, loads `concurrency` keys at a time, so that the later keys of a long list do not time out while they wait. */
+  function findInTurns(loader: Loader, signal: AbortSignal | undefined): Finder {
+    const chains: Promise<LoadResult>[] = []
+    let count = 0
+    const inTurn =
+      (find: Loader['find']): Loader['find'] =>
+      (...request) => {
+        const index = count++ % (loadAll ? readsMax : concurrency)
+        const begin = () =>
+          signal?.aborted ? Promise.reject(abortedWaitError(signal)) : find(...request)
+        chains[index] = chains[index]?.then(begin) ?? begin()
+        return chains[index]
+      }
+    return { find: inTurn(loader.find), bypass: inTurn(loader.bypass) }
+  }
+
+  const readSource: Reader<Value>['readAll'] = (keys, signal) => {
+    const since = tick()
+    const finder = loads && findInTurns(loads, signal)
+    return Promise.all(
+      keys.map(async ([key, storedKey]) => {
+        counters.forRead(storedKey).misses += 1
+        const found = await finder?.bypass(key, storedKey, since, signal)
+        return found && (await entries.decode(found.text)).value
+      }),
+    )
+  }
+
+  const readPage: Reader<Value>['readAll'] = (keys, signal) => {
+    if (isLoadOfFollower(mappings)) return readSource(keys, signal)
+    const hits = keys.map(([, storedKey]) => near?.get(storedKey))
+    const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
+    if (missing.length === 0) return Promise.all(hits)
+    const answers = calls.run(() =>
+      shared.readAll(missing).then((all) => tags.filter(all.map(select))),
+    )
+    const finder = loads && findInTurns(loads, signal)
+    const answerAt = async (index: number) => (await answers)[index] as CacheAnswer
+    let next = 0
+    const values = keys.map(
+      ([key, storedKey], index) =>
+        hits[index] ?? read(key, storedKey, undefined, answerAt(next++), finder),
+    )
+    return untilAborted(Promise.all(values), signal)
+  }
+
+  const readPages: Reader<Value>['readAll'] = async (keys, signal) => {
+    const values: (Value | undefined)[] = []
+    for (let from = 0; from < keys.length; from += readsMax) {
+      if (signal?.aborted) throw abortedWaitError(signal)
+      values.push(...(await readPage(keys.slice(from, from + readsMax), signal)))
+    }
+    return values
+  }
+
+  return {
+    read,
+    // A stop must not come between two pages, or two turns of loads.
+    readAll: (keys, signal) =>
+      keys.length > Math.min(readsMax, concurrency)
+        ? calls.run(() => readPages(keys, signal))
+        : readPages(keys, signal),
+    async isLive(answer) {
+      const [{ value, leftMs }] = (await tags.filter([select(answer)])) as [CacheAnswer]
+      return value !== undefined && leftMs >= entries.expiredMsOf(value)
+    },
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Applies one process's changes of a key in the order of the calls. Changes of one kind that wait next to each other are merged
+ * into the last, so a key can be set more often than once per round trip.
+ */
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { DeadlineExceededError, outcomeOf } from '../../../core/errors/errors.ts'
+import { orderByKey } from '../../../core/runtime/lifecycle/calls/key-order.ts'
+import type { CacheContext } from '../context.ts'
+
+/** Each `save` calls the user's code, so these are never merged. */
+export type ChangeKind = 'set' | 'delete' | 'save'
+
+/**
+ * Call it before any `await`.
+ * @param prepared rejects if the change is invalid.
+ * @returns the result of the change. Of merged changes, only the first has one.
+ */
+export type WriteOrder = <Result>(
+  key: string,
+  kind: ChangeKind,
+  prepared: Promise<() => Promise<Result>>,
+) => Promise<Result | undefined>
+
+interface Waiting {
+  readonly prepared: Promise<() => Promise<unknown>>
+  resolve(result: unknown): void
+  reject(error: unknown): void
+}
+
+interface Turn {
+  readonly kind: ChangeKind
+  readonly changes: Waiting[]
+  readonly sinceMs: number
+  hasBegun: boolean
+  next?: Turn
+  /** Why the turn before it has failed. */
+  blockedBy?: unknown
+}
+
+/**
+ * @param timeoutMs a change that has waited this long for a failed one is not sent, which bounds the queue in an outage.
+ * @param onSkipped is told its key.
+ */
+export function createWriteOrder(
+  { node, name }: CacheContext,
+  timeoutMs: number,
+  onSkipped: (key: string) => void,
+): WriteOrder {
+  const { clock } = node.runtime
+  const inOrder = orderByKey()
+  const lastTurns = new Map<string, Turn>()
+
+  async function applyLastValid(
+    key: string,
+    { changes, sinceMs, blockedBy: cause }: Turn,
+  ): Promise<unknown> {
+    if (cause !== undefined && clock.monotonicMs() - sinceMs >= timeoutMs) {
+      onSkipped(key)
+      const message = `a change of the cache "${name}" waited ${timeoutMs} ms for earlier changes of its key, which failed: ${errorMessage(cause)}`
+      throw new DeadlineExceededError('not-applied', message, { cause })
+    }
+    for (const { prepared, reject } of changes.toReversed()) {
+      const apply = await prepared.catch(reject)
+      try {
+        if (apply) return await apply()
+      } catch (error) {
+        if (outcomeOf(error) !== 'invalid') throw error
+        reject(error)
+      }
+    }
+    return undefined
+  }
+
+  async function run(key: string, turn: Turn): Promise<void> {
+    turn.hasBegun = true
+    try {
+      const result = await applyLastValid(key, turn)
+      for (const [index, { prepared, resolve, reject }] of turn.changes.entries())
+        prepared.then(() => resolve(index === 0 ? result : undefined), reject)
+    } catch (error) {
+      for (const { reject } of turn.changes) reject(error)
+      if (turn.next) turn.next.blockedBy = turn.blockedBy ?? error
+    }
+    if (!turn.next) lastTurns.delete(key)
+  }
+
+  return (key, kind, prepared) =>
+    new Promise((resolve, reject) => {
+      prepared.catch(reject)
+      const change = { prepared, resolve, reject } as Waiting
+      const last = lastTurns.get(key)
+      if (last?.kind === kind && kind !== 'save' && !last.hasBegun) {
+        last.changes.push(change)
+        return
+      }
+      const turn = { kind, changes: [change], sinceMs: clock.monotonicMs(), hasBegun: false }
+      if (last) last.next = turn
+      lastTurns.set(key, turn)
+      void inOrder(key, () => run(key, turn))
+    })
+}

@@ -1,0 +1,201 @@
+/**
+ * The stored format of a cache entry is the JSON `[version, freshMs, staleMs, loadMs, value]`. `value` is omitted if it is
+ * `undefined`, and is followed by `true` if it needs a codec. The entry holds only durations, and the engine reports the
+ * remaining TTL, so clocks are never compared. An entry with tags or its own TTL ends with `Extras`.
+ */
+
+import { SchemaMismatchError } from '../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../core/ports/node.ts'
+import { checkedEncoder } from '../../core/values/checked-encoder.ts'
+import { parseMaybeAsync } from '../../core/values/schema.ts'
+import {
+  type StoredValue,
+  type VersionedValues,
+  versionedValues,
+} from '../../core/values/versioned.ts'
+import type { Settings } from './options.ts'
+
+type StoredEntry = readonly [
+  version: number,
+  freshMs: number,
+  staleMs: number,
+  loadMs: number,
+  value?: unknown,
+  needsCodec?: boolean,
+  extras?: Extras,
+]
+
+export type TagVersions = readonly (readonly [tagKey: string, version: string])[]
+
+interface Extras {
+  readonly tags?: TagVersions
+  /** Replaces that of the head. */
+  readonly freshMs: number
+  /** The TTL was given to `set` or `setFreshMs`, so that of the cache does not cap it. */
+  readonly hasOwnTtl?: true
+  readonly isUndefined?: true
+}
+
+/**
+ * The `freshMs` in the head of a tagged entry. It marks the entry, so that `hasTags` need not parse it.
+ */
+const taggedFreshMs = '1e15'
+
+export const hasTags = (text: string | undefined): boolean =>
+  text?.startsWith(taggedFreshMs, text.indexOf(',') + 1) === true
+
+/** Reads the tags without parsing the value. */
+export function tagVersionsOf(text: string | undefined): TagVersions | undefined {
+  if (text === undefined || !hasTags(text)) return undefined
+  return (JSON.parse(text.slice(text.lastIndexOf('{'), -1)) as Extras).tags
+}
+
+/** The whole TTL of an entry, or 0 if the text holds no value or is not an entry. */
+export function retainMsOfValue(text: string): number {
+  try {
+    const [, freshMs, staleMs, , json = null, , extras] = parseEntry('a value', text)
+    return json === null ? 0 : (extras?.freshMs ?? freshMs) + staleMs
+  } catch {
+    return 0 // its reader has reported it
+  }
+}
+
+/** A loaded value that is in its stored form already, so that no transform is applied to it twice. */
+export class AlreadyStored {
+  readonly stored: StoredValue
+
+  constructor(stored: StoredValue) {
+    this.stored = stored
+  }
+}
+
+export interface EncodedEntry {
+  readonly text: string
+  readonly retainMs: number
+  withTags(tags: TagVersions): string
+}
+
+export interface Entry<Value> {
+  readonly value: Value
+  readonly retainMs: number
+  /** The entry is stale when its remaining TTL is at most this. */
+  readonly staleMs: number
+  /**
+   * The entry has expired when its remaining TTL is below this. It is positive if the entry was stored with longer times than
+   * this process allows.
+   */
+  readonly expiredMs: number
+  /** The entry is reloaded when its remaining TTL is at most this, which is slightly above `staleMs`. */
+  readonly refreshMs: number
+}
+
+export interface EntryCodec<Value> {
+  readonly values: VersionedValues<Value, unknown>
+  /**
+   * @param loadMs how long the load took; absent for `set`.
+   * @throws if the value fails the schema or is not JSON.
+   */
+  encode(value: unknown, loadMs?: number, ownFreshMs?: number): Promise<EncodedEntry>
+  /** The `expiredMs` of an entry, without decoding its value. */
+  expiredMsOf(text: string): number
+  /** @throws {SchemaMismatchError | FormatTooNewError} */
+  decode(text: string): Entry<Value> | Promise<Entry<Value>>
+}
+
+export function createEntryCodec<Value>(
+  node: HoldfastNode,
+  settings: Settings<Value>,
+): EntryCodec<Value> {
+  const { random } = node.runtime
+  const { name, schema, codec, version: currentVersion = 1 } = settings
+  const subject = `a value of the cache "${name}"`
+  const values = versionedValues<Value, unknown>(node, subject, settings)
+  const encodeValue = checkedEncoder(node, subject, settings)
+
+  /**
+   * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
+   * the likelier one of them loads before the value ends. Never in the first three quarters of its time.
+   */
+  function toEntry(stored: StoredEntry, value: Value): Entry<Value> {
+    const [, headFreshMs, storedStaleMs, loadMs, json = null, , extras] = stored
+    const storedFreshMs = extras?.freshMs ?? headFreshMs
+    const retainMs = storedFreshMs + storedStaleMs
+    // A `null` that was set, not loaded, has exactly `freshMs`.
+    const isAbsent =
+      json === null && !extras?.hasOwnTtl && settings.hasLoad && storedFreshMs !== settings.freshMs
+    const freshMs = extras?.hasOwnTtl
+      ? storedFreshMs
+      : Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
+    const staleMs = retainMs - freshMs
+    // A process without `load` cannot have a `staleMs`, and follows that of the loading processes.
+    const allowedStaleMs = settings.hasLoad ? settings.staleMs : storedStaleMs
+    const expiredMs = Math.max(0, staleMs - (isAbsent ? 0 : allowedStaleMs))
+    const earlyMs = loadMs === 0 ? 0 : -loadMs * Math.log(1 - random.fraction('cache-refresh'))
+    const refreshMs = staleMs + Math.floor(Math.min(earlyMs, freshMs / 4))
+    return { value, retainMs, staleMs, expiredMs, refreshMs }
+  }
+
+  return {
+    values,
+    expiredMsOf: (text) => toEntry(parseEntry(subject, text), undefined as Value).expiredMs,
+    async encode(value, loadMs, ownFreshMs) {
+      const isLoaded = loadMs !== undefined
+      const stored = value instanceof AlreadyStored ? value.stored : undefined
+      const encoded =
+        stored || (isLoaded && (value === undefined || value === null))
+          ? {
+              text: JSON.stringify(stored ? stored.value : value) as string | undefined,
+              needsCodec: stored?.codec === true,
+            }
+          : encodeValue(value)
+      const { text: valueText, needsCodec } = encoded instanceof Promise ? await encoded : encoded
+      const isAbsent = isLoaded && (valueText === undefined || valueText === 'null')
+      // Add jitter, so that entries that were loaded together do not expire together.
+      const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
+      const freshMs =
+        ownFreshMs ?? Math.ceil(share * (isAbsent ? settings.absentMs : settings.freshMs))
+      const staleMs = isAbsent ? 0 : settings.staleMs
+      const head = (fresh: number | string) =>
+        `[${stored?.version ?? currentVersion},${fresh},${staleMs},${Math.round(loadMs ?? 0)}`
+      function withExtras(tags?: TagVersions): string {
+        const extras: Extras = {
+          freshMs,
+          ...(tags && { tags }),
+          ...(ownFreshMs !== undefined && { hasOwnTtl: true }),
+          ...(valueText === undefined && { isUndefined: true }),
+        }
+        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec},${JSON.stringify(extras)}]`
+      }
+      const tail = valueText === undefined ? '' : `,${valueText}${needsCodec ? ',true' : ''}`
+      return {
+        text: ownFreshMs === undefined ? `${head(freshMs)}${tail}]` : withExtras(),
+        retainMs: freshMs + staleMs,
+        withTags: withExtras,
+      }
+    },
+    decode(text) {
+      const stored = parseEntry(subject, text)
+      const [version, , , , json, needsCodec, extras] = stored
+      if (json === undefined || json === null)
+        return toEntry(stored, (extras?.isUndefined ? undefined : json) as Value)
+      const value =
+        version === currentVersion && codec === undefined && !needsCodec
+          ? parseMaybeAsync(schema, json, subject)
+          : values.read({ version, value: json, ...(needsCodec && { codec: true }) })
+      if (value instanceof Promise) return value.then((later) => toEntry(stored, later))
+      return toEntry(stored, value)
+    },
+  }
+}
+
+function parseEntry(subject: string, text: string): StoredEntry {
+  let cause: unknown
+  try {
+    const stored = JSON.parse(text)
+    if (Array.isArray(stored) && typeof stored[3] === 'number')
+      return stored as unknown as StoredEntry
+  } catch (error) {
+    cause = error
+  }
+  throw new SchemaMismatchError(`${subject} is not in the format of a cache entry`, { cause })
+}

@@ -1,0 +1,180 @@
+/**
+ * Transactional invalidation: keys and tags are written to the outbox table in the user's transaction, and dropped after the commit.
+ * Drops need no order and may be repeated, so every process relays and none needs a lease.
+ */
+
+import { ConfigurationError, outcomeOf } from '../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../core/ports/database-store.ts'
+import type {
+  Joined,
+  PartStatement,
+  SqlDialect,
+  Transaction,
+  TransactionPart,
+} from '../../core/ports/transaction.ts'
+import { isReplay } from '../../core/runtime/lifecycle/calls/replay.ts'
+import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
+import { ensureSchema } from '../../core/runtime/migrations/sql-target.ts'
+import { notifier } from '../../core/runtime/notifier.ts'
+import { loadStoredId, type StoredId } from '../../core/sql/database-identity/stored-id.ts'
+import { commitWakes } from '../../core/sql/join/commit-wakes.ts'
+import { join } from '../../core/sql/join/join.ts'
+import {
+  deleteRows,
+  outboxSchema,
+  parseRow,
+  selectOldest,
+} from '../messaging/outbox/outbox-table.ts'
+import type { CacheContext, Timestamp } from './context.ts'
+import { tagPrefix } from './entries/keys.ts'
+import { findEnded } from './invalidation/ended-transactions.ts'
+import { callId, type Pending } from './invalidation/pending.ts'
+import type { Remove } from './invalidation/removal.ts'
+
+export interface Invalidations {
+  /** An unusable database does not fail the start. `write` throws the error instead. */
+  start(): Promise<void>
+  write<Tx extends Transaction>(tx: Tx, storedKeys: readonly string[]): Joined<Tx, void>
+  /** Relays all that is committed. */
+  catchUp(): Promise<void>
+  /** Relays what this process may have left. Never rejects. */
+  drain(): Promise<void>
+}
+
+/** Rows that a crashed process left are found within this time. */
+const idleMs = 5_000
+const batchMax = 100
+/** The poll interval while reads bypass the cache. */
+const pendingMs = 500
+/** Most calls are relayed sooner, and their transaction need not be looked up. */
+const lookUpAfterMs = 20
+
+/** Inserts nothing in a database with another identity. */
+function insertKeys(
+  dialect: SqlDialect,
+  outbox: string,
+  [at, count]: Timestamp,
+  keys: readonly string[],
+  identity: string,
+): PartStatement {
+  const list = keys.map(() => 'SELECT ? AS message').join(' UNION ALL ')
+  const returning =
+    dialect === 'postgres' ? ' RETURNING CAST(txid_current() AS text) AS transaction' : ''
+  return {
+    text: `INSERT INTO holdfast_outbox (outbox, target, id, message, at)
+      SELECT ?, 'cache', ?, message, ? FROM holdfast_database, (${list}) AS listed WHERE one = 1 AND id = ?${returning}`,
+    values: [outbox, String(count), at, ...keys, identity],
+  }
+}
+
+export function createInvalidations(
+  { node, name, stopped, timestamp }: CacheContext,
+  pending: Pending,
+  remove: Remove,
+  discard: ((key: string, upTo: Timestamp) => Promise<void>) | undefined,
+): Invalidations {
+  const { clock, timers } = node.runtime
+  const path = `cache:${JSON.stringify([node.namespace, name])}`
+  const wakes = notifier(timers)
+  const commits = commitWakes(timers, wakes.notify)
+  const subject = `invalidate() of the cache "${name}"`
+  let opened: { readonly database: DatabaseStore; readonly identity: StoredId } | undefined
+  let startError: unknown
+  let hasWritten = false
+  const relaying = trackOutage(node, {
+    task: `invalidations of cache "${name}"`,
+    fields: { cache: name },
+    failedEvent: 'cacheRelayFailed',
+    responseTimeoutMs: 4_000,
+    signal: stopped,
+  })
+
+  async function relayBatch(database: DatabaseStore): Promise<number> {
+    const rows = (await database.run(selectOldest(path, [], { limit: batchMax }))).rows.map(
+      parseRow,
+    )
+    if (rows.length === 0) return 0
+    const ofEntries = rows.filter(({ message }) => !message.startsWith(tagPrefix))
+    await Promise.all(ofEntries.map(({ message, at, id }) => discard?.(message, [at, Number(id)])))
+    await remove(rows.map(({ message }) => message))
+    for (const { message, at, id } of rows) pending.settle(callId([at, Number(id)]), [message])
+    await database.run(deleteRows(database.dialect, path, rows))
+    return rows.length
+  }
+  async function relay(database: DatabaseStore): Promise<void> {
+    while ((await relaying.track(relayBatch(database))) === batchMax);
+  }
+  /** Ends the bypass for calls that were rolled back, or relayed by another process. */
+  async function settleEnded(database: DatabaseStore): Promise<void> {
+    const beforeMs = clock.monotonicMs() - lookUpAfterMs
+    const calls = [...pending.calls.values()].filter(({ calledMs }) => calledMs <= beforeMs)
+    if (calls.length === 0) return
+    const ended = await relaying.track(findEnded(database, path, calls))
+    if (ended.length > 0) await relay(database)
+    for (const { id } of ended) pending.settle(id)
+  }
+  async function runRelay(database: DatabaseStore): Promise<void> {
+    while (!stopped.aborted) {
+      wakes.clear()
+      await relay(database)
+        .then(() => settleEnded(database))
+        .catch(() => {}) // `relaying` reports it
+      const timeoutMs = pending.calls.size > 0 ? pendingMs : idleMs
+      await wakes.wait({ timeoutMs, signal: stopped, background: true })
+    }
+    commits.stop()
+  }
+
+  return {
+    async start() {
+      if (opened) return
+      try {
+        const database = await node.port('database')
+        await ensureSchema(node, database, outboxSchema)
+        opened = { database, identity: await loadStoredId(node, database, stopped) }
+        void runRelay(database)
+      } catch (error) {
+        if (outcomeOf(error) !== 'invalid') throw error
+        startError = error
+      }
+    },
+    write: (tx, keys) =>
+      join(
+        tx,
+        function* (dialect): TransactionPart<void> {
+          if (isReplay(tx)) return
+          if (!opened) {
+            throw (
+              startError ??
+              new ConfigurationError(
+                `${subject} needs its outbox: await node.start() after the cache is defined, without outbox: false`,
+              )
+            )
+          }
+          for (let from = 0; from < keys.length; from += batchMax) {
+            const [now, some] = [timestamp(), keys.slice(from, from + batchMax)]
+            const { rows, changed } = yield insertKeys(dialect, path, now, some, opened.identity.id)
+            if (changed === 0) {
+              throw opened.identity.mismatch(`so ${subject} would have no effect`)
+            }
+            const transaction = dialect === 'sqlite' ? tx : rows[0]?.transaction
+            pending.add({
+              id: callId(now),
+              keys: new Set(some),
+              calledMs: clock.monotonicMs(),
+              transaction,
+            })
+          }
+          hasWritten = true
+          commits.onWrite()
+        },
+        node.databaseSchema,
+      ),
+    async catchUp() {
+      while (opened && (await relayBatch(opened.database)) === batchMax);
+    },
+    async drain() {
+      if (opened && hasWritten) await relay(opened.database).catch(() => {})
+    },
+  }
+}

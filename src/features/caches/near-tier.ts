@@ -1,0 +1,192 @@
+/**
+ * The in-process tier of a cache. Entries expire on access, without timers. An invalidation can overtake a read of the same
+ * key, so it leaves a tombstone, and the result of a read that started earlier is not cached.
+ *
+ * Each successful poll of the change log confirms all entries. Without one, an entry is served for `outageMs` after it was
+ * read or last confirmed.
+ */
+import type { CachePolls } from '../../core/ports/data/cache-store.ts'
+import type { Timer } from '../../core/runtime/clock.ts'
+import type { CacheContext } from './context.ts'
+import { tagPrefix } from './entries/keys.ts'
+import { tagVersionsOf } from './entry.ts'
+import { createBoundedMap, type Eviction, entryBytes } from './eviction.ts'
+import { hashKey } from './hash-key.ts'
+
+/** The store will never take the value, or cannot take it now. */
+export type Unstored = 'refused' | 'unavailable'
+
+export interface NearTier<Value> {
+  size(): number
+  get(key: string): Promise<Value> | undefined
+  /**
+   * @param requestedAt a `tick` from before the value was requested.
+   * @param requestedMs the monotonic time of that tick.
+   * @param unstored why the store does not have the value.
+   */
+  set(
+    key: string,
+    value: Value,
+    text: string,
+    untilMs: number,
+    requestedAt: number,
+    requestedMs?: number,
+    unstored?: Unstored,
+  ): void
+  readonly polls: CachePolls
+  invalidate(keys: readonly string[] | 'all'): void
+}
+
+interface NearEntry<Value> {
+  /** A resolved promise, so that a hit allocates nothing, or the entry's text if the value cannot be frozen. */
+  readonly result: Promise<Value> | string
+  readonly untilMs: number
+  readonly requestedAt: number
+  /** Until then it needs no confirmation. */
+  readonly recentUntilMs: number
+  readonly tagSlots: readonly number[] | undefined
+}
+
+/** Keys share tombstones by their hash, which bounds the memory. A power of two. */
+const tombstonesMax = 1_024
+const tombstoneOf = (key: string): number => hashKey(key) & (tombstonesMax - 1)
+/** Tags have more tombstones, because a collision removes entries. A power of two. */
+const tagSlotsMax = 16_384
+const tagSlotOf = (key: string): number => hashKey(key) & (tagSlotsMax - 1)
+
+/** A process whose timers have not run for this long was paused, and has not followed the invalidations. */
+const pauseMaxMs = 3_000
+
+export function createNearTier<Value>(
+  { node, counters, tick, stopped }: CacheContext,
+  eviction: Eviction,
+  decode: (text: string) => Promise<Value>,
+  isReadable?: (key: string) => boolean,
+): NearTier<Value> {
+  const { clock, timers } = node.runtime
+  const entries = createBoundedMap<NearEntry<Value>>(eviction, () => {
+    counters.forUpdate().evictions += 1
+  })
+  const tombstones = new Float64Array(tombstonesMax)
+  let tagTombstones: Float64Array | undefined
+  const hasDeletedTag = ({ tagSlots, requestedAt }: NearEntry<Value>) =>
+    tagSlots?.some((slot) => requestedAt < (tagTombstones?.[slot] ?? 0))
+  let trustedUntilMs = Number.POSITIVE_INFINITY
+  const { outageMs = pauseMaxMs } = eviction
+  let polledMs = 0
+  let confirmedMs = Number.NEGATIVE_INFINITY
+  /** A store that reports no polls invalidates all entries during an outage. */
+  let confirmedUntilMs = Number.POSITIVE_INFINITY
+  let timer: Timer | undefined
+  function clear(): void {
+    tombstones.fill(tick())
+    if (entries.size > 0) entries.clear()
+  }
+  function watchForPause(): void {
+    const nowMs = clock.monotonicMs()
+    if (nowMs >= trustedUntilMs) clear()
+    trustedUntilMs = nowMs + pauseMaxMs
+    timer = timers.schedule(pauseMaxMs / 3, watchForPause, { background: true })
+  }
+  // A coherent tier has leases instead.
+  if (!isReadable) watchForPause()
+  stopped.addEventListener('abort', () => timer?.cancel(), { once: true })
+  return {
+    size: () => entries.size,
+    polls: {
+      began() {
+        polledMs = clock.monotonicMs()
+        if (confirmedMs > Number.NEGATIVE_INFINITY) return
+        // From now on a pause shows as a lack of confirmations, and the next poll tells what it has missed.
+        timer?.cancel()
+        trustedUntilMs = Number.POSITIVE_INFINITY
+        confirmedUntilMs = confirmedMs
+      },
+      succeeded() {
+        confirmedMs = polledMs
+        // A short `outageMs` must not expire entries between the polls of a healthy engine.
+        confirmedUntilMs = confirmedMs + Math.max(outageMs, pauseMaxMs)
+      },
+      failed() {
+        confirmedUntilMs = confirmedMs + outageMs
+      },
+    },
+    get(key) {
+      const entry = entries.get(key)
+      if (entry === undefined || isReadable?.(key) === false) return undefined
+      const nowMs = clock.monotonicMs()
+      if (
+        nowMs >= Math.min(entry.untilMs, trustedUntilMs) ||
+        (tagTombstones && hasDeletedTag(entry))
+      )
+        return void entries.delete(key)
+      if (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) return undefined
+      counters.forRead(key).nearHits += 1
+      return typeof entry.result === 'string' ? decode(entry.result) : entry.result
+    },
+    set(key, value, text, untilMs, requestedAt, requestedMs = Number.NEGATIVE_INFINITY, unstored) {
+      const isShared = freeze(value)
+      if (requestedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
+      const tagSlots = tagVersionsOf(text)?.map(([tagKey]) => tagSlotOf(tagKey))
+      // A coherent read must hold the lines of the tags too, which the shared tier checks.
+      if ((tagSlots || unstored) && isReadable) return void entries.delete(key)
+      const recentUntilMs = requestedMs + outageMs
+      const entry = {
+        result: isShared ? Promise.resolve(value) : text,
+        // While the key's server fails, so do its removals, and the log confirms nothing about it.
+        untilMs: unstored === 'unavailable' ? Math.min(untilMs, recentUntilMs) : untilMs,
+        recentUntilMs,
+        requestedAt,
+        tagSlots,
+      }
+      entries.set(key, entry, entryBytes(eviction, key, text))
+    },
+    invalidate(keys) {
+      if (keys === 'all') return clear()
+      for (const key of keys) {
+        if (key.startsWith(tagPrefix)) {
+          tagTombstones ??= new Float64Array(tagSlotsMax)
+          tagTombstones[tagSlotOf(key)] = tick()
+          continue
+        }
+        tombstones[tombstoneOf(key)] = tick()
+        entries.delete(key)
+      }
+    },
+  }
+}
+
+/** A small value is walked without a `Set`, which costs more than the walk. A cycle makes it large. */
+const unhashedMax = 64
+
+/**
+ * Freezes a value that consists of plain objects and arrays. Freezing does not protect a `Date`, a `Map` or an instance of a
+ * class, so a value with one of them stays as it is. @returns whether callers can share the value.
+ */
+function freeze(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return true
+  const objects: object[] = [value]
+  let seen: Set<object> | undefined
+  function visit(part: unknown): void {
+    if (typeof part !== 'object' || part === null) return
+    if (objects.length >= unhashedMax) seen ??= new Set(objects)
+    if (seen?.has(part)) return
+    seen?.add(part)
+    objects.push(part)
+  }
+  for (const object of objects) {
+    if (Array.isArray(object)) {
+      for (const part of object) visit(part)
+      continue
+    }
+    const prototype: unknown = Object.getPrototypeOf(object)
+    const isPlain =
+      prototype === Object.prototype ||
+      prototype === null ||
+      Object.getPrototypeOf(prototype) === null
+    if (!isPlain) return false
+    for (const name in object) visit((object as Record<string, unknown>)[name])
+  }
+  for (const object of objects) Object.freeze(object)
+  return true
+}

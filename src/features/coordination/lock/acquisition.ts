@@ -1,0 +1,117 @@
+/**
+ * Composes how a definition acquires a key. From the outside in: nested calls, several permits, deadlock detection, and the
+ * store. A layer that the definition does not need is left out, and costs nothing.
+ */
+
+import type { ClosedError } from '../../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { responseGraceMs } from '../../../core/primitives/lease/wait-queue.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
+import { withDeadlockDetection } from './deadlock/watched-waits.ts'
+import { toStoredKey } from './key-path.ts'
+import { type Acquire, createLeaseSource, type Grant, type LeaseSource } from './lease-source.ts'
+import { type LeaseDefinition, requireCapabilities } from './options.ts'
+import type { Entry } from './reentrancy/entry.ts'
+import { withNestedCalls } from './reentrancy/nested-calls.ts'
+import { runInFrames } from './reentrancy/task-entries.ts'
+import { withCount } from './several-leases.ts'
+
+export interface Acquisition extends LeaseSource {
+  readonly node: HoldfastNode
+  /** Runs `work` so that its calls find the grants. Absent if calls cannot be nested. */
+  readonly within:
+    | (<Result>(grants: readonly Grant[], work: () => Result | Promise<Result>) => Promise<Result>)
+    | undefined
+}
+
+const holdersShownMax = 5
+/** It is short, because a crashed waiter blocks other large requests for this long. A lost gate only restarts the wait. */
+const gateTtlMs = 3_000
+
+/** @param prefix of the definition's lease names. */
+export function createAcquisition(
+  node: HoldfastNode,
+  definition: LeaseDefinition,
+  prefix: string,
+): Acquisition {
+  const { kind, name, options, capacity = 1, shared } = definition
+  const { ttlMs, holdMaxMs, fair, reentrant: isReentrant = false } = options
+  const subject = `the ${kind} "${name}"`
+
+  function waitsLong(path: string, waiting: number): void {
+    node.runtime.tasks.spawn('lock-wait-long', async () => {
+      const holder = await describeHolders(node, path)
+      node.observer.event('lockWaitLong', {
+        kind,
+        name,
+        key: path.slice(prefix.length),
+        waiting,
+        holder,
+      })
+    })
+  }
+
+  const source = createLeaseSource(node, subject, (store) => {
+    store.checkDefinition?.(definition)
+    requireCapabilities(definition, store.capabilities)
+    return {
+      ttlMs,
+      holdMaxMs,
+      fair,
+      capacity,
+      shared,
+      waitsLong,
+      lost: (path, { message }) =>
+        node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
+    }
+  })
+  const sources = [source]
+  let acquire: Acquire = isReentrant
+    ? withDeadlockDetection(node, definition, source.acquire)
+    : source.acquire
+
+  if (capacity > 1) {
+    const gates = createLeaseSource(node, subject, ({ capabilities }) => ({
+      ttlMs: Math.max(gateTtlMs, capabilities.ttlMinMs),
+      fair: capabilities.line !== 'none',
+    }))
+    sources.push(gates)
+    const acquireGate = isReentrant
+      ? withDeadlockDetection(node, { options }, gates.acquire)
+      : gates.acquire
+    acquire = withCount({ ...source, node, acquire }, (path, wait) =>
+      acquireGate(`semaphore-gate/${toStoredKey(node.runtime, path.slice(kind.length + 1))}`, wait),
+    )
+  }
+
+  // Reads always nest: a second read would queue behind a writer that waits for the first.
+  const isReader = shared === true
+  const canNest = isReentrant || isReader
+  return {
+    ...source,
+    node,
+    acquire: canNest
+      ? withNestedCalls({ node, isReader, isReentrant, waitsLong }, acquire)
+      : acquire,
+    within: canNest
+      ? (grants, work) =>
+          runInFrames(
+            grants.map((grant) => ({ node, entry: grant as Entry, isReentrant })),
+            work,
+          )
+      : undefined,
+    async close(reason: ClosedError) {
+      await Promise.all(sources.map((one) => one.close(reason)))
+    },
+  }
+}
+
+/** @returns `undefined` if the store does not tell. The waiter reports that outage. */
+async function describeHolders(node: HoldfastNode, path: string): Promise<string | undefined> {
+  let names: string[] = []
+  const reading = node.port('leases').then(async (store) => {
+    names = [...new Set((await store.read(path)).map(({ holder }) => holder))]
+  })
+  await settledWithin(node.runtime.timers, responseGraceMs, reading)
+  return names.slice(0, holdersShownMax).join(', ') || undefined
+}

@@ -1,0 +1,126 @@
+/**
+ * The tables of the event store, and their statements. A row holds all events of one command, and only an erasure changes them.
+ *
+ * On a server, rows commit in another order than they get their `seq`, so no reader goes on from the largest it has seen. A command
+ * is pending until a reader gives it the next position. On Postgres it has a row in `holdfast_event_pending` until then, and on MySQL
+ * its `position` is null. SQLite has one writer at a time, so there `seq` is the position.
+ */
+
+import type { PartTables, SqlDialect } from '../../../core/ports/transaction.ts'
+import type { SqlMigration, SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
+import { statements as mysqlBaseline } from './migrations/001-baseline-event-store.mysql.sql'
+import { statements as postgresBaseline } from './migrations/001-baseline-event-store.postgres.sql'
+import { statements as sqliteBaseline } from './migrations/001-baseline-event-store.sqlite.sql'
+import { statements as mysqlPublishers } from './migrations/002-publishers.mysql.sql'
+import { statements as postgresPublishers } from './migrations/002-publishers.postgres.sql'
+import { statements as sqlitePublishers } from './migrations/002-publishers.sqlite.sql'
+
+/** `revision` counts the commands of a key from 1. The sequence of `seq` must keep CACHE 1. */
+export const eventTables: PartTables = {
+  postgres: postgresBaseline,
+  sqlite: sqliteBaseline,
+  mysql: mysqlBaseline,
+}
+
+const publishers: SqlMigration = {
+  name: 'publishers',
+  postgres: postgresPublishers,
+  mysql: mysqlPublishers,
+  sqlite: sqlitePublishers,
+}
+
+export const eventSchema: SqlSchema = {
+  name: 'event-store',
+  baseline: eventTables,
+  migrations: [{ ...publishers, isOptional: true }],
+}
+
+/** What `publish` needs. An aggregate without it starts without that migration. */
+export const publisherSchema: SqlSchema = { ...eventSchema, migrations: [publishers] }
+
+/** The most commands in one page. */
+export const pageMax = 256
+
+/** Stored: the id of every row that `erase` appends begins with it. The row has no events. */
+export const erasurePrefix = 'holdfast:erasure'
+export const isErasureSql: string = `substr(e.id, 1, ${erasurePrefix.length}) = '${erasurePrefix}'`
+
+/** The statements that the dialects do not share. `key` is reserved on MySQL, unless it follows a table's alias. */
+export interface Statements {
+  readonly append: string
+  readonly readFrom: string
+  readonly readKey: string
+  readonly head: string
+  readonly positionOf: string
+  readonly deleteSnapshots: string
+  /** Takes `count` pairs of a revision and its events, the stream, and the range of the revisions without its lower end. */
+  replaceEvents(count: number): string
+}
+
+const insert = `INSERT INTO holdfast_event (aggregate, key, revision, id, events, at)
+  VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING RETURNING aggregate, seq`
+const columns = 'e.key, e.revision, e.id, e.events, e.at'
+const keyPage = (position: string): string =>
+  `WHERE e.aggregate = ? AND e.key = ? AND e.revision > ? AND ${position} <= ? ORDER BY e.revision LIMIT ${pageMax}`
+
+const keyWrites = (
+  key: string,
+  index = '',
+): Pick<Statements, 'deleteSnapshots' | 'replaceEvents'> => ({
+  deleteSnapshots: `DELETE FROM holdfast_event_snapshot WHERE aggregate = ? AND ${key} = ?`,
+  replaceEvents: (count) => `UPDATE holdfast_event ${index}
+    SET events = CASE revision ${'WHEN ? THEN ? '.repeat(count)} END
+    WHERE aggregate = ? AND ${key} = ? AND revision > ? AND revision <= ?`,
+})
+
+export const statements: Readonly<Record<SqlDialect, Statements>> = {
+  postgres: {
+    ...keyWrites('key'),
+    append: `WITH added AS (${insert})
+      INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`,
+    readFrom: `SELECT o.position, e.* FROM holdfast_event_order o, LATERAL
+        (SELECT key, revision, id, events, at FROM holdfast_event WHERE seq = o.seq LIMIT 1) e
+      WHERE o.aggregate = ? AND o.position >= ? ORDER BY o.position LIMIT ${pageMax}`,
+    readKey: `SELECT o.position, ${columns} FROM holdfast_event e, LATERAL
+        (SELECT position FROM holdfast_event_order WHERE seq = e.seq LIMIT 1) o ${keyPage('o.position')}`,
+    head: `SELECT o.position, (SELECT id FROM holdfast_event WHERE seq = o.seq) AS id
+      FROM holdfast_event_order o WHERE o.aggregate = ? ORDER BY o.position DESC LIMIT 1`,
+    positionOf: `SELECT o.position, e.aggregate FROM holdfast_event e
+      LEFT JOIN holdfast_event_order o ON o.seq = e.seq WHERE e.seq = ?`,
+  },
+  mysql: {
+    ...keyWrites('`key`', 'FORCE INDEX (by_revision)'),
+    append:
+      'INSERT INTO holdfast_event (aggregate, `key`, revision, id, events, at) VALUES (?, ?, ?, ?, ?, ?)',
+    readFrom: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_position)
+      WHERE e.aggregate = ? AND e.position >= ? ORDER BY e.position LIMIT ${pageMax}`,
+    readKey: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_revision) ${keyPage('e.position')}`,
+    head: `SELECT position, id FROM holdfast_event FORCE INDEX (by_position)
+      WHERE aggregate = ? AND position > 0 ORDER BY position DESC LIMIT 1`,
+    positionOf: 'SELECT position, aggregate FROM holdfast_event WHERE seq = ?',
+  },
+  sqlite: {
+    ...keyWrites('key'),
+    append: insert,
+    readFrom: `SELECT seq AS position, key, revision, id, events, at FROM holdfast_event
+      WHERE aggregate = ? AND seq >= ? ORDER BY seq LIMIT ${pageMax}`,
+    readKey: `SELECT e.seq AS position, ${columns} FROM holdfast_event e ${keyPage('+e.seq')}`,
+    head: 'SELECT seq AS position, id FROM holdfast_event WHERE aggregate = ? ORDER BY seq DESC LIMIT 1',
+    positionOf: 'SELECT seq AS position, aggregate FROM holdfast_event WHERE seq = ?',
+  },
+}
+
+const snapshot =
+  'FROM holdfast_event_snapshot s WHERE s.aggregate = ? AND s.key = ? AND s.version = ?'
+
+/** A key's snapshot, the commands after it, and the command of an id. One statement, so that they agree. */
+export const readStream: string = `SELECT 'snapshot' AS kind, revision AS number, state AS body ${snapshot}
+  UNION ALL SELECT * FROM (
+    SELECT CASE WHEN ${isErasureSql} THEN 'erasure' ELSE 'command' END AS kind, revision, events FROM holdfast_event e
+    WHERE aggregate = ? AND e.key = ? AND revision > coalesce((SELECT revision ${snapshot}), ?)
+    ORDER BY revision LIMIT ${pageMax}) AS page
+  UNION ALL SELECT 'repeat', seq, '' FROM holdfast_event e WHERE aggregate = ? AND e.key = ? AND id = ?
+  ORDER BY number`
+
+export const readLast = `SELECT revision, seq, id FROM holdfast_event e
+  WHERE e.aggregate = ? AND e.key = ? ORDER BY revision DESC LIMIT 1`

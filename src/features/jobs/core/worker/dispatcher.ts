@@ -1,0 +1,208 @@
+/**
+ * The fetch loop of a node. It collects a request from each worker that is due, sends them to the store in one round trip, and
+ * hands each worker its response.
+ *
+ * A request is an exchange: it stores the worker's results, and leases as many jobs as the worker has free slots. Each worker
+ * has at most one in flight, so batches grow with the load and no job is prefetched.
+ *
+ * A registered worker is `idle` until `wake` or its timer adds it to `awake`. `flush` then either sets its timer again, if it
+ * is not due, or sends its request. It is `in-flight` until the response is handled, and is then woken again.
+ */
+
+import type { Exchange } from '../../../../core/ports/jobs/job-exchange.ts'
+import type { BatchExchangeResult, NamedExchange } from '../../../../core/ports/jobs/job-store.ts'
+import { splitOnRefusal } from '../../../../core/primitives/calls/batcher.ts'
+import {
+  createDeadline,
+  createDeadlines,
+  type Deadline,
+} from '../../../../core/runtime/lifecycle/deadlines.ts'
+import { processWide } from '../../../../core/runtime/modules/process-wide.ts'
+import type { Runtime } from '../../../../core/runtime/runtime.ts'
+import { requestLengthMax } from '../store/isolated-batch.ts'
+import { type StoreClient, writeLength } from '../store/store-client.ts'
+
+export interface DispatchedWorker {
+  readonly name: string
+  /** Whether the worker's exchanges keep failing. Its requests are then sent alone, in case they are the cause. */
+  isFailing(): boolean
+  /** The monotonic time at which the worker next has a request to send. */
+  dueAtMs(): number
+  nextRequest(nowMs: number): Exchange
+  reportIfUnresponsive(roundTrip: Promise<unknown>): void
+  onResponse(response: BatchExchangeResult, sentAtMs: number): void
+  onError(error: unknown, sentAtMs: number): void
+}
+
+export interface Registration {
+  /** Call this whenever the worker's `dueAtMs` may have changed. */
+  wake(): void
+  leave(): void
+}
+
+type Register = (worker: DispatchedWorker) => Registration
+
+interface Member {
+  readonly worker: DispatchedWorker
+  readonly deadline: Deadline
+  state: 'idle' | 'in-flight' | 'left'
+}
+
+const sizeMax = { names: 200, writes: 500 } as const
+/**
+ * Each name in a round trip costs the server more than each job does. After a round trip in which many names had spare slots,
+ * the dispatcher pauses for as long as that round trip took, so that the next has more jobs for each name.
+ */
+const pacing = { namesMin: 8, pauseMaxMs: 10 } as const
+/** A member always has a timer, which keeps the process alive. */
+const sleepMaxMs = 60_000
+
+const dispatchers = processWide(
+  'dispatcher.dispatchers',
+  () => new WeakMap<StoreClient, Register>(),
+)
+
+/** Adds the worker to the dispatcher of this client, which the first worker creates. */
+export function registerWorker(
+  runtime: Runtime,
+  client: StoreClient,
+  worker: DispatchedWorker,
+): Registration {
+  const register = dispatchers.get(client) ?? createDispatcher(runtime, client)
+  dispatchers.set(client, register)
+  return register(worker)
+}
+
+function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): Register {
+  // With two, client and server work at the same time, and one slow round trip does not stop the other names.
+  const inFlightMax = batch.isSerial ? 1 : 2
+  const defer = timers.deferIsolated ?? timers.defer
+  const wakeUps = createDeadlines(clock, timers, { keepsAlive: true })
+  const exchange = splitOnRefusal<NamedExchange, BatchExchangeResult | Error>((requests) =>
+    batch.exchange(requests),
+  )
+  const awake = new Set<Member>()
+  let memberCount = 0
+  let inFlight = 0
+  let isDeferred = false
+  let isPaused = false
+  /** Only one failing worker has a request in flight at a time, so that failing workers cannot block healthy ones. */
+  let failingInFlight: Member | undefined
+
+  function wake(member: Member): void {
+    if (member.state !== 'idle') return
+    awake.add(member)
+    flushSoon()
+  }
+
+  /** Defers the flush, so that the results of all handlers that finish in this tick share a round trip. */
+  function flushSoon(): void {
+    if (isDeferred || isPaused || inFlight === inFlightMax) return
+    isDeferred = true
+    defer(flush)
+  }
+
+  function pause(forMs: number): void {
+    if (isPaused) return
+    isPaused = true
+    timers.schedule(forMs, () => {
+      isPaused = false
+      flushSoon()
+    })
+  }
+
+  function flush(): void {
+    isDeferred = false
+    const nowMs = clock.monotonicMs()
+    while (!isPaused && inFlight < inFlightMax) {
+      const requests = nextBatch(nowMs)
+      if (requests.size === 0) return
+      void send(requests, nowMs)
+    }
+  }
+
+  function nextBatch(nowMs: number): Map<Member, NamedExchange> {
+    const requests = new Map<Member, NamedExchange>()
+    const names = new Set<string>()
+    let [writes, length] = [0, 0]
+    for (const member of awake) {
+      const { worker, deadline } = member
+      const { name } = worker
+      const dueAtMs = worker.dueAtMs()
+      if (dueAtMs > nowMs) {
+        awake.delete(member)
+        deadline.atMs = Math.min(dueAtMs, nowMs + sleepMaxMs)
+        wakeUps.add(deadline)
+        continue
+      }
+      const mustSendAlone = worker.isFailing()
+      if (names.has(name) || (mustSendAlone && (names.size > 0 || failingInFlight !== undefined)))
+        continue
+      if (mustSendAlone) failingInFlight = member
+      const request = worker.nextRequest(nowMs)
+      awake.delete(member)
+      member.state = 'in-flight'
+      names.add(name)
+      requests.set(member, { name, exchange: request })
+      writes += request.writes.length
+      for (const write of request.writes) length += writeLength(write)
+      const isFull = names.size === sizeMax.names || writes >= sizeMax.writes
+      if (mustSendAlone || isFull || length >= requestLengthMax) break
+    }
+    return requests
+  }
+
+  async function send(requests: Map<Member, NamedExchange>, sentAtMs: number): Promise<void> {
+    inFlight += 1
+    const sent = [...requests.keys()]
+    const roundTrip = exchange([...requests.values()])
+    sent[0]?.worker.reportIfUnresponsive(roundTrip)
+    let underused = 0
+    for (const [index, result] of (await roundTrip).entries()) {
+      const member = sent[index] as Member
+      const outcome = result instanceof Promise ? await result.catch(asError) : result
+      if (member.state === 'left') continue
+      if (outcome instanceof Error) member.worker.onError(outcome, sentAtMs)
+      else member.worker.onResponse(outcome, sentAtMs)
+      // Become idle only now, so that the next flush runs after the handlers that this response has started.
+      if (member.state === 'in-flight') member.state = 'idle'
+      if (outcome instanceof Error) continue
+      const { take } = (requests.get(member) as NamedExchange).exchange
+      const isShort = take && 'limit' in take && outcome.taken.length < take.limit
+      if (isShort && !outcome.isTruncated) underused += 1
+    }
+    inFlight -= 1
+    if (failingInFlight === sent[0]) failingInFlight = undefined
+    if (underused >= Math.max(pacing.namesMin, sent.length / 2))
+      pause(Math.min(pacing.pauseMaxMs, clock.monotonicMs() - sentAtMs))
+    // The first names of a round trip can use up its bytes and its time for maintenance, so the order rotates.
+    for (const member of [...sent.slice(1), sent[0] as Member]) {
+      awake.delete(member)
+      wake(member)
+    }
+    if (awake.size > 0) flushSoon()
+  }
+
+  return (worker) => {
+    const deadline = createDeadline(0, (nowMs) => {
+      deadline.atMs = nowMs + sleepMaxMs
+      wake(member)
+    })
+    const member: Member = { worker, deadline, state: 'idle' }
+    memberCount += 1
+    wake(member)
+    return {
+      wake: () => wake(member),
+      leave() {
+        if (member.state === 'left') return
+        member.state = 'left'
+        awake.delete(member)
+        wakeUps.remove(deadline)
+        if (--memberCount === 0) wakeUps.close()
+      },
+    }
+  }
+}
+
+const asError = (cause: unknown): Error =>
+  cause instanceof Error ? cause : new Error('the store has failed', { cause })

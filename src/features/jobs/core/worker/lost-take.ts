@@ -1,0 +1,60 @@
+/**
+ * Finds the jobs of a take whose response was lost, so that they neither wait for their lease to expire nor lose an attempt.
+ */
+import type { JobPage, JobStore } from '../../../../core/ports/jobs/job-store.ts'
+import { neverMs, type StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
+import { type RetryOptions, retryUntilDone } from '../../../../core/runtime/lifecycle/retry-loop.ts'
+import type { JobClient, WorkerOptions } from '../internal-types.ts'
+import { hasLostLease } from './lease-format.ts'
+
+export interface LostTake extends Pick<RetryOptions, 'outage' | 'backoff' | 'signal'> {
+  readonly lease: string
+  readonly sentAtMs: number
+}
+
+/** Never rejects. It gives up when the worker has stopped, or when the lease has expired. */
+export async function recoverLostTake(
+  client: JobClient,
+  store: JobStore,
+  options: WorkerOptions,
+  { lease, sentAtMs, ...retry }: LostTake,
+): Promise<readonly StoredJob[]> {
+  const { node, name } = client.options
+  const { runtime } = node
+  const jobs: StoredJob[] = []
+  let page: JobPage = {
+    status: 'running',
+    fromMs: 0,
+    toMs: neverMs,
+    isNewestFirst: true,
+    limit: 32,
+  }
+  const list = () =>
+    runtime.clock.monotonicMs() - sentAtMs < options.ttlMs
+      ? store.list(name, page)
+      : Promise.resolve(undefined)
+  for (;;) {
+    // Each failure has been reported as an outage.
+    const listing = await retryUntilDone(runtime, { ...retry, stream: 'job-worker' }, list).catch(
+      () => undefined,
+    )
+    if (listing === undefined) return []
+    jobs.push(...listing.jobs.filter((job) => job.lease === lease))
+    if (listing.next === undefined) return Promise.all(jobs.map((job) => asTaken(job, options)))
+    page = { ...page, after: listing.next }
+  }
+}
+
+/**
+ * Gives a listed job the attempt number that the take would have returned. A take does not store the count of a last attempt.
+ * At that limit the journal shows whether it stored this one. If that is unclear too, the job gets one attempt fewer.
+ */
+async function asTaken(job: StoredJob, options: WorkerOptions): Promise<StoredJob> {
+  const { attemptsMax = Number.POSITIVE_INFINITY, lastFailedAttempt } = options
+  const { attempt, startedAtMs, changedAtMs } = job
+  const isFirstLease = attempt === 1 && startedAtMs === changedAtMs
+  if (attempt < attemptsMax - 1 || isFirstLease) return job
+  const mayBeCounted = attempt > 1 && attempt < attemptsMax && !hasLostLease(job)
+  const lastFailed = mayBeCounted ? await lastFailedAttempt?.(job).catch(() => 0) : undefined
+  return lastFailed === attempt - 1 ? job : { ...job, attempt: attempt + 1 }
+}

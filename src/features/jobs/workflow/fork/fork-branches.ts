@@ -1,0 +1,280 @@
+/**
+ * Finds the calls that do not depend on the cut of a fork. A journal cannot tell the next step of another branch from the step
+ * after `Promise.all`, so this replays the function, gives it every result except that of the cut, and sees which calls it makes.
+ * The replays run no step and write nothing.
+ */
+import { CancelledError } from '../../../../core/errors/errors.ts'
+import { hasEnded } from '../../../../core/ports/jobs/stored-job.ts'
+import { type ReplayedRun, startReplay } from '../definition.ts'
+import type { Tracked } from '../races/subscribers.ts'
+import type { Call } from '../replay/call.ts'
+import { CallRecord } from '../replay/call-record.ts'
+import { type ForkedEntry, firstTurn, parseCallKey } from '../replay/entries.ts'
+import type { Replay } from '../replay/replay.ts'
+import { copyHistory, replayStored } from '../replay-stored.ts'
+import {
+  canKeep,
+  childOf,
+  type ForkCall,
+  ForkCopy,
+  type ForkSource,
+  hasResult,
+  isFinished,
+} from './fork-copy.ts'
+
+export interface Branches {
+  readonly copy: ForkCopy
+  /** Finished calls that the copy lacks, although they may not depend on the cut. */
+  readonly repeated: readonly CallRecord[]
+  /** With the copied results, the function throws whatever the cut returns. */
+  readonly throws?: boolean
+}
+
+interface Probe extends Branches {
+  /** A timer or failure with which the function went on without the cut, as in a race. */
+  readonly rival?: CallRecord | undefined
+  /** Failed calls that the copy lacks, although another call has won their race. */
+  readonly replaced?: readonly CallRecord[]
+}
+
+/** They must fit in one journal entry. */
+const fixedTimersMax = 1_000
+
+export function groupBy<Item>(
+  items: Iterable<Item>,
+  keyOf: (item: Item) => string,
+): Map<string, Item[]> {
+  const groups = new Map<string, Item[]>()
+  for (const item of items) {
+    const key = keyOf(item)
+    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
+  }
+  return groups
+}
+
+/** Without the branch of the cut, calls of one name get other numbers. So they are matched by their turn. */
+function siteOf(turn: number | undefined, key: string): string {
+  const { kind, name } = parseCallKey(key)
+  return `${turn}:${kind}:${name}`
+}
+
+/** The timers after the cut that wait until a fixed time: their durations change if the copied clock readings do. */
+export async function findFixedTimers(
+  source: ForkSource,
+  copy: ForkCopy,
+): Promise<ForkedEntry['timers']> {
+  const { client, job, history, later } = source
+  const timers = [...later].filter((one) => !one.isWork && one.dueAtMs && !copy.calls.has(one))
+  const readings = new Set(
+    copy.entries.flatMap(({ entry }) =>
+      entry.type === 'value' && entry.key.startsWith('now:') ? [entry.value] : [],
+    ),
+  )
+  if (readings.size === 0) return undefined
+  if (timers.length === 0) return history.fork?.timers
+  const shifted = copyHistory(client, job.id, history)
+  for (const [key, record] of shifted.values)
+    if (readings.has(record.value))
+      shifted.values.set(key, { ...record, value: (record.value as number) - 1 })
+  const replays = [await replayStored(source, history), await replayStored(source, shifted)]
+  const fixed = { ...history.fork?.timers }
+  for (const { key, dueAtMs = 0 } of timers.slice(0, fixedTimersMax)) {
+    const [durationMs, shiftedMs] = replays.map(
+      (one) => one?.original.calls.get(key)?.plan.durationMs,
+    )
+    if (durationMs && shiftedMs && shiftedMs > durationMs) fixed[key] = { durationMs, dueAtMs }
+  }
+  return fixed
+}
+
+/** @returns `undefined` if this process has no code that fits the history. */
+export async function replayBranches(source: ForkSource): Promise<Branches | undefined> {
+  const { history, cut, later, reopened } = source
+  const replayed = await replayStored(source, history)
+  if (replayed === undefined) return undefined
+  const { run, original } = replayed
+  const finished = [...later].filter((record) => isFinished(source, record))
+  const required = [cut, ...finished.filter(({ isMovable, skips }) => !isMovable && skips === 0)]
+  if (!required.every(({ key }) => original.calls.has(key))) return undefined
+
+  const rivals = new Set(reopened)
+  async function probeWith(isGiven: (record: CallRecord) => boolean): Promise<Probe> {
+    for (;;) {
+      const found = await probe(source, run, original, (one) => !rivals.has(one) && isGiven(one))
+      if (found.rival === undefined) return found
+      rivals.add(found.rival)
+    }
+  }
+  const all = await probeWith(
+    (record) => canKeep(source, record) || hasResult(record) || record.end === 'failed',
+  )
+  if (!all.copy.calls.has(cut)) return undefined
+  const independent = finished.filter((record) => all.copy.kept.has(record))
+  // A failed call is tried again, unless finished work has followed from its failure.
+  const causes = new Set<CallRecord | undefined>([...independent, ...source.handles])
+  for (const record of causes) {
+    if (record === undefined) continue
+    causes.add(all.copy.byEnd.get(all.copy.calls.get(record)?.turn)?.record)
+    if (record.kind === 'begin') causes.add(childOf(source, record))
+  }
+  let best = all
+  for (const keepsFailures of [false, true]) {
+    const isGiven = (record: CallRecord): boolean => {
+      const work = (record.kind === 'begin' && childOf(source, record)) || record
+      const isRetried = work.end === 'failed' && !keepsFailures && !causes.has(work)
+      return canKeep(source, record) && !isRetried && !rivals.has(work)
+    }
+    let found = [...all.copy.kept].every(isGiven) ? all : await probeWith(isGiven)
+    for (const record of found.replaced ?? []) causes.add(record)
+    if (found.replaced?.some(isGiven)) found = await probeWith(isGiven)
+    const { copy, repeated } = found
+    best = {
+      ...found,
+      repeated: [...repeated, ...independent.filter((one) => !copy.kept.has(one))],
+    }
+    if (best.repeated.length === 0) break
+  }
+  return best
+}
+
+/**
+ * Fails a call, to see which loser of a race was waiting for it.
+ * @param losers with the turns in which they lost.
+ */
+async function findLostTurn(
+  replay: Replay,
+  call: Call | undefined,
+  losers: ReadonlyMap<Tracked, number>,
+): Promise<number | undefined> {
+  const pending = [...losers].filter(([{ state }]) => state === 'pending')
+  if (call === undefined || pending.length === 0) return undefined
+  replay.matcher.findValue = undefined
+  await replay.turns.run(1, () => call.reject(new CancelledError('the run is being forked')))
+  return pending.find(([{ state }]) => state !== 'pending')?.[1]
+}
+
+const callOf = (replay: Replay, copy: ForkCopy, record: CallRecord): Call | undefined =>
+  replay.calls.get(copy.calls.get(record)?.key ?? '')
+
+/** Rejects calls of the replay, so it must be the last use of it. */
+async function inspectRaces(
+  { cut }: ForkSource,
+  copy: ForkCopy,
+  replay: Replay,
+  losers: ReadonlyMap<Tracked, number>,
+  abortedTurn: number | undefined,
+): Promise<Pick<Probe, 'rival' | 'replaced' | 'throws'>> {
+  const throws = replay.end?.kind === 'threw'
+  const lostTurnOf = (record: CallRecord): Promise<number | undefined> =>
+    findLostTurn(replay, callOf(replay, copy, record), losers)
+  const winner = copy.byEnd.get(abortedTurn ?? (await lostTurnOf(cut)))?.record
+  if (winner?.isPureWait || winner?.end === 'failed') return { rival: winner }
+  const replaced: CallRecord[] = []
+  for (const record of copy.calls.keys()) {
+    const isRetried = record !== cut && record.end === 'failed' && !copy.kept.has(record)
+    if (isRetried && (await lostTurnOf(record)) !== undefined) replaced.push(record)
+  }
+  return { replaced, throws }
+}
+
+/** A step without a compensation can run for a second before it has a record. */
+function recordOf({ history, job }: ForkSource, { key, kind, plan }: Call): CallRecord | undefined {
+  const isIdle =
+    job.status === 'completed' || history.parked || (hasEnded(job.status) && history.stop)
+  const mayRun = !isIdle && kind === 'step' && !plan.compensate && !plan.isPivot
+  return (
+    history.records.get(key) ??
+    (mayRun ? new CallRecord(key, history.length, Math.floor(job.changedAtMs)) : undefined)
+  )
+}
+
+const laterCallsOf = ({ history, earlier }: ForkSource, original: Replay): Call[] =>
+  [...original.calls.values()].filter(
+    ({ key }) => !earlier.has(history.records.get(key) as CallRecord),
+  )
+
+function laterValuesBySite({ history, before }: ForkSource) {
+  const values = [...history.values.values()].filter(({ firstAt }) => firstAt >= before.length)
+  return groupBy(values, ({ turn, key }) => siteOf(turn, key))
+}
+
+async function probe(
+  source: ForkSource,
+  run: ReplayedRun,
+  original: Replay,
+  isGiven: (record: CallRecord) => boolean,
+): Promise<Probe> {
+  const { history, cut, later } = source
+  const copy = new ForkCopy(source)
+  const originalCalls = laterCallsOf(source, original)
+  const bySite = groupBy(originalCalls, ({ turn, key }) => siteOf(turn, key))
+  const byName = groupBy(later, ({ key }) => siteOf(undefined, key))
+  const busyTurns = new Set(originalCalls.map(({ turn }) => turn))
+  const values = laterValuesBySite(source)
+  const toOriginalTurn = (turn: number): number => copy.byEnd.get(turn)?.record.endAt ?? turn
+  const replay = await startReplay(run, copy.history)
+  const repeated: CallRecord[] = []
+  /** The earliest end is last. */
+  const ready: ForkCall[] = []
+  let valueTurn = firstTurn - 1
+  replay.matcher.findValue = (key) => {
+    const { turn } = replay.matcher
+    const sameKey = history.values.get(key)
+    const isUnplaced = sameKey?.isMovable || sameKey?.turn === undefined
+    const found =
+      values.get(siteOf(toOriginalTurn(turn), key))?.shift() ?? (isUnplaced ? sameKey : undefined)
+    if (found !== undefined)
+      copy.append({ entry: { type: 'value', key, value: found.value, turn } })
+    if (/^(uuid|random):/.test(key)) valueTurn = turn
+    return found
+  }
+
+  /** A call comes in another turn than before if it waited for any of several results, as in a pool of limited size. */
+  function findMoved({ key, turn }: Call): CallRecord | undefined {
+    const named = byName.get(siteOf(undefined, key))?.filter((one) => !copy.calls.has(one)) ?? []
+    if (named.length === 1 && valueTurn !== turn) return named[0]
+    repeated.push(...named)
+    return undefined
+  }
+
+  const losers = new Map<Tracked, number>()
+  let lostTurn: number | undefined
+  replay.subscribers.onLost = (loser) => losers.set(loser, replay.matcher.turn)
+  for (const seen = new Set<Call>(); ; ) {
+    await replay.catchUp()
+    const { length } = ready
+    const last = copy.byEnd.get(replay.matcher.turn)?.record
+    for (const call of replay.changedCalls.splice(0)) {
+      const { key, turn } = call
+      if (seen.has(call) || copy.history.records.has(key)) continue
+      seen.add(call)
+      if (last && !isFinished(source, last) && !busyTurns.has(last.endAt as number))
+        return { copy, repeated, rival: last }
+      const same = bySite.get(siteOf(toOriginalTurn(turn), key))?.shift()
+      const record = same === undefined ? findMoved(call) : recordOf(source, same)
+      if (record === undefined || copy.calls.has(record)) continue
+      copy.calls.set(record, { record, key, turn })
+      if (later.has(record) && isGiven(record)) ready.push({ record, key, turn })
+    }
+    if (callOf(replay, copy, cut)?.state === 'aborted') lostTurn ??= replay.matcher.turn
+    if (ready.length > length) ready.sort((a, b) => (b.record.endAt ?? 0) - (a.record.endAt ?? 0))
+    const next = ready.pop()
+    if (next === undefined) break
+    copy.keep(next)
+  }
+  const unsure = replay.halted && !original.halted ? [...later] : repeated
+  const lacking = unsure.filter((one) => isFinished(source, one) && !copy.kept.has(one))
+  lacking.push(...findUnreached(source, original, replay))
+  const races = await inspectRaces(source, copy, replay, new Map(losers), lostTurn)
+  return { copy, repeated: lacking, ...races }
+}
+
+/** The copied calls that the function made only because of a failure that is now reopened. */
+function findUnreached(
+  { reopened, earlier }: ForkSource,
+  original: Replay,
+  replay: Replay,
+): CallRecord[] {
+  if (reopened.size === 0) return []
+  return [...earlier].filter(({ key }) => original.calls.has(key) && !replay.calls.has(key))
+}

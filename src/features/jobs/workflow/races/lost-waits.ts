@@ -1,0 +1,125 @@
+/**
+ * Decides which waits must leave their messages alone, because they have lost a race. The decision is not stored: a replay only
+ * follows the entries by which waits have consumed messages.
+ *
+ * Nothing links a wait inside an async function to that function's promise. So if such a promise has lost a race, a second replay,
+ * which runs no step and writes nothing, tries the message first. The wait is lost if all that happens is that the loser gets a value.
+ * The same goes for a wait behind a `then` callback.
+ */
+
+import { reportMisuse } from '../../../../core/options/misuse.ts'
+import { type ReplayedRun, startReplay } from '../definition.ts'
+import type { Call } from '../replay/call.ts'
+import type { EndedEntry, SignalEntry } from '../replay/entries.ts'
+import { History } from '../replay/history.ts'
+import type { Replay } from '../replay/replay.ts'
+import { rulesUntil05 } from '../stored-rules/rules-until-0.5.ts'
+import { isPendingLoser, type Tracked } from './subscribers.ts'
+
+/** A loser can stay pending for the whole run, so only this many waits that are younger than its race cost a replay in vain. */
+const lateProbesMax = 4
+
+interface Verdict {
+  readonly turn: number
+  /** The loser to which the message would go. */
+  readonly wrapper: Tracked | undefined
+}
+
+/** Whether release 0.5 would have run a callback of this promise. It guesses from source text, so it may only cause a warning. */
+const hasFormerListener = (promise: Tracked | undefined): boolean =>
+  (promise?.derived ?? []).some(
+    (one) =>
+      (typeof one.handler === 'function' &&
+        rulesUntil05.classifyCallback(one.handler) === 'changes') ||
+      hasFormerListener(one),
+  )
+
+function reportSkippedCallback({ node: { observer }, about }: ReplayedRun): void {
+  const message = 'a callback of a wait that has lost a race returns a value'
+  const event = 'workflowCallbackSkipped'
+  reportMisuse({ observer }, { event, key: about.workflow, message, fields: about })
+}
+
+export class LostWaits {
+  readonly #run: ReplayedRun
+  readonly #replay: Replay
+  readonly #verdicts = new WeakMap<Call, Verdict>()
+  #lateProbes = 0
+
+  constructor(run: ReplayedRun, replay: Replay) {
+    this.#run = run
+    this.#replay = replay
+  }
+
+  /** Whether a step or child may decide a race before the next entry is stored. */
+  get mayChange(): boolean {
+    if (!this.#replay.subscribers.hasRaced) return false
+    for (const { kind } of this.#replay.pending)
+      if (kind === 'step' || kind === 'child') return true
+    return false
+  }
+
+  has(call: Call): boolean {
+    const { subscribers, matcher, pending } = this.#replay
+    if (!subscribers.hasRaced) return false
+    if (subscribers.isLost(call)) return true
+    const { wrapper, turn } = this.#verdicts.get(call) ?? {}
+    if (wrapper === undefined || !isPendingLoser(wrapper)) return false
+    // The function may since depend on the wait in a way that cannot be seen, so the verdict expires before the run is suspended.
+    return turn === matcher.turn || [...pending].some(({ kind }) => kind === 'step')
+  }
+
+  /** Whether the wait would have this message by now, had it not lost a race. It then goes before older messages of other waits. */
+  isOverdue(call: Call, messageAt: number): boolean {
+    const { subscribers, history } = this.#replay
+    const last = history.completions.at(-1)
+    if (!subscribers.hasRaced || last === undefined || last.record.signalAt !== undefined)
+      return false
+    const hasLost = subscribers.promiseOf(call)?.hasEverLost || this.#verdicts.get(call)?.wrapper
+    return messageAt < last.at && Boolean(hasLost)
+  }
+
+  needsProbe(call: Call): boolean {
+    const { subscribers, matcher } = this.#replay
+    if (subscribers.opaqueLosers.size === 0 || subscribers.promiseOf(call)?.hasListener)
+      return false
+    const verdict = this.#verdicts.get(call)
+    if (verdict !== undefined) return verdict.turn !== matcher.turn
+    if (subscribers.possibleWrappers(call).length > 0) return true
+    return this.#lateProbes < lateProbesMax && [...subscribers.opaqueLosers].some(isPendingLoser)
+  }
+
+  /** @param entry by which the wait would consume its message. */
+  async probe(call: Call, entry: EndedEntry): Promise<void> {
+    const { subscribers, matcher, history } = this.#replay
+    const { about, client } = this.#run
+    const copy = new History(about.id, client.values)
+    // A loser that returns the payload must not look like one that returns nothing.
+    const message = history.read(entry.signal as number) as SignalEntry
+    const filled = { ...message, payload: message.payload ?? null }
+    for (const [at, stored] of history.stored.entries())
+      copy.append(
+        at === entry.signal && message.payload === undefined
+          ? client.values.encodeEntry(about.id, 'a message', filled, stored.key)
+          : stored,
+      )
+    const probe = await startReplay({ ...this.#run, wasInterrupted: false }, copy)
+    await probe.catchUp()
+    const losers = [...probe.subscribers.opaqueLosers].filter(isPendingLoser)
+    probe.changedCalls = []
+    probe.turns.hasPublished = false
+    copy.append(client.values.encodeEntry(about.id, 'a journal entry', entry), entry)
+    await probe.catchUp()
+    const hasMovedOn =
+      probe.changedCalls.length > 0 || probe.turns.hasPublished || probe.end || probe.halted
+    const resolved = hasMovedOn
+      ? undefined
+      : losers.find(({ state, mayBeLost, isVoid }) => state !== 'pending' && mayBeLost && !isVoid)
+    const wrapper = [...subscribers.opaqueLosers].find(({ index }) => index === resolved?.index)
+    if (wrapper === undefined && subscribers.possibleWrappers(call).length === 0)
+      this.#lateProbes += 1
+    this.#verdicts.set(call, { turn: matcher.turn, wrapper })
+    if (wrapper !== undefined && hasFormerListener(subscribers.promiseOf(call)))
+      reportSkippedCallback(this.#run)
+  }
+}

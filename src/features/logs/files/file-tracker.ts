@@ -1,0 +1,383 @@
+/**
+ * File identity: which file holds which stream, through renames, truncations, copies and compression under any name.
+ *
+ * A stream keeps its file while the inode has all that is known of the stream. When it loses that file, all files around
+ * are compared with it by content. A file that matches no stream begins one, if its role allows. None of this needs the store.
+ */
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { FileCheckpoint } from '../checkpoints.ts'
+import {
+  type Beginning,
+  beginAlike,
+  type Content,
+  continues,
+  measure,
+  proofOf,
+  readContent,
+} from './content.ts'
+import type { FilePatterns, FoundFile } from './file-patterns.ts'
+import type { FileReader } from './file-reader.ts'
+import { bestMatch, type Candidate, type Match, mayBeLive, undecided } from './matching.ts'
+import { createTail, type OpenFiles, openFiles, type Tail, verifyStream } from './tails.ts'
+
+export interface FileTracker extends Omit<OpenFiles, 'peek'> {
+  /** The oldest first. */
+  readonly tails: Set<Tail>
+  /** @param isFlush do not wait to see whether a short file is a copy. */
+  scan(isFlush?: boolean): Promise<void>
+}
+
+export interface TrackerReports {
+  unreadable(path: string, error: unknown): undefined
+  skipped(path: string, reason: string): void
+}
+
+/** A file that holds no stream, in one revision. */
+interface Unclaimed extends Candidate {
+  /** Monotonic. */
+  readonly seenAtMs: number
+  /** Nothing needs deciding until the file changes or a stream loses its file. */
+  isSettled?: boolean
+  isReported?: boolean
+}
+
+interface Tracking {
+  readonly runtime: Runtime
+  readonly files: OpenFiles
+  readonly reports: TrackerReports
+  readonly tails: Set<Tail>
+  /** Streams of other patterns, which an earlier or another process of this machine collects. They get no sibling. */
+  readonly foreign: ReadonlySet<Tail>
+  /** By the wall clock: files that were last written before this had their chance with an earlier collector. */
+  readonly resumedMs: number
+  /** By id. */
+  unclaimed: Map<string, Unclaimed>
+  lastNumber: number
+  /** A stream has lost its file, and the siblings have not been searched since. */
+  isSearching: boolean
+  /** A file was renamed during this scan, so a copy could be taken for an original. */
+  hasMoved: boolean
+  /** A followed path has got other content in this scan. */
+  hasRotated: boolean
+  /** The last complete scan. */
+  previous?: { readonly startedMs: number; readonly siblings: ReadonlySet<string> }
+}
+
+/** How long a copy may exist before its original is truncated or deleted. */
+const copyGraceMs = 1_000
+/** How far the times of files lag behind the clock: at most on FAT, and usually. */
+const fileTimeLagMaxMs = 2_000
+const fileTimeLagMs = 50
+const attemptsMax = 6
+const strayNamesMax = 20
+
+function assign(tail: Tail, file: FoundFile, beginning: Beginning = tail.beginning): void {
+  Object.assign(tail, { file, fileId: file.id, isMissing: false })
+  if (continues(beginning, tail.beginning))
+    tail.beginning = { fingerprint: beginning.fingerprint, outline: beginning.outline }
+  if (tail.isCompressed) return
+  tail.sizeBytes = Math.max(tail.sizeBytes, file.sizeBytes)
+  if (file.role === 'followed' && file.sizeBytes >= tail.checkpoint.position) tail.isDrained = false
+}
+
+/** @returns `false` if the inode holds something else by now, or only a comparison with all streams can tell. */
+async function keepsStream({ files }: Tracking, tail: Tail, file: FoundFile): Promise<boolean> {
+  if (file.revision === (tail.file?.revision ?? tail.finished)) {
+    assign(tail, file)
+    return true
+  }
+  const isOpen = tail.reader?.id === file.id
+  const isInPlace = file.path === (tail.file?.path ?? tail.name) && !tail.isMissing
+  // The inode of a deleted file is soon given to another.
+  if (!isOpen && !isInPlace && proofOf(tail.beginning) !== 'time') return false
+  const verify = async (reader: FileReader) => (await verifyStream(tail, reader)) ?? false
+  const beginning = await (isOpen || tail.reader === undefined
+    ? files.withReader(tail, file, verify)
+    : files.peek(file, verify))
+  if (beginning === false) {
+    if (tail.reader?.id === file.id) await files.release(tail)
+    if (isOpen && !tail.isCompressed) tail.fileId = ''
+    tail.finished = undefined
+    return false
+  }
+  if (file.sizeBytes > (tail.copyBytes ?? file.sizeBytes)) {
+    // A followed file that grows is not a copy any more, but a log of its own.
+    if (file.role === 'followed') tail.name = file.name
+    tail.copyBytes = undefined
+  }
+  tail.isCompressed = false
+  // A file that is unreadable for the moment does not count as gone, and is verified again.
+  if (beginning === undefined) tail.file = { ...file, revision: '' }
+  else assign(tail, file, beginning)
+  return true
+}
+
+/** @returns the files that hold no stream. */
+async function claimByInode(tracking: Tracking, found: readonly FoundFile[]): Promise<FoundFile[]> {
+  // Links give a file several paths; it is read once.
+  const byId = new Map(found.map((file) => [file.id, file]))
+  for (const tail of [...tracking.tails].reverse()) {
+    const file = byId.get(tail.fileId)
+    const before = tail.file
+    const mayKeep = file !== undefined && (file.role !== 'sibling' || !tracking.foreign.has(tail))
+    if (mayKeep && (await keepsStream(tracking, tail, file))) byId.delete(file.id)
+    else tail.file = undefined
+    tracking.isSearching ||= tail.file === undefined && !tail.isMissing
+    tracking.hasRotated ||= before?.role === 'followed' && before.path !== tail.file?.path
+  }
+  return [...byId.values()]
+}
+
+async function examine(tracking: Tracking, file: FoundFile): Promise<Unclaimed | undefined> {
+  const known = tracking.unclaimed.get(file.id)
+  if (known?.file.revision === file.revision) {
+    return known.file.path === file.path ? known : { ...known, file, isSettled: false }
+  }
+  tracking.hasRotated ||= file.role === 'followed'
+  const seenAtMs = tracking.runtime.clock.monotonicMs()
+  const empty: Content = { fingerprint: '', outline: '', end: undefined, container: undefined }
+  if (file.sizeBytes === 0) return { file, seenAtMs, content: empty, isCompressed: false }
+  return tracking.files.peek(file, async (reader) => {
+    const content = await readContent(reader, file.sizeBytes)
+    tracking.hasMoved ||= content === undefined
+    return content && { file, seenAtMs, content, isCompressed: reader.isCompressed }
+  })
+}
+
+/** Originals come before their copies, and complete copies before partial ones. */
+async function byOriginality(files: OpenFiles, candidates: Unclaimed[]): Promise<Unclaimed[]> {
+  // The length on disk of a gzip file says nothing. Measuring is costly, and matters only beside a file that begins alike.
+  for (const { file, content } of candidates) {
+    const isAlike = (other: Unclaimed) => other.file !== file && beginAlike(other.content, content)
+    if (content.end === undefined && candidates.some(isAlike))
+      content.end = await files.peek(file, measure)
+  }
+  const lengthOf = ({ content, file }: Unclaimed) => (content.end ?? file).sizeBytes
+  return candidates.sort(
+    (a, b) =>
+      lengthOf(b) - lengthOf(a) ||
+      (a.file.modifiedMs ?? 0) - (b.file.modifiedMs ?? 0) ||
+      a.file.path.length - b.file.path.length,
+  )
+}
+
+async function takeOver(
+  { files, foreign }: Tracking,
+  candidate: Unclaimed,
+  match: Match,
+): Promise<void> {
+  if (candidate.file.role === 'sibling' && foreign.has(match.tail)) return
+  const { file, content, isCompressed } = candidate
+  const { tail, sizeBytes } = match
+  const isWritten = mayBeLive(candidate)
+  if (isWritten && tail.file?.role === 'followed') tail.name = file.name
+  // A deleted file stays open for what its writer still adds, unless the writer has moved on to this one.
+  if (tail.file !== undefined || tail.reader?.isCompressed || (isWritten && match.isLonger))
+    await files.release(tail)
+  const copyBytes = file.id === tail.fileId && !isCompressed ? undefined : sizeBytes
+  Object.assign(tail, { isCompressed, copyBytes, finished: undefined })
+  tail.isDrained &&= !match.isLonger
+  tail.sizeBytes = Math.max(tail.sizeBytes, sizeBytes)
+  assign(tail, file, content)
+}
+
+/** Gives each stream that has lost its file the best file that continues it. */
+async function claimSuccessors(tracking: Tracking, candidates: Set<Unclaimed>): Promise<void> {
+  const lost = [...tracking.tails].filter(({ file }) => file === undefined)
+  const ids = new Set(lost.map(({ fileId }) => fileId))
+  const paths = new Set(lost.map(({ name }) => name))
+  const turnOf = ({ file }: Unclaimed) => (paths.has(file.path) ? 2 : ids.has(file.id) ? 0 : 1)
+  for (const candidate of [...candidates].sort((a, b) => turnOf(a) - turnOf(b))) {
+    const match = await bestMatch(tracking.files, candidate, tracking.tails)
+    if (match === undecided || match?.kind !== 'successor') continue
+    tracking.hasMoved ||= match.tail.file !== undefined
+    await takeOver(tracking, candidate, match)
+    candidates.delete(candidate)
+    tracking.unclaimed.delete(candidate.file.id)
+  }
+}
+
+async function beginStream(tracking: Tracking, candidate: Unclaimed): Promise<Tail> {
+  const { file, content, isCompressed } = candidate
+  const start = { fileId: '', fingerprint: '', position: 0, lastBytes: '', lastMs: 0 }
+  const tail = createTail({ format: 1, number: 0, stream: '', name: file.name, ...start })
+  tail.isCompressed = isCompressed
+  if (mayBeLive(candidate)) tail.newSinceMs = tracking.previous?.startedMs
+  assign(tail, file, content)
+  // From now on a deletion cannot take it away.
+  await tracking.files.withReader(tail, file, async () => {})
+  return tail
+}
+
+function reportSkipped({ reports }: Tracking, candidate: Unclaimed, reason: string): void {
+  if (!candidate.isReported) reports.skipped(candidate.file.path, reason)
+  candidate.isReported = true
+}
+
+/** Decides about the files that no stream needed. @returns the siblings whose content no stream has. */
+async function claimRest(
+  tracking: Tracking,
+  candidates: Iterable<Unclaimed>,
+  isFlush: boolean,
+): Promise<Unclaimed[]> {
+  const { files, tails, runtime, resumedMs } = tracking
+  const fresh: Tail[] = []
+  const strays: Unclaimed[] = []
+  const turnOf = (one: Unclaimed) => (one.file.role === 'sibling' ? 2 : Number(!mayBeLive(one)))
+  for (const candidate of [...candidates].sort((a, b) => turnOf(a) - turnOf(b))) {
+    const { file, content, seenAtMs } = candidate
+    const isShort = mayBeLive(candidate) && proofOf(content) === 'none'
+    const match = await bestMatch(files, candidate, isShort ? tails : [...tails, ...fresh])
+    tracking.hasMoved ||= match === undecided
+    if (match === undecided) continue
+    const isDoubtful =
+      mayBeLive(candidate) && match?.kind !== 'successor' && match && match.proof !== 'time'
+    const mayWait = !isFlush && runtime.clock.monotonicMs() - seenAtMs < copyGraceMs
+    if (isDoubtful && mayWait) continue
+    candidate.isSettled = true
+    if (match?.kind === 'copy') {
+      const reason = `it has only what ${match.tail.name} begins with, and is read when it differs`
+      if (isDoubtful) reportSkipped(tracking, candidate, reason)
+    } else if (match?.kind === 'successor') {
+      tracking.hasMoved ||= match.tail.file !== undefined
+      await takeOver(tracking, candidate, match)
+    } else if (file.role === 'sibling') strays.push(candidate)
+    else if (
+      file.role !== 'archived' ||
+      (file.modifiedMs ?? resumedMs) >= resumedMs - fileTimeLagMaxMs
+    ) {
+      fresh.push(await beginStream(tracking, candidate))
+    }
+  }
+  // The older file gets the smaller number.
+  const byAge = ({ file: a }: Tail, { file: b }: Tail) =>
+    (b?.age ?? 0) - (a?.age ?? 0) || (a?.modifiedMs ?? 0) - (b?.modifiedMs ?? 0)
+  for (const tail of fresh.sort(byAge)) {
+    const number = ++tracking.lastNumber
+    const stream = (1e9 - number).toString(36) + runtime.random.id('log-stream').slice(0, 12)
+    tail.checkpoint = { ...tail.checkpoint, number, stream }
+    tails.add(tail)
+  }
+  for (const { fileId } of tails) tracking.unclaimed.delete(fileId)
+  return strays
+}
+
+/**
+ * A file that was written and rotated between two scans has no stream, and under a name of its own it looks like any
+ * other sibling. It is not collected, but named.
+ */
+function reportStrays(tracking: Tracking, strays: readonly Unclaimed[]): void {
+  const { previous, resumedMs, tails } = tracking
+  const firstLine = ({ fingerprint }: Beginning) => fingerprint.split('\n', 1)[0]
+  const isSuspect = ({ file, content }: Unclaimed): boolean =>
+    (previous === undefined
+      ? resumedMs > 0 && (file.modifiedMs ?? 0) >= resumedMs - fileTimeLagMs
+      : !previous.siblings.has(file.path) &&
+        content.container === undefined &&
+        (file.modifiedMs ?? 0) >= previous.startedMs - fileTimeLagMs) &&
+    (tracking.hasRotated ||
+      [...tails].some(({ beginning }) => firstLine(beginning) === firstLine(content)))
+  const paths = strays.filter(isSuspect).map(({ file }) => file.path)
+  if (paths.length === 0) return
+  const more = paths.length > strayNamesMax ? ` and ${paths.length - strayNamesMax} more` : ''
+  tracking.reports.skipped(
+    paths.slice(0, strayNamesMax).join(', ') + more,
+    'written during a rotation that the collector did not see; if rotation made it, name it in the option "rotated"',
+  )
+}
+
+/** Sorts out the files that have nothing to compare. */
+async function examineAll(tracking: Tracking, unknown: readonly FoundFile[]) {
+  const examined = new Map<string, Unclaimed>()
+  for (const file of unknown) {
+    const candidate = await examine(tracking, file)
+    if (candidate !== undefined) examined.set(file.id, candidate)
+  }
+  tracking.unclaimed = examined
+  const candidates = [...examined.values()].filter((candidate) => {
+    const { file, content, isSettled } = candidate
+    if (content.container === undefined || file.role === 'sibling')
+      return content.fingerprint !== '' && (!isSettled || tracking.isSearching)
+    reportSkipped(tracking, candidate, `it is ${content.container}; expected text or gzip`)
+    return false
+  })
+  return new Set(await byOriginality(tracking.files, candidates))
+}
+
+export function fileTracker(
+  runtime: Runtime,
+  patterns: FilePatterns,
+  stored: readonly FileCheckpoint[],
+  reports: TrackerReports,
+): FileTracker {
+  const files = openFiles(runtime, reports.unreadable, () => {
+    tracking.hasMoved = true
+  })
+  const tails = new Set(stored.map(createTail))
+  const own = stored.filter(({ name }) => patterns.sourceOf(name) !== undefined)
+  const foreign = new Set([...tails].filter(({ name }) => patterns.sourceOf(name) === undefined))
+  const tracking: Tracking = {
+    foreign,
+    runtime,
+    files,
+    reports,
+    tails,
+    resumedMs: own.reduce((ms, { lastMs }) => Math.max(ms, lastMs), 0),
+    unclaimed: new Map(),
+    lastNumber: stored.at(-1)?.number ?? 0,
+    isSearching: own.length > 0,
+    hasMoved: false,
+    hasRotated: false,
+  }
+
+  /** @returns whether it saw the files at rest. */
+  async function scanOnce(
+    isFlush: boolean,
+    isSteady: (found: FoundFile[]) => boolean,
+  ): Promise<boolean> {
+    const startedMs = Math.floor(runtime.clock.wallMs())
+    const { isSearching, previous } = tracking
+    tracking.hasMoved = false
+    const held = new Set([...tails].map(({ file }) => file?.path))
+    const { files: found, siblings } = await patterns.find(
+      (path) => isSearching || held.has(path) || previous?.siblings.has(path) === false,
+    )
+    const unknown = await claimByInode(tracking, found)
+    if (tracking.isSearching !== isSearching || tracking.hasMoved) return false
+    const candidates = await examineAll(tracking, unknown)
+    if (isSearching && !tracking.hasMoved) await claimSuccessors(tracking, candidates)
+    const isLosing = [...tails].some(({ file, isMissing }) => file === undefined && !isMissing)
+    if (tracking.hasMoved || (isLosing && !isSteady(found))) return false
+    const strays = await claimRest(tracking, candidates, isFlush)
+    for (const tail of tails) {
+      const { file, checkpoint } = tail
+      if (file?.role === 'followed' && file.sizeBytes <= checkpoint.position)
+        tail.newSinceMs = startedMs
+      const wasWritten = previous === undefined && !tail.isMissing && !tail.isDrained
+      tracking.hasRotated ||= wasWritten && !foreign.has(tail) && file?.path !== tail.name
+    }
+    reportStrays(tracking, strays)
+    if (tracking.hasMoved) return false
+    for (const tail of tails) tail.isMissing = tail.file === undefined
+    Object.assign(tracking, { isSearching: false, hasRotated: false })
+    tracking.previous = { startedMs, siblings }
+    return true
+  }
+
+  return {
+    tails,
+    withReader: files.withReader,
+    release: files.release,
+    async scan(isFlush = false) {
+      let attempt = 1
+      let listing: string | undefined
+      // A listing is no snapshot, and misses a file that moves meanwhile. So a stream is missing only after two equal ones.
+      function isSteady(found: FoundFile[]): boolean {
+        const before = listing
+        listing = found.map(({ path, id }) => `${id} ${path}`).join('\n')
+        return listing === before || attempt === attemptsMax
+      }
+      while (attempt <= attemptsMax && !(await scanOnce(isFlush, isSteady))) attempt += 1
+    },
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * Entries: the lines that one call of a logger wrote, such as a message with its stack trace.
+ */
+import { type Encoding, isWide, strictDecode } from '../../../core/runtime/reading/encoding.ts'
+import { withoutColours } from './colours.ts'
+import { type UnwrappedLine, unwrapLine } from './envelopes.ts'
+import { levelOfText } from './levels.ts'
+import { hasTime } from './times.ts'
+
+export interface Entry {
+  /** In bytes. */
+  readonly start: number
+  /** Entries of a container's two streams can overlap. */
+  readonly end: number
+  /** A line that follows can still continue it. */
+  readonly isOpen: boolean
+  readonly raw: string
+}
+
+/** How long an entry waits for a line that continues it. */
+export const continuationMs = 400
+
+interface OpenEntry {
+  readonly start: number
+  readonly first: UnwrappedLine
+  end: number
+  last: UnwrappedLine
+  text: string
+  /** Only empty lines follow its first line so far. */
+  isOneLine: boolean
+  hasFrames?: boolean
+  /** The kind of stack trace that its last line belongs to, if that has lines without indentation. */
+  trace?: 'python' | 'go' | 'message' | undefined
+}
+
+export interface LineReader {
+  /** Bytes in a code unit. */
+  readonly unit: number
+  /** The position after each line end. A last line without one is left out. */
+  ends(bytes: Uint8Array): number[]
+  /** Bad bytes become U+FFFD. */
+  decode(bytes: Uint8Array): string
+  isValid(bytes: Uint8Array): boolean
+}
+
+export interface EntryRules {
+  /** Replaces all other rules. */
+  readonly entryStart?: RegExp | undefined
+  /** The entries of the file start with a time, so a line without one continues a warning or an error. */
+  readonly isTimed?: boolean | undefined
+}
+
+export function lineReader(encoding: Encoding): LineReader {
+  const decoder = encoding.createDecoder({ fatal: false })
+  const decodeStrictly = strictDecode(encoding)
+  const text = {
+    // A writer can put a byte order mark before its first line each time that it starts.
+    decode: (bytes: Uint8Array) => decoder.decode(bytes).replace(/^\uFEFF/, ''),
+    isValid: (bytes: Uint8Array) => decodeStrictly(bytes) !== undefined,
+  }
+  if (!isWide(encoding.name)) return { ...text, unit: 1, ends: narrowEnds }
+  const low = encoding.name === 'utf-16le' ? 0 : 1
+  return {
+    ...text,
+    unit: 2,
+    ends(bytes) {
+      const ends = []
+      for (let at = 0; at + 1 < bytes.length; at += 2) {
+        if (bytes[at + low] === 10 && bytes[at + 1 - low] === 0) ends.push(at + 2)
+      }
+      return ends
+    },
+  }
+}
+
+function narrowEnds(bytes: Uint8Array): number[] {
+  const ends = []
+  let [feed, carriage] = [bytes.indexOf(10), bytes.indexOf(13)]
+  while (feed >= 0 || carriage >= 0) {
+    const isAlone = carriage >= 0 && (feed < 0 || carriage < feed - 1)
+    const end = (isAlone ? carriage : feed) + 1
+    ends.push(end)
+    if (!isAlone) feed = bytes.indexOf(10, end)
+    if (carriage >= 0 && carriage < end) carriage = bytes.indexOf(13, end)
+  }
+  return ends
+}
+
+const frame =
+  /^\s*(?:at \S|Caused by: |Suppressed: |\.\.\. \d+ (?:more|common)|---> |--- End of |Stack trace:|\[signal SIG|\[stacktrace\]|#\d+ [/{[]|["\]})]+[,;]? *$|During handling of the above|The above exception was)/
+/** pm2 can put the time before every line. */
+const timedFrame = /^\d{4}-\d\d-\d\d[T ][\d:.]{5,12}(?: ?(?:Z|[+-][\d:]{4,5}))?: {3,}at \S/
+const exception = /^[\w$.]*(?:Error|Exception|Throwable)\b/
+const indentOf = (text: string): number => text.search(/\S/)
+
+/** Also notes which kind of trace the entry is in. */
+function continuesEntry(entry: OpenEntry, { text }: UnwrappedLine, rules: EntryRules): boolean {
+  const head = entry.first.text
+  if (entry.last.isPartial === true) return true
+  const indent = indentOf(text)
+  if (indent < 0) return true
+  if (rules.entryStart !== undefined) return text.search(rules.entryStart) < 0
+  if (frame.test(text) || timedFrame.test(text)) {
+    if (text.startsWith('Caused by: ') && hasTime(head)) entry.trace = 'message'
+    else if (entry.trace === 'message' && /^\s+(?:at |\.\.\. )/.test(text)) entry.trace = undefined
+    entry.hasFrames = true
+    return true
+  }
+  if (indent > 0) {
+    // Some loggers align their levels to the right.
+    const startsEntry = indent <= 4 && /^ +(?:[A-Z]{4,5}\b|\[?\d)/.test(text) && isStamped(text)
+    return !startsEntry && (indent > indentOf(head) || entry.trace !== undefined)
+  }
+  const { trace } = entry
+  // The message of an exception can have several lines. It ends at the frames, or at a logger's next line.
+  const isMessage =
+    trace === 'message' ||
+    (rules.isTimed && !entry.hasFrames && hasTime(head) && isAboutFailure(head))
+  if (isMessage && text[0] !== '{' && !isStamped(text)) return true
+  entry.trace = undefined
+  if (trace === 'python' && /^[\w.]+(?::|$)/.test(text)) return true
+  if (
+    /^goroutine \d+ \[/.test(text) ||
+    (trace === 'go' && /^(?:created by |\S{1,300}\(.{0,300}\)$)/.test(text))
+  ) {
+    entry.trace = 'go'
+    return true
+  }
+  if (!text.startsWith('Traceback (')) {
+    const isThrown = entry.isOneLine && exception.test(text) && isAboutFailure(head)
+    if (isThrown && hasTime(head)) entry.trace = 'message'
+    return isThrown
+  }
+  entry.trace = 'python'
+  entry.hasFrames = true
+  return (
+    /exception( occurred)?:\s*$/.test(entry.text.slice(-40)) ||
+    (entry.isOneLine && isAboutFailure(head))
+  )
+}
+
+const isStamped = (text: string): boolean => hasTime(text) || levelOfText(text) !== undefined
+
+/** A logger's line, below which it prints the exception that it was given. */
+function isAboutFailure(head: string): boolean {
+  return !exception.test(head) && /warn|error/.test(levelOfText(head) ?? '') && head[0] !== '{'
+}
+
+/** Whether every unindented line of `head` has a time, up to the first warning or error. */
+export function startsWithTimes(reader: LineReader, head: Uint8Array): boolean {
+  let start = 0
+  for (const end of reader.ends(head)) {
+    const { text } = unwrapLine(reader.decode(head.subarray(start, end)).trimEnd())
+    start = end
+    if (indentOf(text) !== 0) continue
+    if (text[0] === '{' || !hasTime(text)) return false
+    if (isAboutFailure(text)) break
+  }
+  return start > 0
+}
+
+const isSoonAfter = (line: UnwrappedLine, earlier: UnwrappedLine): boolean =>
+  Date.parse(line.time ?? '') - Date.parse(earlier.time ?? '') <= continuationMs
+
+/** @param ends of the lines to read, rising. */
+export function splitEntries(
+  reader: LineReader,
+  bytes: Uint8Array,
+  ends: readonly number[],
+  rules: EntryRules = {},
+): Entry[] {
+  const entries: OpenEntry[] = []
+  const latest = new Map<string | undefined, OpenEntry>()
+  /** The entry that was last added to. */
+  let current: OpenEntry | undefined
+  const isOpenFor = (line: UnwrappedLine, entry: OpenEntry): boolean =>
+    entry === current || isSoonAfter(line, entry.last)
+  for (const [index, end] of ends.entries()) {
+    const start = ends[index - 1] ?? 0
+    // A writer that does not append leaves a hole of zeros after a truncation.
+    const decoded = reader.decode(bytes.subarray(start, end)).replaceAll('\0', '')
+    const line = unwrapLine(
+      decoded.slice(
+        0,
+        decoded.endsWith('\r\n') ? -2 : /[\r\n]/.test(decoded.at(-1) ?? '') ? -1 : undefined,
+      ),
+    )
+    const entry = latest.get(line.stream)
+    if (
+      entry &&
+      (entry.last.isPartial || isOpenFor(line, entry)) &&
+      continuesEntry(entry, line, rules)
+    ) {
+      entry.isOneLine &&= entry.last.isPartial === true || indentOf(line.text) < 0
+      entry.text += entry.last.isPartial === true ? line.text : `\n${line.text}`
+      entry.last = line
+      entry.end = end
+      current = entry
+    } else if (indentOf(line.text) >= 0) {
+      const trace = line.text.startsWith('Traceback (') ? 'python' : undefined
+      current = { start, end, first: line, last: line, text: line.text, isOneLine: true, trace }
+      entries.push(current)
+      latest.set(line.stream, current)
+    }
+  }
+  const open = [...latest.values()].filter((entry) => current && isOpenFor(current.last, entry))
+  return entries.map((entry) => ({
+    start: entry.start,
+    end: entry.end,
+    isOpen: open.includes(entry),
+    // A container runtime can cut a line within a colour code.
+    raw: entry.first.wrap?.(withoutColours(entry.text).trimEnd()) ?? entry.text.trimEnd(),
+  }))
+}
+
+/**
+ * The position from which entries must wait for the next read: the last one, and all that reach past that position.
+ * @param waitsForOpen the open entry of the other stream waits too.
+ */
+export function firstPendingPosition(
+  entries: readonly Entry[],
+  waitsForOpen: boolean,
+): number | undefined {
+  let position = entries.at(-1)?.start
+  if (position === undefined) return undefined
+  for (const { start, end, isOpen } of entries.toReversed()) {
+    if (end > position || (waitsForOpen && isOpen)) position = start
+  }
+  return position
+}

@@ -1,0 +1,196 @@
+/**
+ * Adds deduplication, coalescing and cancellation to brokers without message ids, with one record for each id.
+ *
+ * A broker cannot be asked whether it stored a message whose confirmation was lost. Each publish attempt is therefore a *copy*
+ * with its own token. Of the copies that may be stored, the first to arrive is delivered, and the others are dropped.
+ */
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
+import type { QueueMessage } from '../../../core/ports/queue-store.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
+import { createTombstones } from './tombstones.ts'
+
+export type DedupMode = NonNullable<QueueMessage['once']>
+
+export interface DedupRecords {
+  /**
+   * Registers a copy before it is published.
+   * @returns `false` if the message is a duplicate.
+   */
+  claim(key: string, copy: string, once: DedupMode, expiresInMs: number): Promise<boolean>
+  /** These two record the result of the publish. They are best effort: without them, the next sender of the id waits. */
+  markStored(key: string, copy: string): Promise<void>
+  markNotStored(key: string, copy: string): Promise<void>
+  /** Records that the publish had an unknown outcome, so that the next sender of the id need not wait. */
+  markUnknown(key: string, copy: string): Promise<void>
+  /**
+   * Decides whether to deliver a copy that has arrived.
+   * @returns `false` if it was cancelled, or another copy won.
+   */
+  admit(key: string, copy: string): Promise<boolean>
+  markRequeued(key: string, copy: string): Promise<void>
+  /** @returns `false` if the message is not waiting. */
+  cancel(key: string): Promise<boolean>
+  cancelledAgoMs(key: string): Promise<number | undefined>
+}
+
+/**
+ * The stored entry of an id. In the state `storing` a publish is in flight, and in `unknown` its outcome is unknown. In `free`
+ * no live copy exists, but cancelled ones may still arrive.
+ */
+interface DedupEntry {
+  readonly state: 'storing' | 'unknown' | 'waiting' | 'taken' | 'cancelled' | 'free'
+  /** The copies that the broker may have. After a delivery, only the delivered one remains. */
+  readonly copies: readonly string[]
+  readonly dropped: readonly string[]
+  /** The retention of the entry, which covers the delay of its copies. */
+  readonly keptMs?: number
+  /** Wall time. Absent in 0.2. */
+  readonly cancelledAtMs?: number
+}
+
+const space = 'queue-ids'
+/** A sender that has not finished in this time is presumed dead. If it is alive, its copy competes with the next one. */
+const storingMsMax = 2_000
+const pollMs = 20
+const droppedMax = 50
+
+export function createDedupRecords(records: RecordStore, { clock, timers }: Runtime): DedupRecords {
+  const cancelled = createTombstones(records)
+  /** A compare-and-set loop. If `change` returns `undefined`, nothing is written. */
+  async function update(
+    key: string,
+    change: (entry: DedupEntry) => DedupEntry | 'gone' | undefined,
+  ): Promise<boolean> {
+    for (;;) {
+      const record = await records.get(space, key)
+      const updated = record && change(JSON.parse(record.value) as DedupEntry)
+      if (record === undefined || updated === undefined) return false
+      const fields = updated === 'gone' ? { expiresInMs: 0 } : { value: JSON.stringify(updated) }
+      const version = await records.put({ space, key, expected: record.version, ...fields })
+      if (version !== undefined) return true
+    }
+  }
+  /** Changes the state if it is one of `from` and this copy is a candidate. */
+  const transition = (
+    key: string,
+    copy: string,
+    from: readonly DedupEntry['state'][],
+    state: DedupEntry['state'],
+  ): Promise<boolean> =>
+    update(key, (entry) =>
+      entry.copies.includes(copy) && from.includes(entry.state) ? { ...entry, state } : undefined,
+    )
+
+  /** Verifies that the entry still exists afterwards, so that an arriving copy always finds the entry or its tombstone. */
+  async function writeTombstones(key: string, { copies, keptMs = 0 }: DedupEntry): Promise<void> {
+    await Promise.all(copies.map((copy) => cancelled.add(`${key}:${copy}`, keptMs)))
+    const record = await records.get(space, key)
+    const entry = record && (JSON.parse(record.value) as DedupEntry)
+    const trackedCopies = entry ? [...entry.copies, ...entry.dropped] : []
+    if (!copies.every((copy) => trackedCopies.includes(copy)))
+      throw new Error('the deduplication record of the message expired while it was being sent')
+  }
+
+  return {
+    async claim(key, copy, once, expiresInMs) {
+      const write = { space, key, expiresInMs }
+      const first = JSON.stringify({ ...withNewCopy(undefined, copy), keptMs: expiresInMs })
+      if (await records.put({ ...write, expected: 'absent', value: first })) return true
+      let lastVersion: bigint | undefined
+      let sinceMs = clock.monotonicMs()
+      for (;;) {
+        const record = await records.get(space, key)
+        if (record?.version !== lastVersion) sinceMs = clock.monotonicMs()
+        lastVersion = record?.version
+        const entry = record && (JSON.parse(record.value) as DedupEntry)
+        if (entry?.state === 'storing' && clock.monotonicMs() - sinceMs < storingMsMax) {
+          await sleep(timers, pollMs)
+          continue
+        }
+        if (entry !== undefined && isDuplicate(entry, once)) return false
+        const keptMs = Math.max(expiresInMs, entry?.keptMs ?? 0)
+        const value = JSON.stringify({ ...withNewCopy(entry, copy), keptMs })
+        if (await records.put({ ...write, expected: record?.version ?? 'absent', value }))
+          return true
+      }
+    },
+    async markStored(key, copy) {
+      await transition(key, copy, ['storing', 'unknown'], 'waiting')
+    },
+    async markUnknown(key, copy) {
+      await transition(key, copy, ['storing'], 'unknown')
+    },
+    async markNotStored(key, copy) {
+      await update(key, (entry) => {
+        if (!entry.copies.includes(copy)) return undefined
+        const copies = entry.copies.filter((other) => other !== copy)
+        if (copies.length === 0 && entry.dropped.length === 0) return 'gone'
+        const state = copies.length === 0 ? 'free' : 'unknown'
+        return { ...entry, copies, state: entry.state === 'storing' ? state : entry.state }
+      })
+    },
+    async admit(key, copy) {
+      let isAdmitted = true
+      const isFirst = await update(key, (entry) => {
+        const { copies, dropped, state } = entry
+        const isCandidate = copies.includes(copy)
+        isAdmitted = !dropped.includes(copy) && !(isCandidate && state === 'cancelled')
+        // An unlisted copy is the redelivery of an earlier message with the same id.
+        if (!isAdmitted || !isCandidate || state === 'taken') return undefined
+        const others = copies.filter((other) => other !== copy)
+        return {
+          ...entry,
+          state: 'taken',
+          copies: [copy],
+          dropped: keepNewest([...dropped, ...others]),
+        }
+      })
+      return isFirst || (!(await cancelled.checkOnArrival(`${key}:${copy}`)) && isAdmitted)
+    },
+    async markRequeued(key, copy) {
+      await transition(key, copy, ['taken'], 'waiting')
+    },
+    async cancel(key) {
+      let last: DedupEntry | undefined
+      const isCancelled = await update(key, (entry) => {
+        last = entry
+        const isWaiting = ['waiting', 'storing', 'unknown'].includes(entry.state)
+        return isWaiting
+          ? { ...entry, state: 'cancelled', cancelledAtMs: Math.floor(clock.wallMs()) }
+          : undefined
+      })
+      if (!isCancelled || last === undefined) return false
+      await writeTombstones(key, last).catch((cause: unknown) => {
+        throw new OutcomeUnknownError(
+          `the message may not have been cancelled: ${errorMessage(cause)}`,
+          { cause },
+        )
+      })
+      return true
+    },
+    async cancelledAgoMs(key) {
+      const record = await records.get(space, key)
+      const atMs = record && (JSON.parse(record.value) as DedupEntry).cancelledAtMs
+      return atMs === undefined ? undefined : Math.max(0, clock.wallMs() - atMs)
+    },
+  }
+}
+
+const keepNewest = (copies: readonly string[]): readonly string[] => copies.slice(-droppedMax)
+
+function isDuplicate({ state }: DedupEntry, once: DedupMode): boolean {
+  if (state === 'waiting') return true
+  return once === 'remembered' && state === 'taken'
+}
+
+function withNewCopy(entry: DedupEntry | undefined, copy: string): DedupEntry {
+  const { state = 'free', copies = [], dropped = [] } = entry ?? {}
+  if (state === 'storing' || state === 'unknown') {
+    return { state: 'storing', copies: keepNewest([...copies, copy]), dropped }
+  }
+  const cancelled = state === 'cancelled' ? copies : []
+  return { state: 'storing', copies: [copy], dropped: keepNewest([...dropped, ...cancelled]) }
+}

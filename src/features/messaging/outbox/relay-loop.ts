@@ -1,0 +1,142 @@
+/**
+ * The relay's main loop. Of the processes that define an outbox on a database, the holder of a lease sends, and another takes over if it
+ * crashes.
+ */
+
+import type { CommitStream } from '../../../core/ports/data/commit-stream.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { runWithLease } from '../../../core/primitives/lease/leased-loop.ts'
+import { exponentialMs } from '../../../core/runtime/backoff.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
+import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
+import { batchMax, createRelay, type Relay } from './relay.ts'
+import type { RelayLeases } from './relay-lease.ts'
+import type { RemoteDestination } from './remote-destination.ts'
+import type { startRemoteRelay } from './remote-relay.ts'
+import { startStreamedRelay } from './streamed-relay.ts'
+
+/** The idle poll interval. Notifications can be lost, and some databases have none. */
+const idleMs = 5_000
+/** A relay that cannot send to some destination gives way after this long, because another process may define it. */
+const handoverBackoff = { baseMs: 4_000, capMs: 30_000 }
+/** How long a relay that gives way waits for its batches. A silent destination must not keep the others waiting. */
+const handoverDrainMs = 250
+/** Without a wait queue, a relay that gives way must not ask again at once. */
+const handoverPauseMs = 1_000
+/** A failure after this long is a new outage, whose backoff starts again. */
+const healthyMs = 30_000
+/** After the last message, the poll interval grows to `idleMs`. */
+const pollBackoff = { baseMs: 50, capMs: idleMs }
+
+/** What an outbox with `to` needs. It is passed in, so that a bundle with only jobs omits that code. */
+export interface RemoteRoute {
+  readonly target: string
+  readonly destination: RemoteDestination
+  readonly startRelay: typeof startRemoteRelay
+}
+
+export interface RelayLoopOptions {
+  readonly node: HoldfastNode
+  readonly name: string
+  /** The name of the outbox in its rows and notifications. */
+  readonly path: string
+  readonly database: DatabaseStore
+  readonly stream: CommitStream | undefined
+  readonly remote: RemoteRoute | undefined
+  readonly everyMs: number
+  readonly hasIndex: boolean
+  /** Whether the store of leases grants a released lease to a process that has been waiting. */
+  readonly hasWaitQueue: boolean
+  readonly leases: RelayLeases
+  readonly signal: AbortSignal
+}
+
+/** Runs until `signal` aborts. Never rejects. */
+export async function relayLoop(options: RelayLoopOptions): Promise<void> {
+  const { node, name, path, database, stream, remote, everyMs, leases, signal } = options
+  const { clock, timers } = node.runtime
+  const wakes = notifier(timers)
+  const task = `the relay of outbox "${name}"`
+  const outageOptions = { task, fields: { outbox: name }, responseTimeoutMs, signal }
+  const relayOutage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxRelayFailed' })
+  const run: DatabaseStore['run'] = (statement) => relayOutage.watch(database.run(statement))
+  const relay = createRelay({
+    ...options,
+    database: { dialect: database.dialect, run },
+    remoteTarget: remote?.target,
+    wake: wakes.notify,
+  })
+  let handovers = 0
+  const unlisten = database.listen(path, wakes.notify)
+  await runWithLease(node.runtime, {
+    leases: leases.holder,
+    name: leases.name,
+    signal,
+    label: 'outbox-relay',
+    async work(isElected, resetBackoff, lease) {
+      await relayAsHolder(isElected, resetBackoff)
+      if (!relay.hasUnknownDestination() || options.hasWaitQueue) return
+      await lease.release()
+      await pause(handoverPauseMs)
+    },
+    onError: (error, retryMs) => relayOutage.failed(error, { retryMs }),
+  })
+  unlisten()
+
+  async function relayAsHolder(isHeld: () => boolean, resetBackoff: () => void): Promise<void> {
+    const startMs = clock.monotonicMs()
+    relay.onTakeover()
+    const { deadLetter } = relay
+    const remoteRelay = remote?.startRelay({ ...options, ...remote, deadLetter, isHeld })
+    const streamed =
+      stream && startStreamedRelay({ node, name, path, stream, relay, isHeld, wake: wakes.notify })
+    try {
+      await relayWhile(isHeld, () => {
+        remoteRelay?.poll()
+        return streamed ? streamed.send() : relay.send(isHeld).then(({ rowCount }) => rowCount)
+      })
+    } finally {
+      if (clock.monotonicMs() - startMs > healthyMs) resetBackoff()
+      streamed?.stop()
+      await remoteRelay?.stop()
+      await (signal.aborted
+        ? relay.settled()
+        : settledWithin(timers, handoverDrainMs, relay.settled()))
+    }
+  }
+
+  async function relayWhile(isHeld: () => boolean, send: () => Promise<number>): Promise<void> {
+    let handoverAtMs: number | undefined
+    for (let emptyPolls = 0; isHeld(); ) {
+      wakes.clear()
+      relay.throwFailure()
+      const rowCount = await send()
+      relay.throwFailure()
+      relayOutage.recovered()
+      emptyPolls = rowCount > 0 ? 0 : emptyPolls + 1
+      if (everyMs > 0 && rowCount > 0 && rowCount < batchMax) await pause(everyMs)
+      if (rowCount > 0) continue
+      if (relay.hasUnknownDestination()) {
+        handoverAtMs ??= clock.monotonicMs() + exponentialMs(handoverBackoff, ++handovers)
+      } else {
+        handoverAtMs = undefined
+        handovers = 0
+      }
+      const leftMs = (handoverAtMs ?? Number.POSITIVE_INFINITY) - clock.monotonicMs()
+      if (leftMs <= 0) return
+      const timeoutMs = Math.min(nextPollMs(relay, emptyPolls), Math.ceil(leftMs))
+      await wakes.wait({ timeoutMs, signal, background: true })
+    }
+  }
+
+  async function pause(durationMs: number): Promise<void> {
+    await sleep(timers, durationMs, { signal, background: true }).catch(() => {})
+  }
+}
+
+function nextPollMs(relay: Relay, emptyPolls: number): number {
+  return Math.min(exponentialMs(pollBackoff, emptyPolls), relay.pausedMs() + 1)
+}

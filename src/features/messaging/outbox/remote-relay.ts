@@ -1,0 +1,215 @@
+/**
+ * The relay from an outbox to a service. Unlike a queue, a service can fail or hang on one message and accept the next, so
+ * each key has its own backoff, and nothing waits for a batch.
+ */
+
+import { isRefusal, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import type { Timer } from '../../../core/runtime/clock.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
+import { createLocalSemaphore } from '../topic/local-semaphore.ts'
+import type { Destination } from './destination.ts'
+import {
+  deleteRows,
+  type OutboxRow,
+  parseKey,
+  parseRow,
+  type RowKey,
+  selectBySeq,
+} from './outbox-table.ts'
+import { batchMax, type Relay, retryBackoff } from './relay.ts'
+import { parseOrderKey, sendStored } from './stored-message.ts'
+import { selectKeys } from './target-index.ts'
+
+/** The waiting rows of one key, or one row without a key. */
+interface Lane {
+  readonly name: string
+  readonly rows: RowKey[]
+  failures: number
+  timer?: Timer
+}
+
+/** Later rows wait in the table until some of these are sent. Rows that wait for a retry do not count. */
+const windowSize = 10_000
+/** Including those. A key is part of the stored message, so only the relay's memory can tell which rows to pass. */
+const trackedMax = 250_000
+/** For first attempts, and again for retries, so that bad messages cannot take every slot. */
+const slotsMax = 32
+/** A failed retry keeps its slot for this long, which limits the load on a service that is down. */
+const cooldownMs = 500
+
+export interface RemoteRelay {
+  /** Looks for new rows in the background. @throws the failure that has ended this relay. */
+  poll(): void
+  /** Resolves when no request is in flight. */
+  stop(): Promise<void>
+}
+
+export interface RemoteRelayOptions extends Pick<Relay, 'deadLetter'> {
+  readonly node: HoldfastNode
+  readonly name: string
+  readonly path: string
+  readonly database: Pick<DatabaseStore, 'dialect' | 'run'>
+  readonly signal: AbortSignal
+  readonly target: string
+  readonly destination: Destination<unknown>
+  isHeld(): boolean
+}
+
+/** Calls that are made while a statement runs share the next one. After a failure, all calls fail. */
+function batched<Result>(run: (rows: readonly RowKey[]) => Promise<Result>) {
+  const waiting: RowKey[] = []
+  let last: Promise<Result> | undefined
+  return (row: RowKey): Promise<Result> => {
+    if (waiting.push(row) === 1 || last === undefined)
+      last = Promise.resolve(last).then(() => run(waiting.splice(0)))
+    return last
+  }
+}
+
+const keyText = ({ seq, id, at }: RowKey): string => `${seq} ${at} ${id}`
+
+export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
+  const { node, name, path, database, target, destination, deadLetter } = options
+  const { timers, random } = node.runtime
+  const stopped = new AbortController()
+  const { signal } = stopped
+  const wakes = notifier(timers)
+  const known = new Set<string>()
+  const lanes = new Map<string, Lane>()
+  const failing = new Set<Lane>()
+  const running = new Set<Promise<unknown>>()
+  const firstSlots = createLocalSemaphore(slotsMax)
+  const retrySlots = createLocalSemaphore(slotsMax)
+  const loadShared = batched(load)
+  const deleteShared = batched((rows) => database.run(deleteRows(database.dialect, path, rows)))
+  const outageOptions = {
+    task: `the relay of outbox "${name}" to ${destination.name}`,
+    fields: { outbox: name, to: destination.name },
+    signal: options.signal,
+  }
+  const outage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxDeliveryFailed' })
+  const fullWindow = trackOutage(node, { ...outageOptions, failedEvent: 'outboxBlocked' })
+
+  /** A lane that has ended never resumes, so this stays false even if the lease is renewed late. */
+  function isActive(): boolean {
+    if (!signal.aborted && !options.isHeld())
+      stopped.abort(new UnavailableError('its lease expired'))
+    return !signal.aborted
+  }
+
+  function track(work: Promise<void>): void {
+    const tracked: Promise<unknown> = work
+      .catch((error: unknown) => stopped.abort(error))
+      .then(() => running.delete(tracked))
+    running.add(tracked)
+  }
+
+  /** @throws a row is under an unknown secret, which the next relay may have. */
+  async function load(keys: readonly RowKey[]) {
+    const seqs = keys.map(({ seq }) => seq)
+    const readable: (OutboxRow & { readonly key: string | undefined })[] = []
+    for (const row of (await database.run(selectBySeq(path, seqs))).rows.map(parseRow)) {
+      try {
+        const message = node.encryption.decrypt(row.message, ['outbox', name, target, row.id])
+        readable.push({ ...row, message, key: parseOrderKey(message) })
+      } catch (error) {
+        if (outcomeOf(error) !== 'invalid') throw error
+        await deadLetter(row, error)
+      }
+    }
+    return readable
+  }
+
+  /** @returns the delay before a retry, or `undefined` if the row has left the outbox. */
+  async function sendFirst(lane: Lane): Promise<number | undefined> {
+    // Lanes keep no payloads in memory, and another relay may have sent the row.
+    const first = lane.rows[0] as RowKey
+    const row = (await loadShared(first)).find((one) => keyText(one) === keyText(first))
+    if (row === undefined) return undefined
+    try {
+      await sendStored(node, destination, row, false)
+    } catch (error) {
+      if (isRefusal(error)) return void (await deadLetter(row, error))
+      const retryMs =
+        retryAfterMsOf(error) || backoffMs(retryBackoff, random, 'outbox-pause', ++lane.failures)
+      outage.failed(error, { id: row.id, retryMs: Math.round(retryMs) })
+      return retryMs
+    }
+    await deleteShared(first)
+    node.observer.count('outboxSent', { outbox: name }, 1)
+    return undefined
+  }
+
+  async function drain(lane: Lane): Promise<void> {
+    while (lane.rows.length > 0) {
+      const slots = failing.has(lane) ? retrySlots : firstSlots
+      await slots.acquire()
+      try {
+        if (!isActive()) return
+        const retryMs = await sendFirst(lane)
+        if (retryMs !== undefined) {
+          failing.add(lane)
+          lane.timer = timers.schedule(retryMs, () => track(drain(lane)))
+          if (slots === retrySlots) await sleep(timers, cooldownMs)
+          return
+        }
+      } finally {
+        slots.release()
+      }
+      known.delete(keyText(lane.rows.shift() as RowKey))
+      lane.failures = 0
+      if (failing.delete(lane) && failing.size === 0) outage.recovered()
+    }
+    lanes.delete(lane.name)
+  }
+
+  /** Counts the rows that wait for a retry, and warns if they are many. */
+  function checkStuck(): number {
+    let count = 0
+    for (const { rows } of failing) count += rows.length
+    const message = `${count} messages wait for retries. They delay other keys, and ${trackedMax} block them`
+    if (count < windowSize) fullWindow.recovered()
+    else fullWindow.failed(new UnavailableError(message))
+    return count
+  }
+
+  async function scan(): Promise<void> {
+    while (isActive()) {
+      const limit = Math.min(trackedMax, windowSize * (1 + Math.round(checkStuck() / windowSize)))
+      // One statement, so that no row is seen without the earlier ones of its key.
+      const { rows } = await database.run(selectKeys(database.dialect, path, target, limit))
+      const unseen = rows.map(parseKey).filter((row) => !known.has(keyText(row)))
+      while (unseen.length > 0 && isActive()) {
+        for (const { seq, id, at, key } of await load(unseen.splice(0, batchMax))) {
+          const laneName = key === undefined ? `#${seq}` : `:${key}`
+          const lane = lanes.get(laneName) ?? { name: laneName, rows: [], failures: 0 }
+          lanes.set(laneName, lane)
+          known.add(keyText({ seq, id, at }))
+          if (lane.rows.push({ seq, id, at }) === 1) track(drain(lane))
+        }
+      }
+      // A long backlog is listed less often.
+      if (rows.length > batchMax) await sleep(timers, Math.ceil(rows.length / 10), { signal })
+      if (rows.length < limit) await wakes.wait({ signal })
+    }
+  }
+
+  track(scan())
+  return {
+    poll() {
+      signal.throwIfAborted()
+      wakes.notify()
+    },
+    async stop() {
+      stopped.abort()
+      await Promise.all(running)
+      for (const { timer } of lanes.values()) timer?.cancel()
+    },
+  }
+}

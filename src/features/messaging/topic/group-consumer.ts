@@ -1,0 +1,128 @@
+/**
+ * A member of a consumer group. From `start()` until `stop()`, it works on each partition that is assigned to it.
+ */
+
+import { requireInteger } from '../../../core/options/arguments.ts'
+import type { LogStore, Membership } from '../../../core/ports/log-store.ts'
+import type { Part, Running } from '../../../core/ports/node.ts'
+import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
+import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
+import { createPartitionWorker } from './partition-worker.ts'
+import type { GroupConsumerConfig, GroupResources } from './types.ts'
+
+const openBackoff = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
+/** How long the last checkpoints may take when the consumer stops. What they miss is handled again elsewhere. */
+const lastCommitsMs = 2_000
+/** How long `node.start()` waits for a consumer with `start: 'newest'` to join its group. */
+const joinTimeoutMs = 5_000
+/** How long a consumer that cannot read a message stays out of its group, and how often it checks that others remain. */
+const absence = { durationMs: 60_000, checkEveryMs: 5_000 } as const
+
+export function createGroupConsumer<Payload>(
+  config: Omit<GroupConsumerConfig<Payload>, 'dead'>,
+  resourceSource: GroupResources<Payload> | (() => Promise<GroupResources<Payload>>),
+): Running & Part {
+  const { log, name, label, ttlMs, start: begin = 'oldest' } = config
+  const { runtime, observer } = log.node
+  const { timers } = runtime
+  const task = `the consumer of group "${label}"`
+  const lifecycle = createLifecycle(task, { drain })
+  const leaving = new AbortController()
+  const stopping = leaving.signal
+  let left: Promise<unknown> | undefined
+  const outageOptions = { task, fields: { queue: label }, responseTimeoutMs, signal: stopping }
+  const groupOutage = trackOutage(log.node, outageOptions)
+  const openOutage = trackOutage(log.node, { ...outageOptions, failedEvent: 'consumerDelayed' })
+  const halted = new AbortController()
+  let membership: Membership | undefined
+  let isHandingOver = false
+  let redriveConsumer = typeof resourceSource === 'function' ? undefined : resourceSource.letters
+  let removeSnapshot = (): void => {}
+  let runningHandlers = (): number => 0
+
+  async function join(): Promise<void> {
+    const store = await log.open()
+    // A replaced consumer must not replace the redrive consumer of its successor.
+    if (stopping.aborted && redriveConsumer === undefined) return
+    const resources = typeof resourceSource === 'function' ? await resourceSource() : resourceSource
+    redriveConsumer = resources.letters
+    if (stopping.aborted) return redriveConsumer.stop()
+    const worker = createPartitionWorker({ ...config, ...resources }, store, halted.signal, () => {
+      if (isHandingOver || stopping.aborted) return
+      isHandingOver = true
+      runtime.tasks.spawn(`hand over group ${label}`, async () => {
+        await handOver(store, enter)
+        isHandingOver = false
+      })
+    })
+    const enter = (): Membership =>
+      store.join(log.name, name, { ttlMs, begin, outage: groupOutage }, worker.work)
+    runningHandlers = worker.running
+    membership = enter()
+    removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {
+      return {
+        group: resources.label,
+        partitions: worker.partitions(),
+        ...(await store.stats(log.name, name)),
+      }
+    })
+    if (begin === 'newest') await settledWithin(timers, joinTimeoutMs, membership.joined)
+  }
+
+  /** Members take no more than their share, so a partition reaches another one only if this one leaves the group. */
+  async function handOver(store: LogStore, enter: () => Membership): Promise<void> {
+    // `track` reports a failure. Without an answer, this consumer may be the only one.
+    const countMembers = (): Promise<number> =>
+      groupOutage.track(store.stats(log.name, name)).then(
+        (stats) => stats.members,
+        () => 0,
+      )
+    if ((await countMembers()) < 2 || stopping.aborted) return
+    await membership?.leave().catch((error: unknown) => groupOutage.failed(error))
+    for (let awayMs = 0; awayMs < absence.durationMs; awayMs += absence.checkEveryMs) {
+      if (stopping.aborted || (await countMembers()) === 0) break
+      await sleep(timers, absence.checkEveryMs, { signal: stopping }).catch(() => {})
+    }
+    if (!stopping.aborted) membership = enter()
+  }
+
+  /** For a store that was busy when the node started. */
+  async function joinWhenOpen(): Promise<void> {
+    const retry = { signal: stopping, backoff: openBackoff, stream: 'topic-open', background: true }
+    // It rejects only when the consumer stops.
+    await retryUntilDone(runtime, { ...retry, outage: openOutage }, join).catch(() => {})
+  }
+
+  async function drain(drainMs: number, reason: Error): Promise<void> {
+    leaving.abort(reason)
+    removeSnapshot()
+    left ??= membership?.leave(halted.signal) ?? Promise.resolve()
+    await Promise.all([settledWithin(timers, drainMs, left), redriveConsumer?.stop({ drainMs })])
+    halted.abort(reason)
+    await settledWithin(timers, lastCommitsMs, left)
+  }
+
+  return {
+    role: 'source',
+    ...lifecycle.running,
+    workInFlight: () => runningHandlers(),
+    quiesce() {
+      leaving.abort()
+      left ??= membership?.leave()
+      return Promise.allSettled([left, (redriveConsumer as Part | undefined)?.quiesce?.()])
+    },
+    async start() {
+      const { capabilities } = await log.node.port('logs')
+      requireInteger(`ttlMs of group "${label}"`, ttlMs, capabilities.ttlMinMs, 86_400_000)
+      await log.node.port('records')
+      await log.start()
+      await join().catch((error: unknown) => {
+        openOutage.failed(error)
+        runtime.tasks.spawn(`join group ${label}`, joinWhenOpen)
+      })
+    },
+  }
+}

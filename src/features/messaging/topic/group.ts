@@ -1,0 +1,172 @@
+/**
+ * A topic's consumer group. Its processes share the partitions, and resume from the group's checkpoints. Its dead letters are
+ * kept in a queue.
+ */
+
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import {
+  requireInteger,
+  requireOptions,
+  requireText,
+  shownValue,
+} from '../../../core/options/arguments.ts'
+import { withDefault } from '../../../core/options/defaults.ts'
+import { reportMisuse } from '../../../core/options/misuse.ts'
+import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import type { HoldfastNode, Page, Part, Running } from '../../../core/ports/node.ts'
+import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
+import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import {
+  type ConsumeOptions,
+  checkConsumerNames,
+  groupConsumeNames,
+  resolveConsumerOptions,
+} from '../queue/consume-options.ts'
+import {
+  type DeadLetter,
+  limitDeadLetters,
+  type Redriven,
+  type RedriveOptions,
+} from '../queue/dead-letters.ts'
+import type { Handler } from '../queue/handler.ts'
+import { createDeadQueue } from './dead-letters/dead-queue.ts'
+import { createGroupConsumer } from './group-consumer.ts'
+import { claimLabel, isAmbiguous } from './group-label.ts'
+import type { GroupDefinition, GroupOptions, GroupResources } from './types.ts'
+
+export interface GroupStats {
+  /** Consumer lag: messages that the group has not finished. */
+  readonly waiting: number
+  /** The age of the oldest unfinished message. */
+  readonly oldestMs: number
+  readonly dead: number
+  /** Consumers that are in the group now. */
+  readonly members: number
+}
+
+/** The options of a queue's consumer without the rate limit, which would stall whole partitions, and without `prefetch`. */
+export type GroupConsumeOptions = Omit<ConsumeOptions, 'count' | 'everyMs' | 'prefetch'>
+
+export interface Group<Payload> {
+  /**
+   * Joins the group from `node.start()` until it is stopped. Returning acknowledges the message. If the handler throws,
+   * the message is retried while the rest of its partition waits. After `attemptsMax` attempts or a refusal it becomes a
+   * dead letter. In a rebalance, a running handler has `ttlMs` to finish before its partition moves.
+   */
+  consume(handler: Handler<Payload>, options?: Partial<GroupConsumeOptions>): Running
+  /** Lists the group's dead letters, oldest first. */
+  deadLetters(page?: Page): AsyncIterable<DeadLetter>
+  /**
+   * Passes dead letters to the handler again, outside the order of their partition.
+   * @returns how many were moved.
+   */
+  redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
+  /** Reads how far the group lags behind the topic. */
+  stats(): Promise<GroupStats>
+}
+
+const groupNames = optionNames<GroupOptions>(
+  { start: true },
+  { fromBeginning: 'start', from: 'start' },
+)
+
+const clockSkewMs = 1_000
+
+/** @returns its label. @throws {InvalidArgumentError} */
+export function checkGroup(
+  context: HoldfastNode,
+  topic: string,
+  name: string,
+  options: GroupOptions,
+): string {
+  requireText(`name of a group of topic "${topic}"`, name, 90)
+  const label = `${topic}.${name}`
+  requireText(`name of topic "${topic}" with its group`, label, 95)
+  requireOptions(`options of the group "${label}"`, options)
+  checkOptionNames(context, `group "${label}"`, options, groupNames)
+  const { start = 'oldest' } = options
+  const isTime = start instanceof Date && Number.isFinite(start.getTime())
+  if (isTime && start.getTime() > context.runtime.clock.wallMs() + clockSkewMs) {
+    const message = `start of the group "${label}" lies in the future, which counts as now: the group gets messages at once`
+    reportMisuse(context, {
+      event: 'groupStartInFuture',
+      key: label,
+      message,
+      fields: { group: label },
+    })
+  }
+  if (start === 'oldest' || start === 'newest' || isTime) return label
+  throw new InvalidArgumentError(
+    `start of the group "${label}" is ${shownValue(start)}; expected "oldest", "newest" or a valid Date`,
+  )
+}
+
+export function createGroup<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {
+  const { log, name, label } = definition
+  const { node } = log
+  const calls = trackCalls(node, `group "${label}"`)
+  const lifecycle = createLifecycle(`group "${label}"`, { drain: calls.drain })
+  const resourcesFor = (claimed: string) => ({
+    label: claimed,
+    dead: createDeadQueue({ ...definition, label: claimed }),
+  })
+  const unambiguous = isAmbiguous(label) ? undefined : resourcesFor(label)
+  const openResources = openOnce(async () => {
+    if (unambiguous !== undefined) return unambiguous
+    const claimed = await claimLabel(await node.port('records'), log.name, name)
+    // Operators name a group by its label.
+    node.part('group', claimed, {}, () => part)
+    return resourcesFor(claimed)
+  })
+  async function* listDeadLetters(page?: Page): AsyncIterable<DeadLetter> {
+    yield* (await openResources()).dead.list(page)
+  }
+  let consumers = 0
+  const part: Group<Payload> & Part = {
+    consume(handler, given) {
+      const options = withDefault(given, 'concurrency', 1)
+      checkConsumerNames(node, `consume() of group "${label}"`, options, groupConsumeNames)
+      const resolved = resolveConsumerOptions(label, handler, options)
+      const { concurrency } = options
+      requireInteger(`concurrency of group "${label}"`, concurrency, 1, 10_000)
+      let key: string
+      do
+        key = node.singleton
+          ? `${log.name.length}:${label}`
+          : ++consumers === 1
+            ? label
+            : `${label} ${consumers}`
+      while (!node.singleton && node.findPart('group-consumer', key) !== undefined)
+      const { pace, ...queueOptions } = resolved
+      const consumeRedriven = (
+        resources: Omit<GroupResources<Payload>, 'letters'>,
+      ): GroupResources<Payload> => ({
+        ...resources,
+        letters: resources.dead.consume(handler, { ...queueOptions, ...pace, concurrency }),
+      })
+      const resourceSource =
+        unambiguous === undefined
+          ? openOnce(() => openResources().then(consumeRedriven))
+          : consumeRedriven(unambiguous)
+      return node.part('group-consumer', key, {}, () =>
+        createGroupConsumer({ ...definition, ...resolved, concurrency, handler }, resourceSource),
+      )
+    },
+    deadLetters: (page) => limitDeadLetters(node, page, listDeadLetters(page)),
+    redrive(selector, rate) {
+      const move = async (): Promise<number> => (await openResources()).dead.redrive(selector, rate)
+      return rate === undefined ? calls.run(move) : move()
+    },
+    async stats() {
+      const [store, { dead }] = await Promise.all([log.open(), openResources()])
+      const [{ waiting, oldestMs, members }, letters] = await Promise.all([
+        store.stats(log.name, name),
+        dead.count(),
+      ])
+      return { waiting, oldestMs, dead: letters, members }
+    },
+    ...lifecycle.running,
+  }
+  return part
+}

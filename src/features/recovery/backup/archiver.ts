@@ -1,0 +1,270 @@
+/**
+ * The archiver runs in the process that holds the lease. It ships the log, takes base backups, verifies each with a restore
+ * drill, and deletes expired generations. All its state is in the archive, so it may be killed at any time.
+ *
+ * A generation ships its log until the next one is complete, so there is no gap between them.
+ */
+
+import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
+import type { LogFollower } from '../../../core/ports/data/backup-engine.ts'
+import { exponentialMs } from '../../../core/runtime/backoff.ts'
+import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
+import { notifier } from '../../../core/runtime/notifier.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
+import {
+  type CompleteGeneration,
+  isComplete,
+  isManifestLost,
+  type Manifest,
+  manifestName,
+} from './archive.ts'
+import { uploadBase } from './base-upload.ts'
+import { createLogShipper, type LogShipper } from './log-shipper.ts'
+import type { OpenBackup } from './open-backup.ts'
+import { requireSoleSource } from './ownership.ts'
+import { formatTime } from './recovery-plan.ts'
+import { findExpired } from './retention.ts'
+import type { Step } from './status.ts'
+
+const retry = { baseMs: 1_000, capMs: 3_600_000 }
+
+/** A check is three requests, so it runs once for a dozen uploads of the log. */
+const checkEveryMs = (logEveryMs: number): number =>
+  Math.min(Math.max(12 * logEveryMs, 1_000), 60_000)
+
+/** This is no failure of the backup: a new generation follows, and `backupInterrupted` reports the gap. */
+const hasMoved = (error: unknown): boolean =>
+  error instanceof UnavailableError && error.details?.hasMoved === true
+const endsLog = (error: unknown): boolean => error instanceof CorruptDataError || hasMoved(error)
+
+/** Runs until `stopping` aborts or the log cannot be continued. */
+export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Promise<void> {
+  const { node, settings, status, archive, engine } = backup
+  const { name, everyMs, logEveryMs, retainMs } = settings
+  const { clock, timers, random } = node.runtime
+  const broken = new AbortController()
+  const signal = anySignal([stopping, broken.signal])
+  const pause = (delayMs: number) => sleep(timers, Math.max(0, delayMs), { signal }).catch(() => {})
+  let current: (CompleteGeneration & LogShipper) | undefined
+  let nextBaseMs = 0
+  /** The log of a damaged generation is still shipped, in case it can be repaired, but it does not count as archived. */
+  let isDamaged = false
+  /** The generations that were found damaged since the drills last passed. */
+  let damagedInRow = 0
+  const maintenance = notifier(timers)
+  let archivedMs: number | undefined
+
+  /** Also called while nothing is shipped, so that an alert on the lag fires. */
+  function measureLag(): void {
+    if (archivedMs === undefined) return
+    node.observer.measure('backupLagMs', Math.max(0, clock.wallMs() - archivedMs), { name })
+  }
+
+  async function attempt(step: Step, work: () => Promise<unknown>): Promise<boolean> {
+    try {
+      signal.throwIfAborted()
+      await work()
+      status.onSuccess(step)
+      return true
+    } catch (error) {
+      if (!signal.aborted && !hasMoved(error)) status.onFailure(step, error)
+      return false
+    }
+  }
+
+  async function resume(): Promise<void> {
+    const last = (await archive.generations()).findLast(isComplete)
+    const end = last && (await archive.readLogEnd(last.number))
+    if (last === undefined || end === undefined) return
+    archivedMs = end.untilMs
+    status.update({ untilMs: archivedMs })
+    measureLag()
+    const follower = await engine.resume(last.number, end.position)
+    if (follower === undefined) return
+    await archive.markCompleted(last.number)
+    // After a secret rotation, take a new base backup so that the old secret can be retired soon.
+    const isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
+    nextBaseMs = isRotated ? 0 : last.sinceMs + everyMs
+    current = { ...last, ...createLogShipper(archive, last.number, follower, end) }
+  }
+
+  async function ship(): Promise<void> {
+    const shipper = current
+    if (shipper === undefined) return
+    try {
+      const untilMs = await status.watch(shipper.ship())
+      if (!isDamaged) {
+        archivedMs = untilMs
+        status.update({ untilMs })
+      }
+      status.onSuccess('log')
+    } catch (error) {
+      if (shipper !== current) return
+      if (!hasMoved(error)) status.onFailure('log', error)
+      if (endsLog(error)) broken.abort(error)
+    }
+  }
+
+  /** Frees what earlier generations hold in the database, and deletes those that were never completed. */
+  async function clearBefore(number: number): Promise<void> {
+    for (const old of await archive.generations()) {
+      signal.throwIfAborted()
+      if (old.number >= number || old.number === current?.number) continue
+      await engine.release(old.number)
+      if (!isComplete(old) && !isManifestLost(old)) await archive.remove(old, signal)
+    }
+  }
+
+  /** A database retains only so much log, so that of the new generation is shipped during the copy. */
+  async function uploadBaseAndLog(number: number, follower: LogFollower, shipper: LogShipper) {
+    const ended = new AbortController()
+    const copying = anySignal([signal, ended.signal])
+    async function shipMeanwhile(): Promise<void> {
+      for (;;) {
+        await sleep(timers, logEveryMs, { signal: copying }).catch(() => {})
+        if (copying.aborted) return
+        try {
+          await status.watch(shipper.ship())
+          if (current === undefined) status.onSuccess('log')
+        } catch (error) {
+          if (endsLog(error)) throw error
+          status.onFailure('log', error)
+        }
+      }
+    }
+    const [base, log] = await Promise.allSettled([
+      uploadBase(archive, number, follower, copying).finally(() => ended.abort()),
+      shipMeanwhile().finally(() => ended.abort()),
+    ])
+    if (log.status === 'rejected') throw log.reason
+    if (base.status === 'rejected') throw base.reason
+    return base.value
+  }
+
+  async function createGeneration(): Promise<void> {
+    await engine.requirePrimary?.()
+    const source = await engine.identify()
+    const requireStillSole = await requireSoleSource(backup, source, signal)
+    const number = await archive.claim(random.id('backup'))
+    await attempt('retention', () => clearBefore(number))
+    const follower = await engine.begin(number)
+    const shipper = createLogShipper(archive, number, follower)
+    const previous = current
+    try {
+      const { sinceMs, facts, pieces } = await uploadBaseAndLog(number, follower, shipper)
+      while ((await shipper.ship()) < sinceMs) await sleep(timers, 5, { signal })
+      await ship()
+      if ((await engine.identify()).branch !== source.branch) {
+        throw new UnavailableError('the database was replaced during its base backup')
+      }
+      await requireStillSole()
+      signal.throwIfAborted()
+      const manifest: Manifest = { engine: engine.name, pieces, facts, source, logEveryMs }
+      const written = archive.write(manifestName({ number, sinceMs }), manifest)
+      await written
+        .then(() => archive.markCompleted(number))
+        .catch((error: unknown) => {
+          // The manifest may have been written, so restart and let the archive decide which generation continues.
+          status.onFailure('base', error)
+          broken.abort(error)
+          throw error
+        })
+      current = { number, sinceMs, ...shipper }
+      nextBaseMs = sinceMs + everyMs
+      isDamaged = false
+      status.onSuccess('check')
+      node.observer.event('backupTaken', { name, generation: number, since: formatTime(sinceMs) })
+    } catch (error) {
+      await shipper.close()
+      if (!broken.signal.aborted) await engine.release(number).catch(() => {}) // The next attempt retries it.
+      throw error
+    }
+    await previous?.close()
+    await ship()
+    await attempt('retention', () => clearBefore(number))
+    const gap = (await backup.refreshStatus()).find(({ beforeMs }) => beforeMs === current?.sinceMs)
+    if (gap === undefined) return
+    const [after, before] = [gap.afterMs, gap.beforeMs].map(formatTime)
+    node.observer.event('backupInterrupted', { name, after, before })
+  }
+
+  /** Verifies the base backup of the newest generation, and the whole log of the previous one. */
+  async function runDrills(): Promise<void> {
+    const [newest, previous] = (await archive.generations()).filter(isComplete).reverse()
+    if (newest === undefined) return
+    if (newest.verifiedMs === undefined) await backup.drill(undefined, signal)
+    if (previous === undefined || previous.isDamaged) return
+    const end = await archive.readLogEnd(previous.number)
+    if (end === undefined || end.untilMs !== previous.verifiedMs) {
+      await backup.drill(undefined, signal, newest.number)
+    }
+  }
+
+  async function applyRetention(): Promise<void> {
+    if (current === undefined) return
+    await clearBefore(current.number)
+    // Also use the database's clock, so that one wrong clock cannot delete anything.
+    const nowMs = Math.min(clock.wallMs(), current.sinceMs)
+    for (const old of findExpired(await archive.generations(), nowMs - retainMs)) {
+      await archive.remove(old, signal)
+      node.observer.event('backupExpired', { name, generation: old.number })
+    }
+    await backup.refreshStatus()
+  }
+
+  async function maintain(): Promise<void> {
+    const dueInMs = (): number => nextBaseMs - clock.wallMs()
+    for (let failures = 0; !signal.aborted; ) {
+      const hasBase = dueInMs() > 0 || (await attempt('base', createGeneration))
+      const isVerified = hasBase && (await attempt('drill', runDrills))
+      const isPruned = hasBase && (await attempt('retention', applyRetention))
+      if (isVerified && !isDamaged) damagedInRow = 0
+      failures = isVerified && isPruned ? 0 : failures + 1
+      const retryMs = failures > 0 ? exponentialMs(retry, failures) : everyMs
+      // Without a generation nothing is backed up, so that is tried again soon.
+      const limitMs = hasBase ? dueInMs() : current && !isDamaged ? everyMs : 30_000
+      await maintenance.wait({ timeoutMs: Math.max(0, Math.min(retryMs, limitMs)), signal })
+    }
+  }
+
+  /** The log is left to drills and `wait()`, because its listing is long. */
+  async function checkCurrent(): Promise<void> {
+    const checked = current
+    if (checked === undefined || isDamaged) return
+    try {
+      await archive.requireIntact(checked, 0)
+      status.onSuccess('check')
+    } catch (error) {
+      if (checked !== current || signal.aborted) return
+      status.onFailure('check', error)
+      if (!(error instanceof CorruptDataError)) return
+      isDamaged = true
+      await backup.markDamaged(checked.number)
+      if (checked !== current) return
+      // A store that damages every generation must not be filled with them.
+      const delayMs = damagedInRow > 0 ? exponentialMs(retry, damagedInRow) : 0
+      damagedInRow += 1
+      nextBaseMs = Math.min(nextBaseMs, clock.wallMs() + delayMs)
+      maintenance.notify()
+    }
+  }
+
+  async function checkContinuously(): Promise<void> {
+    for (; !signal.aborted; await pause(checkEveryMs(logEveryMs))) await checkCurrent()
+  }
+
+  async function shipContinuously(): Promise<void> {
+    // One more round runs after the abort, to ship what was written until the node stopped.
+    for (let isLast = false; !isLast && !broken.signal.aborted; await pause(logEveryMs)) {
+      isLast = signal.aborted
+      await ship()
+      measureLag()
+    }
+  }
+
+  await backup.refreshStatus()
+  await resume()
+  status.onSuccess('start')
+  await Promise.all([maintain(), shipContinuously(), checkContinuously()])
+  await current?.close()
+}

@@ -1,0 +1,145 @@
+/**
+ * The failover coordinator: under a lease it elects a primary, points standbys at it, and fences former primaries.
+ *
+ * A process keeps the lease only while it sees the primary. So one process with a broken network cannot depose a primary
+ * that another still reaches. The lease prevents needless elections; safety comes from the terms on the servers.
+ */
+
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { Permit, Rights } from '../../coordination/lock/types.ts'
+import { elect } from './election.ts'
+import type { ServerStatuses } from './quorum.ts'
+import { createRejoiner } from './rejoin.ts'
+import type { ServerGroup, ServerStatus } from './server.ts'
+import { stalledMs } from './standby-health.ts'
+
+export interface ClusterView {
+  readonly statuses: ServerStatuses
+  /** The newest term that this process has seen. */
+  readonly term: number
+  readonly primary: ServerStatus | undefined
+  /** For how long this term has been seen without a primary. */
+  readonly vacantMs: number
+}
+
+export interface Coordinator {
+  /** Acts in the background, unless it is still busy with an earlier view. */
+  reconcile(view: ClusterView): void
+  close(): Promise<void>
+}
+
+export function createCoordinator(
+  node: HoldfastNode,
+  group: ServerGroup,
+  lease: Rights<Permit>,
+  onChange: () => void,
+): Coordinator {
+  const { clock, tasks } = node.runtime
+  const repair = createRepairer(node, group, onChange)
+  let held: Permit | undefined
+  let isBusy = false
+  let isClosed = false
+  let electedMs = Number.NEGATIVE_INFINITY
+
+  async function release(): Promise<void> {
+    const last = held
+    held = undefined
+    await last?.[Symbol.asyncDispose]()
+  }
+
+  async function act({ statuses, term, primary, vacantMs }: ClusterView): Promise<void> {
+    const beganMs = clock.monotonicMs()
+    const isDue = (term === 0 || vacantMs >= group.ttlMs) && beganMs - electedMs >= group.ttlMs
+    if (primary === undefined && !isDue) return release()
+    if (!held?.isHeld()) held = await outage.watch(lease.tryAcquire(group.name))
+    if (isClosed) return release()
+    if (held === undefined || clock.monotonicMs() - beganMs > group.ttlMs) return
+    if (primary !== undefined) {
+      await Promise.all(statuses.map((status) => repair(status, primary).catch(report)))
+      return
+    }
+    await elect(group, statuses, term + 1).catch(report)
+    electedMs = clock.monotonicMs()
+    onChange()
+  }
+
+  const outage = trackOutage(node, {
+    task: `failover of "${group.name}"`,
+    fields: { name: group.name },
+    failedEvent: 'failoverDelayed',
+  })
+  let hasFailed = false
+  function report(error: unknown): void {
+    hasFailed = true
+    if (!isClosed) outage.failed(error)
+  }
+
+  return {
+    reconcile(view) {
+      if (isBusy || isClosed) return
+      isBusy = true
+      tasks.spawn('failover', async () => {
+        hasFailed = false
+        await act(view).catch(report)
+        if (!hasFailed && view.primary !== undefined) outage.recovered()
+        isBusy = false
+      })
+    },
+    close() {
+      isClosed = true
+      return release()
+    },
+  }
+}
+
+/** Takes one server a step towards following the primary. */
+function createRepairer(
+  node: HoldfastNode,
+  group: ServerGroup,
+  onChange: () => void,
+): (status: ServerStatus, primary: ServerStatus) => Promise<void> {
+  const reportedTerms = new Map<string, number>()
+  const rejoin = createRejoiner(node, group)
+  const joining = new Map<string, { readonly state: string; readonly sinceMs: number }>()
+
+  function onDiverged(server: string, primary: ServerStatus): void {
+    rejoin(server, primary)
+    if (reportedTerms.get(server) === primary.logTerm) return
+    reportedTerms.set(server, primary.logTerm)
+    const event = { name: group.name, server, primary: primary.name }
+    if (group.rejoin === undefined) node.observer.event('serverDiverged', event)
+    node.emit('serverDiverged', event)
+  }
+
+  function hasStalled({ name, promisedTerm, position }: ServerStatus): boolean {
+    const [state, nowMs] = [`${promisedTerm} ${position}`, node.runtime.clock.monotonicMs()]
+    const previous = joining.get(name)
+    if (previous?.state === state) return nowMs - previous.sinceMs >= stalledMs
+    joining.set(name, { state, sinceMs: nowMs })
+    return false
+  }
+
+  return async (status, primary) => {
+    const { name, role, logTerm, promisedTerm } = status
+    const term = primary.logTerm
+    if (name === primary.name) return
+    if (role !== 'standby') {
+      if (role === 'primary' || promisedTerm < term) await group.server(name).fence(term)
+      return onDiverged(name, primary)
+    }
+    if (
+      promisedTerm === term &&
+      status.following === (logTerm === term ? 'confirming' : 'joining')
+    ) {
+      if (logTerm < term && hasStalled(status)) onDiverged(name, primary)
+      return
+    }
+    // Two promotions that know nothing of each other can choose the same timeline, so Postgres may not notice.
+    if (logTerm > 0 && !(await group.server(primary.name).hasTerm(logTerm))) {
+      return onDiverged(name, primary)
+    }
+    await group.server(name).follow(term, primary.address)
+    onChange()
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Loads rows through the user's function, and writes them to one generation.
+ *
+ * The version comes from a counter in the table's database, and is taken before the load. A load that has missed a commit therefore
+ * loses to the one that this commit causes, however late it arrives and whichever process has made it.
+ */
+import { errorFields } from '../../../../core/errors/describe-error.ts'
+import { outcomeOf } from '../../../../core/errors/errors.ts'
+import type { StoredDocument } from '../../../../core/ports/search/search-store.ts'
+import { toDocumentId } from '../../documents.ts'
+import type { Catalog } from '../catalog.ts'
+import { encodeDocument, lenientContent, strictContent, tombstone } from '../contents.ts'
+import type { IndexContext } from '../context.ts'
+import type { Generation } from '../generations.ts'
+import { clockVersion } from '../versions.ts'
+import { callLoad, type LoadedRows } from './load-call.ts'
+import { carryOverFields } from './removed-fields.ts'
+import type { TableSource } from './source-option.ts'
+
+export interface TableContext extends IndexContext {
+  readonly source: TableSource
+  readonly catalog: Catalog
+}
+
+export interface LoadRequest {
+  readonly generation: Generation
+  readonly ids: readonly string[]
+  /** For a call of the user's function with several ids, which is then split, and with one. */
+  readonly timeoutMs: { readonly group: number; readonly single: number }
+  /** Whether to stop trying once a whole group has failed, which is likely an outage. */
+  readonly givesUp: boolean
+  /** Default: a new one. */
+  readonly version?: number
+}
+
+export interface LoadResult {
+  /** The ids whose documents were replaced or removed. */
+  readonly written: Set<string>
+  /** The ids whose rows are invalid. Their documents are unchanged, so that a faulty `load` cannot empty the index. */
+  readonly rejected: string[]
+  /** The ids whose load has failed. Their documents are unchanged. */
+  readonly failed: string[]
+  /** Counts the rows whose key is no valid id, or that `load` has returned under another id. */
+  misnamedCount: number
+  error?: unknown
+}
+
+/** The most ids in one call of the user's function. */
+export const loadLengthMax = 500
+/** A call that fails is repeated in groups, and a group that fails for each of its ids at once. */
+const groupLength = 25
+/** For one request. The counter has all. */
+const eventsMax = 20
+
+export async function nextVersion({ node, source }: TableContext, min = 0): Promise<number> {
+  const reader = await source.changes.reader()
+  return reader.nextVersion(Math.max(min, clockVersion(node.runtime.clock)))
+}
+
+const chunksOf = (ids: readonly string[], length: number): (readonly string[])[] =>
+  Array.from({ length: Math.ceil(ids.length / length) }, (_, at) =>
+    ids.slice(at * length, (at + 1) * length),
+  )
+
+/** Rejects only if the index or the counter has failed. */
+export async function loadRows(context: TableContext, request: LoadRequest): Promise<LoadResult> {
+  const { node, name: index, catalog } = context
+  const { generation, timeoutMs } = request
+  const shards = catalog.shardsOf(generation)
+  const result: LoadResult = { written: new Set(), rejected: [], failed: [], misnamedCount: 0 }
+  let indexedCount = 0
+  let eventCount = 0
+
+  function report(id: string, error: unknown): void {
+    node.observer.count('searchRows', { index, result: 'rejected' })
+    if (++eventCount > eventsMax) return
+    node.observer.event('searchRowRejected', { index, id: id.slice(0, 200), ...errorFields(error) })
+  }
+
+  function reject(id: string, error: unknown): undefined {
+    report(id, error)
+    result.rejected.push(id)
+  }
+
+  function reportUnasked(ids: readonly string[], { rows, unasked }: LoadedRows): void {
+    const missing = ids.filter((id) => !rows.has(id))
+    result.misnamedCount += Math.min(missing.length, unasked.length)
+    if (unasked.length === 0 || ++eventCount > eventsMax) return
+    const examples = { id: unasked[0]?.slice(0, 200), asked: missing[0] ?? ids[0] }
+    node.observer.event('searchIdsUnexpected', { index, rows: unasked.length, ...examples })
+  }
+
+  function isValidId(id: string): boolean {
+    try {
+      return toDocumentId(index, id) === id
+    } catch (error) {
+      report(id, error)
+      result.misnamedCount += 1
+      return false
+    }
+  }
+
+  async function contentOf(id: string, row: unknown, previous: StoredDocument | undefined) {
+    const encoded = await encodeDocument(context, id, row)
+    if (generation.number === context.generation) return strictContent(generation.layout, encoded)
+    const completed = carryOverFields(context.layout, generation.layout, encoded, previous)
+    return lenientContent(context, generation, id, completed)
+  }
+
+  /** @returns the stored version, if it is higher. */
+  async function write(
+    id: string,
+    row: unknown,
+    previous: StoredDocument | undefined,
+    version: number,
+  ): Promise<number | undefined> {
+    const content =
+      row === undefined || row === null
+        ? tombstone
+        : await contentOf(id, row, previous).catch((error: unknown) => reject(id, error))
+    if (content === undefined) return undefined
+    try {
+      const { newer } = await shards.apply({ id, version, ...content })
+      result.written.add(id)
+      if (content !== tombstone) indexedCount += 1
+      return newer
+    } catch (error) {
+      if (content === tombstone || outcomeOf(error) !== 'invalid') throw error
+      return reject(id, error)
+    }
+  }
+
+  /** @returns whether the load has succeeded. */
+  async function attempt(
+    ids: readonly string[],
+    version: number,
+    isLast = false,
+  ): Promise<boolean> {
+    const loaded = await callLoad(
+      context,
+      ids,
+      ids.length > 1 ? timeoutMs.group : timeoutMs.single,
+    ).catch((error: unknown) => {
+      // A shutdown is no fault of these rows.
+      if (context.stopping.aborted) throw error
+      result.error = error
+    })
+    if (!loaded) return false
+    reportUnasked(ids, loaded)
+    const previous = generation.number === context.generation ? undefined : await shards.fetch(ids)
+    const newer = await Promise.all(
+      ids.map((id) => write(id, loaded.rows.get(id), previous?.get(id), version)),
+    )
+    const outrun = ids.filter((_, at) => newer[at] !== undefined)
+    if (outrun.length === 0 || isLast) return true
+    // The higher version may be no later load, but from a clock, or from before a restore of the database.
+    const highest = Math.max(...newer.map((stored) => stored ?? 0))
+    return attempt(outrun, await nextVersion(context, highest + 1), true)
+  }
+
+  const valid = [...new Set(request.ids)].filter(isValidId)
+  if (valid.length === 0) return result
+  const version = request.version ?? (await nextVersion(context))
+  await isolateFailures(valid, request.givesUp, (ids) => attempt(ids, version), result.failed)
+  node.observer.count('searchRows', { index, result: 'indexed' }, indexedCount)
+  if (result.failed.length === 0) return result
+  node.observer.count('searchRows', { index, result: 'failed' }, result.failed.length)
+  const fields = { index, id: result.failed[0], rows: result.failed.length }
+  node.observer.event('searchLoadFailed', { ...fields, ...errorFields(result.error) })
+  return result
+}
+
+async function isolateFailures(
+  ids: readonly string[],
+  givesUp: boolean,
+  attempt: (ids: readonly string[]) => Promise<boolean>,
+  failed: string[],
+): Promise<void> {
+  let hasGivenUp = false
+  for (const page of chunksOf(ids, loadLengthMax)) {
+    if (!hasGivenUp && page.length > groupLength && (await attempt(page))) continue
+    for (const group of chunksOf(page, groupLength)) {
+      if (!hasGivenUp && (await attempt(group))) continue
+      const isTried: boolean = !hasGivenUp && group.length > 1
+      const successes: boolean[] = isTried
+        ? await Promise.all(group.map((id) => attempt([id])))
+        : []
+      failed.push(...group.filter((_, at) => !successes[at]))
+      hasGivenUp ||= givesUp && !successes.includes(true)
+    }
+  }
+}

@@ -1,0 +1,324 @@
+/**
+ * The reverse proxy of one route. The retry machine decides on the attempts of each request, and this forwards them.
+ */
+
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import type { Repeats } from '../../../core/resilience/executor.ts'
+import { retryBudget } from '../../../core/resilience/retry-budget.ts'
+import type { ForwardEnd, Forwarded, HttpExchange } from '../../../core/runtime/http/exchange.ts'
+import { runIsolated } from '../../../core/runtime/lifecycle/async-context.ts'
+import {
+  createDeadlines,
+  type Deadline,
+  type Deadlines,
+} from '../../../core/runtime/lifecycle/deadlines.ts'
+import type { Choice } from '../balancing/picker.ts'
+import type { Problem } from '../http/problem.ts'
+import {
+  failedBy,
+  hasTimedOut,
+  isStreamType,
+  type ResponseResult,
+  resultOfAbandonedBody,
+  resultOfHttpStatus,
+} from '../http/response-result.ts'
+import { isRpc, RpcResponse, rpcTimeoutMs } from '../http/rpc-response.ts'
+import { silenceOf } from '../retries/blame.ts'
+import { type HostedAttempt, type RetryContext, RetryHost } from '../retries/retry-host.ts'
+import {
+  type Attempt,
+  appliedCount,
+  type Failure,
+  retryState,
+  sentCount,
+} from '../retries/retry-protocol.ts'
+import { slowEndpoints } from '../retries/slow-endpoints.ts'
+import { forwardingHeaders, type Origin } from './forwarding.ts'
+import type { ReverseProxyOptions, UpstreamFailure } from './proxy-options.ts'
+import { broken, grpcTrailers, timedOut, tooLarge, unavailable } from './proxy-results.ts'
+
+interface ProxyContext extends ReverseProxyOptions, Pick<RetryContext, 'budget' | 'slow'> {
+  readonly deadlines: Deadlines
+}
+
+const cancelled: ResponseResult = { result: 'cancelled', isError: false }
+
+export function reverseProxy(
+  options: ReverseProxyOptions,
+): (exchange: HttpExchange, origin: Origin) => void {
+  const { runtime } = options
+  const context: ProxyContext = {
+    ...options,
+    deadlines: createDeadlines(runtime.clock, runtime.timers, { keepsAlive: true, areFixed: true }),
+    // The burst is large, because a crashed endpoint fails all its requests at once.
+    budget: retryBudget(runtime, { ratio: 0.5, minPerSecond: 10, burstMax: 4_096 }),
+    slow: slowEndpoints(),
+  }
+  return (exchange, origin) => new ProxiedRequest(context, exchange, origin).begin()
+}
+
+function repeatsOf({ idempotent, isSticky }: ProxyContext, method: string): Repeats {
+  // A sticky session moves only when its endpoint fails, not when it is slow.
+  if (idempotent || method === 'GET' || method === 'HEAD' || method === 'OPTIONS')
+    return isSticky ? 'in-turn' : 'concurrently'
+  // A first attempt that lands late would undo what the client has written since. A response shows that it is over.
+  return method === 'PUT' || method === 'DELETE' ? 'if-declined' : 'never'
+}
+
+class ProxyAttempt implements HostedAttempt {
+  readonly choice: Choice
+  readonly forwarded: Forwarded
+  readonly #exchange: HttpExchange
+  /** Why it has failed. */
+  cause: unknown
+  isRefused = false
+  /** For gRPC and Connect, once the headers have arrived. */
+  response: RpcResponse | undefined
+  /** Its response has begun, and is neither a stream nor a WebSocket. */
+  isExpectedToEnd = false
+
+  constructor(choice: Choice, forwarded: Forwarded, exchange: HttpExchange) {
+    this.choice = choice
+    this.forwarded = forwarded
+    this.#exchange = exchange
+  }
+
+  get isSent(): boolean {
+    return this.forwarded.isSent
+  }
+
+  get isWaitingForCaller(): boolean {
+    return this.forwarded.isSent && !this.#exchange.isComplete
+  }
+
+  cancel(): void {
+    this.forwarded.cancel()
+  }
+}
+
+class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements Deadline {
+  readonly #exchange: HttpExchange
+  readonly #origin: Origin
+  readonly #isRpc: boolean
+  #stickyChoice: Choice | undefined
+  /** The attempt whose response is being sent to the client. */
+  #responding: Attempt | undefined
+  /** 0 until a response has begun. */
+  #status = 0
+  #tookMs = 0
+  atMs = 0
+  before: Deadline | undefined
+  after: Deadline | undefined
+
+  constructor(context: ProxyContext, exchange: HttpExchange, origin: Origin) {
+    const { runtime, attemptsMax, timeoutMs } = context
+    const nowMs = runtime.clock.monotonicMs()
+    const rules = { attemptsMax, repeats: repeatsOf(context, exchange.method), waitForReadyMs: 0 }
+    super(context, retryState(rules, nowMs, nowMs + timeoutMs))
+    this.#exchange = exchange
+    this.#origin = origin
+    this.#isRpc = isRpc(exchange)
+  }
+
+  begin(): void {
+    this.#exchange.onOver(() => this.#onOver())
+    this.start()
+  }
+
+  protected wakeAt(atMs: number | undefined): void {
+    this.context.deadlines.remove(this)
+    if (atMs === undefined) return
+    this.atMs = atMs
+    this.context.deadlines.add(this)
+  }
+
+  reached(nowMs: number): void {
+    const { deadlineMs, running } = this.state
+    // A short response is held until it is complete, but no longer than this.
+    if (nowMs >= deadlineMs && running.some((one) => this.hosted(one).forwarded.commit())) return
+    this.#noteConsumed()
+    this.dispatch({ type: 'woke' }, nowMs)
+  }
+
+  #noteConsumed(): void {
+    if (!this.#exchange.isReplayable) this.dispatch({ type: 'consumed' })
+  }
+
+  protected pick(avoided: ReadonlySet<string> | undefined): Choice | undefined {
+    const { pool, isSticky, preference } = this.context
+    const key = this.#origin.address
+    if (isSticky && avoided === undefined) {
+      this.#stickyChoice = pool.stickyEndpoint(this.#exchange.header('cookie'), key)
+      if (this.#stickyChoice !== undefined) return this.#stickyChoice
+    }
+    const prefers = preference?.({
+      key,
+      method: this.#exchange.method,
+      path: this.#exchange.target,
+      header: (name) => this.#exchange.header(name.toLowerCase()),
+    })
+    if (prefers === undefined) return pool.pick(avoided, key)
+    // A context that `prefer` enters would otherwise stay on the connection.
+    return runIsolated(() => pool.pick(avoided, key, undefined, prefers))
+  }
+
+  protected send(choice: Choice, attempt: Attempt): ProxyAttempt {
+    const { upstream, namespace, isSticky, pool, observer, route } = this.context
+    const { endpoint } = choice
+    const setsAffinity = isSticky && choice !== this.#stickyChoice
+    if (attempt.number > 0) observer.count('gatewayRetries', { route })
+    const forwarded = this.#exchange.forward({
+      address: endpoint.address,
+      upstream,
+      headers: forwardingHeaders(this.#exchange.host, this.#origin, namespace),
+      trace: this.#origin.trace,
+      cookie: setsAffinity ? pool.cookieFor(endpoint, this.#origin.isSecure) : undefined,
+      inspect: (status, headers, decompress) => {
+        if (this.#isRpc) sent.response = new RpcResponse(status, headers, decompress)
+        else sent.isExpectedToEnd = status === 200 && !isStreamType(headers['content-type'])
+        return sent.response
+      },
+      responded: (status) => this.#onResponse(attempt, status),
+      declines: (status, hasRetryAfter) => this.#declines(attempt, status, hasRetryAfter),
+      grpcTrailers,
+      ended: (end, cause) => this.#onEnd(attempt, end, cause),
+    })
+    const sent: ProxyAttempt = new ProxyAttempt(choice, forwarded, this.#exchange)
+    return sent
+  }
+
+  /** @returns whether the response is held back or dropped. The client gets that of the last attempt, whatever its status. */
+  #declines(attempt: Attempt, status: number, hasRetryAfter: boolean): boolean {
+    const isMisdirected = status === 421
+    if (!isMisdirected && !this.context.retryStatuses?.has(status)) return false
+    // An unfinished upload would go on flowing to an endpoint whose response is kept.
+    const isKept = hasRetryAfter && !isMisdirected && this.#exchange.isComplete
+    this.#onFailure(attempt, `it answered ${status}`, {
+      kind: isMisdirected ? 'misdirected' : 'declined',
+      result: resultOfHttpStatus(status),
+      keptUntil: isKept ? 'retry-is-sent' : 'retry-begins',
+      isFallback: !isMisdirected && !hasRetryAfter,
+    })
+    return this.#responding !== attempt
+  }
+
+  #onFailure(attempt: Attempt, cause: unknown, failure: Failure): void {
+    this.hosted(attempt).cause = cause
+    this.#noteConsumed()
+    this.dispatch({ type: 'failed', attempt: attempt.number, failure })
+  }
+
+  #onResponse(attempt: Attempt, status: number): void {
+    const nowMs = this.nowMs()
+    this.#responding = attempt
+    this.#status = status
+    this.#tookMs = nowMs - attempt.beganMs
+    this.dispatch({ type: 'won', attempt: attempt.number }, nowMs)
+    this.context.observer.measure('gatewayResponseMs', this.#tookMs, { route: this.context.route })
+  }
+
+  #onEnd(attempt: Attempt, end: ForwardEnd, cause: unknown): void {
+    const reason = end === 'too-large' ? 'the request body is over bodyBytesMax' : cause
+    const sent = this.hosted(attempt)
+    sent.cancel()
+    if (this.#status !== 0) {
+      this.#finish(end === 'failed' ? failedBy(errorMessage(cause)) : this.#resultOf(sent))
+      if (end !== 'completed') this.#report([attempt], reason, 'cut-off')
+    } else if (end === 'too-large' || this.#responding === attempt) {
+      this.dispatch({ type: 'left', departure: 'abort' })
+      this.#respondWith(end === 'too-large' ? tooLarge : broken, reason, [attempt])
+    } else {
+      sent.isRefused = end === 'refused'
+      const kind = sent.isSent ? 'broken' : 'undelivered'
+      this.#onFailure(attempt, reason, {
+        kind: sent.isRefused ? 'refused' : kind,
+        result: failedBy(errorMessage(cause)),
+        // The first connection that breaks may have been a stale one from the pool.
+        isFallback: !attempt.isRepeat && sentCount(this.state) <= 1,
+      })
+    }
+  }
+
+  /** gRPC and Connect send their deadline, which tells a timeout from a cancellation. */
+  #onOver(): void {
+    const exchange = this.#exchange
+    const { phase, running, beganMs } = this.state
+    if (phase === 'over' && this.#responding === undefined) return
+    const isLate =
+      this.#isRpc &&
+      (exchange.isComplete || running.some((attempt) => !this.hosted(attempt).isSent)) &&
+      hasTimedOut(this.nowMs() - beganMs, rpcTimeoutMs(exchange))
+    if (this.#responding !== undefined)
+      return void this.#onLeftBody(this.hosted(this.#responding), isLate)
+    if (isLate) this.context.markFailed(exchange)
+    const departure = isLate ? 'timeout' : 'cancel'
+    this.dispatch({ type: 'left', departure: this.#isRpc ? departure : 'disconnect' })
+  }
+
+  #onLeftBody(sent: ProxyAttempt, isLate: boolean): void {
+    const { response, choice } = sent
+    const lacksStatus = this.#isRpc && response?.result === undefined
+    if (lacksStatus && !response?.hasBody) {
+      if (!isLate) choice.release?.cancelled?.()
+      this.#finish(isLate ? failedBy('no response in time') : cancelled)
+    } else {
+      // Leaving is the ordinary end of an endless stream, and a deadline may be too.
+      if (lacksStatus ? isLate : sent.isExpectedToEnd) choice.release?.abandoned?.()
+      this.#finish(this.#resultOf(sent))
+    }
+    sent.cancel()
+  }
+
+  #resultOf({ response, forwarded, isExpectedToEnd }: ProxyAttempt): ResponseResult {
+    const { timeoutMs, attemptsMax } = this.context
+    const silentMs = isExpectedToEnd ? forwarded.silentMs : undefined
+    if (silentMs !== undefined) return resultOfAbandonedBody(silentMs >= timeoutMs / attemptsMax)
+    return response?.result ?? resultOfHttpStatus(this.#status)
+  }
+
+  #finish(result: ResponseResult): void {
+    this.#responding = undefined
+    this.dispatch({ type: 'finished', result, tookMs: result === cancelled ? 0 : this.#tookMs }, 0)
+    if (result.isError) this.context.markFailed(this.#exchange)
+  }
+
+  protected report(attempt: Attempt): void {
+    const { cause = silenceOf(attempt, this.nowMs()), isRefused } = this.hosted(attempt)
+    if (!isRefused) this.#report([attempt], cause, 'retried')
+  }
+
+  protected deliver(attempt: Attempt): void {
+    const { best, unreported: latest = attempt } = this.state
+    const { cause } = this.hosted(latest)
+    if (best?.keptUntil === undefined) return void this.#respondWith(broken, cause, [latest])
+    this.#responding = attempt
+    // One that is being declined right now passes by itself.
+    if (this.hosted(attempt).forwarded.commit() && latest !== attempt)
+      this.#report([latest], cause, this.#status)
+  }
+
+  protected fail(isTimeout: boolean, silent: readonly Attempt[]): void {
+    const [first] = silent
+    const { unreported } = this.state
+    if (isTimeout) this.#respondWith(timedOut, first && silenceOf(first, this.nowMs()), silent)
+    else if (unreported === undefined) this.#respondWith(broken, this.context.noEndpoint, [])
+    else this.#respondWith(broken, this.hosted(unreported).cause, [unreported])
+  }
+
+  /** Responds with this problem if the request may have been applied. Otherwise it responds with 503, `not-applied`. */
+  #respondWith(ifApplied: Problem, cause: unknown, attempts: readonly Attempt[]): void {
+    const problem = appliedCount(this.state) > 0 ? ifApplied : unavailable
+    this.#responding = undefined
+    this.#report(attempts, cause, problem.status)
+    this.context.fail(this.#exchange, problem)
+  }
+
+  #report(attempts: readonly Attempt[], cause: unknown, next: UpstreamFailure['next']): void {
+    const addresses = attempts.map((attempt) => this.hosted(attempt).choice.endpoint.address)
+    this.context.report(this.#exchange, {
+      endpoint: addresses.join(', ') || undefined,
+      cause,
+      next,
+    })
+  }
+}

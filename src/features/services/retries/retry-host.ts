@@ -1,0 +1,167 @@
+/**
+ * Runs the retry machine for one call: it supplies the time, the endpoints and the budget, and carries out the actions. A subclass
+ * sends the attempts and answers the caller.
+ */
+import type { RetryBudget } from '../../../core/resilience/retry-budget.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { Choice } from '../balancing/picker.ts'
+import type { EndpointPool } from '../health/endpoint-pool.ts'
+import { step } from './retry-machine.ts'
+import type {
+  Attempt,
+  Picked,
+  Purpose,
+  RetryAction,
+  RetryEvent,
+  RetryState,
+} from './retry-protocol.ts'
+import type { SlowEndpoints } from './slow-endpoints.ts'
+
+/** What the calls to one service share. */
+export interface RetryContext {
+  readonly runtime: Pick<Runtime, 'clock' | 'random'>
+  readonly pool: Pick<EndpointPool, 'stateOf' | 'reasonOf'>
+  readonly budget: RetryBudget
+  readonly slow: SlowEndpoints
+}
+
+export interface HostedAttempt {
+  readonly choice: Choice
+  /** If `false`, it was not applied. */
+  readonly isSent: boolean
+  readonly isWaitingForCaller: boolean
+  /** Safe to repeat. */
+  cancel(): void
+}
+
+export abstract class RetryHost<Context extends RetryContext, Hosted extends HostedAttempt> {
+  protected readonly context: Context
+  protected readonly state: RetryState
+  readonly #attempts: Hosted[] = []
+  /** The candidate of the latest pick, until it is sent to. */
+  #choice: Choice | undefined
+
+  constructor(context: Context, state: RetryState) {
+    this.context = context
+    this.state = state
+  }
+
+  protected abstract pick(avoided: ReadonlySet<string> | undefined): Choice | undefined
+  /** It must dispatch nothing before it has returned. */
+  protected abstract send(choice: Choice, attempt: Attempt): Hosted
+  /** Replaces the timer, which dispatches `woke` at that time or later. */
+  protected abstract wakeAt(atMs: number | undefined): void
+  protected abstract report(attempt: Attempt, isRetried: boolean): void
+  protected abstract deliver(attempt: Attempt): void
+  protected abstract fail(isTimeout: boolean, silent: readonly Attempt[]): void
+  protected onBudgetDenied(): void {}
+
+  protected nowMs(): number {
+    return this.context.runtime.clock.monotonicMs()
+  }
+
+  protected hosted({ number }: Attempt): Hosted {
+    return this.#attempts[number] as Hosted
+  }
+
+  protected start(): void {
+    this.context.budget.requested()
+    this.dispatch({ type: 'began' }, this.state.beganMs)
+  }
+
+  /** Tells the machine how far the running attempts have got. */
+  protected observe(nowMs: number): void {
+    for (const attempt of this.state.running) {
+      // It is missing if `send` has thrown.
+      const { isSent = false, isWaitingForCaller = false } = this.#attempts[attempt.number] ?? {}
+      if (isSent === attempt.isSent && isWaitingForCaller === attempt.isWaitingForCaller) continue
+      const { number } = attempt
+      step(this.state, { type: 'progressed', attempt: number, isSent, isWaitingForCaller }, nowMs)
+    }
+  }
+
+  protected dispatch(event: RetryEvent, nowMs: number = this.nowMs()): void {
+    const { state } = this
+    const wasOver = state.phase === 'over'
+    this.observe(nowMs)
+    const actions = step(state, event, nowMs)
+    if (!wasOver && state.phase === 'over') {
+      this.wakeAt(undefined)
+      if (state.winner !== undefined) this.context.slow.onAnswered(state.winner, nowMs)
+    }
+    if (event.type === 'picked' && !actions.some(({ type }) => type === 'send'))
+      this.#choice?.finish('cancelled', 0)
+    for (const action of actions) this.#perform(action, nowMs)
+  }
+
+  #perform(action: RetryAction, nowMs: number): void {
+    const { budget, slow, runtime } = this.context
+    // A listener or a cancelled attempt may have ended the call meanwhile.
+    const isOver = this.state.phase === 'over'
+    switch (action.type) {
+      case 'pick':
+        if (!isOver) this.dispatch(this.#picked(action.avoided, action.purpose), nowMs)
+        break
+      case 'send':
+        this.#send(this.#choice as Choice, action.attempt)
+        break
+      case 'cancel':
+        this.#attempts[action.attempt.number]?.cancel()
+        break
+      case 'wake':
+        if (!isOver) this.wakeAt(action.atMs)
+        break
+      case 'pause': {
+        const pauseMs = action.baseMs * (1 + runtime.random.fraction('upstream-backoff'))
+        if (!isOver) this.wakeAt(Math.min(nowMs + pauseMs, this.state.deadlineMs))
+        break
+      }
+      case 'budget':
+        if (action.isGranted) budget.tryTake()
+        else this.onBudgetDenied()
+        break
+      case 'note':
+        this.#attempts[action.attempt.number]?.choice.release?.[action.note]?.()
+        break
+      case 'late':
+        slow.onLate(action.attempt)
+        break
+      case 'blame': {
+        const { result, isError, cause } = action.result
+        this.#attempts[action.attempt.number]?.choice.finish(result, action.tookMs, isError, cause)
+        break
+      }
+      case 'report':
+        this.report(action.attempt, action.isRetried)
+        break
+      case 'deliver':
+        this.deliver(action.attempt)
+        break
+      case 'fail':
+        this.fail(action.isTimeout, action.silent)
+    }
+  }
+
+  #picked(avoided: readonly string[], purpose: Purpose): Picked {
+    const { pool, budget, slow } = this.context
+    const { attempts, best } = this.state
+    const ids = purpose === 'hedge' ? [...avoided, ...slow.ids] : avoided
+    this.#choice = this.pick(ids.length === 0 ? undefined : new Set(ids))
+    const id = this.#choice?.endpoint.id
+    // A first attempt needs neither, and is by far the most common.
+    const state = attempts > 0 && id !== undefined ? pool.stateOf(id) : undefined
+    const health = state === 'ejected' || state === 'unhealthy' ? state : 'usable'
+    return {
+      type: 'picked',
+      candidate: id === undefined ? undefined : { id, health },
+      hasBudget: attempts === 0 || budget.balance() >= 1,
+      isBestFailing: best !== undefined && pool.reasonOf(best.attempt.endpoint) !== undefined,
+      slow: slow.ids,
+    }
+  }
+
+  #send(choice: Choice, attempt: Attempt): void {
+    if (attempt.isRepeat) choice.release?.skip?.()
+    this.#attempts[attempt.number] = this.send(choice, attempt)
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * The server's side of an ordered call. It takes the lease of the key, then asks the caller to confirm the call, and
+ * starts the handler only under that same lease.
+ *
+ * A client confirms only the head of its queue. So the lease of a confirmed call was granted before the next call was
+ * sent, and has ended before that call can start. However late a request or a confirmation arrives, it cannot overtake.
+ */
+import { errorMessage } from '../../../../core/errors/describe-error.ts'
+import { type HoldfastError, UnavailableError } from '../../../../core/errors/errors.ts'
+import type { HeldLease } from '../../../../core/primitives/lease/lease-holder.ts'
+import type { Timer, Timers } from '../../../../core/runtime/clock.ts'
+
+export interface KeyLeases {
+  /** How long a lease is held for a caller that does not confirm. */
+  readonly confirmMs: number
+  acquire(key: string, signal: AbortSignal): Promise<HeldLease>
+}
+
+export interface KeyLock {
+  readonly token: bigint | undefined
+  /** The caller's confirmation has arrived. */
+  confirmed(): void
+  /** Ends the wait for the lease or the confirmation. @returns `false` if that wait was over. */
+  withdraw(): boolean
+  /** @throws {UnavailableError} the lease is gone, so the handler must not start. */
+  assertHeld(): void
+  /** Keeps the lease until the handler has ended, even if an interceptor answers before that. */
+  during(handler: () => unknown): Promise<unknown>
+  /** The call has ended. */
+  end(): void
+}
+
+export interface KeyLockEvents {
+  /** The lease is held: ask the caller to confirm. */
+  acquired(): void
+  ready(): void
+  /** In place of `ready`. */
+  failed(error: HoldfastError): void
+  /** After `ready`. */
+  lost(reason: unknown): void
+}
+
+export function keyLock(
+  timers: Timers,
+  leases: KeyLeases,
+  key: string,
+  events: KeyLockEvents,
+): KeyLock {
+  const waiting = new AbortController()
+  let lease: HeldLease | undefined
+  let timer: Timer | undefined
+  /** The call itself, and its running handlers. */
+  let users = 1
+
+  function withdraw(): boolean {
+    if (waiting.signal.aborted) return false
+    waiting.abort('the wait has ended')
+    timer?.cancel()
+    return true
+  }
+
+  function fail(message: string, cause?: unknown): void {
+    if (withdraw()) events.failed(new UnavailableError(message, { cause }))
+  }
+
+  function acquired(held: HeldLease): void {
+    if (waiting.signal.aborted) return void held[Symbol.asyncDispose]()
+    lease = held
+    held.signal.addEventListener('abort', () => {
+      if (!waiting.signal.aborted) fail(lostEarly, held.signal.reason)
+      else if (users > 0) events.lost(held.signal.reason)
+    })
+    timer = timers.schedule(leases.confirmMs, () =>
+      fail(`the caller did not confirm the call within ${leases.confirmMs} ms`),
+    )
+    events.acquired()
+  }
+
+  function leave(): void {
+    users -= 1
+    if (users === 0) void lease?.[Symbol.asyncDispose]()
+  }
+
+  leases
+    .acquire(key, waiting.signal)
+    .then(acquired, (cause) => fail(`the key could not be locked: ${errorMessage(cause)}`, cause))
+
+  return {
+    get token() {
+      return lease?.token
+    },
+    confirmed() {
+      if (lease !== undefined && withdraw()) events.ready()
+    },
+    withdraw,
+    assertHeld() {
+      if (!lease?.isHeld()) throw new UnavailableError(lostEarly)
+    },
+    async during(handler) {
+      users += 1
+      try {
+        return await handler()
+      } finally {
+        leave()
+      }
+    },
+    end() {
+      withdraw()
+      leave()
+    },
+  }
+}
+
+const lostEarly = 'the lease of the key was lost before the handler started'

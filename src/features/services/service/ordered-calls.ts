@@ -1,0 +1,64 @@
+/** What a node adds for a service with ordered procedures: the leases of its keys, and the default balancer. */
+
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { leaseHolder } from '../../../core/primitives/lease/lease-holder.ts'
+import { isLoopback } from '../../../core/runtime/tls/credentials.ts'
+import { type Balancer, consistentHash, powerOfTwo } from '../balancing/balancer.ts'
+import type { KeyLeases } from '../rpc/ordering/key-lock.ts'
+import type { Procedures, Service } from '../rpc/service.ts'
+import { serviceHost } from './service-host.ts'
+
+export function hasOrdered({ procedures }: Service<Procedures>): boolean {
+  return Object.values(procedures).some(({ ordered }) => ordered)
+}
+
+/**
+ * All versions of a service share the keys. Each call releases its own lease. A handler that outlasts its service keeps its
+ * key until the node stops, after which nothing would renew it.
+ */
+export async function keyLeases(
+  node: HoldfastNode,
+  name: string,
+  requestedTtlMs: number,
+): Promise<KeyLeases> {
+  const store = await node.port('leases')
+  if (!node.hasEngine('leases')) checkDefaultFile(node, name)
+  const ttlMs = Math.max(requestedTtlMs, store.capabilities.ttlMinMs)
+  const prefix = `ordered/${name}/`
+  const holder = leaseHolder(node.runtime, store, {
+    ttlMs,
+    observer: node.observer,
+    subject: `the ordered calls of "${name}"`,
+    lost: (path, { message }) =>
+      node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
+  })
+  serviceHost(node).keyHolders.add(holder)
+  return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(prefix + key, { signal }) }
+}
+
+/** Clients can find servers without a registry, so nothing else shows that each server has leases of its own. */
+function checkDefaultFile({ endpoint, observer }: HoldfastNode, service: string): void {
+  const message = `the ordered calls of "${service}" take their leases in the default SQLite file, so they can overlap with those of a server on another machine or in another folder. Name an engine that all servers share: holdfast({ leases: redis(url) }), or on one machine holdfast({ leases: sqlite(path) })`
+  if (!isLoopback(endpoint.listen)) {
+    throw new ConfigurationError(`services listen at "${endpoint.listen}", but ${message}`)
+  }
+  observer.event('portFellBack', { port: 'leases', message })
+}
+
+/** Consistent hashing for calls with a key, and power of two choices for the others. */
+export const hashedIfKeyed: Balancer = {
+  balancer: 'consistent-hash',
+  picker(runtime) {
+    const keyed = consistentHash().picker(runtime)
+    const others = powerOfTwo().picker(runtime)
+    return {
+      name: keyed.name,
+      update(endpoints) {
+        keyed.update(endpoints)
+        others.update(endpoints)
+      },
+      pick: (exclude, key) => (key === undefined ? others : keyed).pick(exclude, key),
+    }
+  },
+}

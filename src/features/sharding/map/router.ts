@@ -1,0 +1,229 @@
+/**
+ * The router caches where the buckets are. It is not notified of moves: the database that a bucket has left names the next
+ * one, and the router follows that redirect.
+ */
+import { UnavailableError } from '../../../core/errors/errors.ts'
+import { abortedWaitError, untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import {
+  arrivingBuckets,
+  completeMove,
+  type Holdings,
+  isHeld,
+  listMoves,
+  notAShardError,
+  readHoldings,
+  readLeaseMs,
+  selectHead,
+} from '../database/ownership.ts'
+import type { Shard } from '../database/shard.ts'
+import { type StoredTables, watchTables } from '../routing/stored-tables.ts'
+import type { CanonicalKey, KeyKind } from './shard-key.ts'
+import { getShard, openMap, type ShardSet, type StoredMap } from './shard-map.ts'
+import { bucketFinder, isRetired, RangeSplitError, splitPeer } from './split-ranges.ts'
+
+export interface ShardView extends Holdings {
+  readonly shard: Shard
+  /** Monotonic time before which no row can have come or gone by a move. */
+  validUntilMs: number
+}
+
+/** Returns the shard, or a stand-in that reads the newest rows on a connection which the caller holds. */
+type Via = (shard: Shard) => Shard
+
+export interface Router extends StoredTables {
+  readonly set: ShardSet
+  readonly kinds: readonly KeyKind[]
+  /** The types of the table key, for each table with table shards. */
+  readonly tableKinds: ReadonlyMap<string, readonly KeyKind[]>
+  readonly owners: readonly string[]
+  /** These two change when a range is split, so ask again for each attempt. */
+  bucketOf(key: CanonicalKey): number
+  allBuckets(): readonly number[]
+  /** The shards that hold these buckets, if that is known. It may be out of date. */
+  cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined
+  /** Queries the databases until it finds the shards that hold these buckets. */
+  locate(buckets: readonly number[], signal?: AbortSignal, via?: Via): Promise<readonly ShardView[]>
+  /** Returns whether the view has been accurate from its creation until now. */
+  confirm(view: ShardView, via?: Via): boolean | Promise<boolean>
+  /** Reads the map again, as a database that fails may have been retired. @returns whether to try again. */
+  reload(error?: unknown): Promise<boolean>
+}
+
+const hopsMax = 100
+
+export function createRouter(set: ShardSet, { map, version }: StoredMap): Router {
+  const owners = [...map.owners]
+  const { views, refresh, confirm } = createViewCache(set)
+  const { holds, namesOf, findRival, cachedViews } = createLookup(owners, views)
+  let { splits } = map
+  const liveBuckets = () => [...owners.keys()].filter((bucket) => !isRetired(splits, bucket))
+  let [bucketOf, allBuckets] = [bucketFinder(set.placement, splits), liveBuckets()]
+  let mapVersion = version
+  let reloading: Promise<boolean> | undefined
+
+  async function follow(name: string, buckets: readonly number[], via?: Via): Promise<void> {
+    const view = await refresh(name, via)
+    const peers = new Set<string>()
+    for (const bucket of buckets) {
+      if (owners[bucket] !== name || isHeld(view.buckets.get(bucket))) continue
+      const { peer } = view.buckets.get(bucket) ?? {}
+      // A reload that is under way may have read the map before the split.
+      for (let left = 2; peer === splitPeer && !isRetired(splits, bucket) && left > 0; left--)
+        await reloadOnce()
+      const subject = `the range of bucket ${bucket} of "${set.name}" has been split`
+      if (isRetired(splits, bucket)) throw new RangeSplitError(subject)
+      if (peer === splitPeer) throw new UnavailableError(`${subject}, and the map cannot be read`)
+      // The view may come from a request that was sent before the bucket arrived.
+      const next = peer ?? (await readHoldings(view.shard)).buckets.get(bucket)?.peer
+      if (next === undefined) throw notAShardError(view.shard)
+      owners[bucket] = getShard(set, next).name
+      peers.add(next)
+    }
+    if (peers.size === 0) return
+    for (const move of listMoves(view, 'left').filter(({ peer }) => peers.has(peer))) {
+      const target = await refresh(move.peer, via)
+      const waiting = arrivingBuckets(target, move)
+      if (waiting.length > 0)
+        await target.shard.write(completeMove(target.shard, waiting, move.moveId))
+    }
+  }
+
+  async function reload(): Promise<boolean> {
+    const stored = await openMap(set).catch(() => undefined)
+    reloading = undefined
+    if (stored === undefined || stored.version === mapVersion) return false
+    mapVersion = stored.version
+    Object.assign(owners, stored.map.owners)
+    splits = stored.map.splits
+    bucketOf = bucketFinder(set.placement, splits)
+    allBuckets = liveBuckets()
+    return true
+  }
+
+  function reloadOnce(): Promise<boolean> {
+    reloading ??= reload()
+    return reloading
+  }
+
+  return {
+    set,
+    kinds: map.kinds,
+    owners,
+    ...watchTables(set, map),
+    cachedViews,
+    confirm,
+    tableKinds: new Map(map.tableShards?.map(({ table, kinds }) => [table, kinds])),
+    bucketOf: (key) => bucketOf(key),
+    allBuckets: () => allBuckets,
+    async locate(buckets, signal, via) {
+      let missing = buckets
+      for (let hop = 0; hop < hopsMax; hop++) {
+        if (signal?.aborted) throw abortedWaitError(signal)
+        await untilAborted(
+          Promise.all(namesOf(missing).map((name) => follow(name, missing, via))),
+          signal,
+        )
+        const located = cachedViews(buckets)
+        if (located !== undefined) return located
+        missing = buckets.every(holds) ? buckets : buckets.filter((bucket) => !holds(bucket))
+      }
+      throw notLocatedError(set, owners, missing, findRival(missing))
+    },
+    reload: async (error) => error instanceof RangeSplitError || reloadOnce(),
+  }
+}
+
+/** A database that holds a bucket which belongs to another. */
+interface Rival {
+  readonly name: string
+  readonly bucket: number
+}
+
+function notLocatedError(
+  set: ShardSet,
+  owners: readonly string[],
+  [first]: readonly number[],
+  rival: Rival | undefined,
+): Error {
+  if (rival === undefined)
+    return new UnavailableError(`no database of "${set.name}" holds bucket ${first}`)
+  const { name, bucket } = rival
+  return new UnavailableError(
+    `"${name}" and "${owners[bucket]}" both hold bucket ${bucket} of "${set.name}", as after a failover or restore that lost a move; in the outdated database, delete the rows that have moved, set the state of their buckets in holdfast_shard_bucket to 'left' and their peer to the other database, and increment holdfast_shard.version`,
+  )
+}
+
+function createLookup(owners: readonly string[], views: ReadonlyMap<string, ShardView>) {
+  const holds = (bucket: number): boolean =>
+    isHeld(views.get(owners[bucket] ?? '')?.buckets.get(bucket))
+  function namesOf(buckets: readonly number[]): string[] {
+    const names = buckets.map((bucket) => owners[bucket] ?? '')
+    return names.length === 1 ? names : [...new Set(names)]
+  }
+  /** A read of both databases would have the bucket's rows twice. Usually one of the views is only out of date. */
+  function findRival(buckets: readonly number[]): Rival | undefined {
+    for (const name of namesOf(buckets)) {
+      const held = views.get(name)?.buckets
+      const bucket = buckets.find((at) => owners[at] !== name && isHeld(held?.get(at)))
+      if (bucket !== undefined) return { name, bucket }
+    }
+    return undefined
+  }
+  /** The list of all buckets is one array until the map changes, so reads of all shards need not walk it. */
+  const answers = new WeakMap<readonly number[], readonly ShardView[]>()
+  function cachedViews(buckets: readonly number[]): readonly ShardView[] | undefined {
+    const earlier = answers.get(buckets)
+    if (earlier?.every((view) => views.get(view.shard.name) === view)) return earlier
+    if (!buckets.every(holds) || (buckets.length > 1 && findRival(buckets))) return undefined
+    const found = namesOf(buckets).map((name) => views.get(name) as ShardView)
+    if (buckets.length > 1) answers.set(buckets, found)
+    return found
+  }
+  return { holds, namesOf, findRival, cachedViews }
+}
+
+function createViewCache(set: ShardSet) {
+  const { clock } = set.node.runtime
+  const views = new Map<string, ShardView>()
+  const inFlight = new Map<string, Promise<ShardView>>()
+
+  async function fetchView(shard: Shard, reader: Shard): Promise<ShardView> {
+    const { name } = shard
+    const requestedMs = clock.monotonicMs()
+    let view = views.get(name)
+    if (!view || view.version !== Number((await reader.run(selectHead(shard))).rows[0]?.version)) {
+      const holdings = await readHoldings(reader)
+      view = views.get(name)
+      if (view?.version !== holdings.version)
+        view = { ...holdings, shard, validUntilMs: Number.NEGATIVE_INFINITY }
+      views.set(name, view)
+    }
+    if (!view.isMoving) view.validUntilMs = requestedMs + readLeaseMs
+    return view
+  }
+
+  function refresh(name: string, via?: Via): Promise<ShardView> {
+    const shard = getShard(set, name)
+    const reader = via?.(shard) ?? shard
+    if (reader !== shard) return fetchView(shard, reader)
+    const request =
+      inFlight.get(name) ?? fetchView(shard, shard).finally(() => inFlight.delete(name))
+    inFlight.set(name, request)
+    return request
+  }
+
+  async function confirmLate(view: ShardView, nowMs: number, via?: Via): Promise<boolean> {
+    const reader = via?.(view.shard) ?? view.shard
+    if (reader !== view.shard) return (await fetchView(view.shard, reader)) === view
+    // A request in flight was sent too early to confirm the view, but it may extend the lease.
+    await inFlight.get(view.shard.name)
+    return nowMs < view.validUntilMs || (await refresh(view.shard.name)) === view
+  }
+
+  function confirm(view: ShardView, via?: Via): boolean | Promise<boolean> {
+    const nowMs = clock.monotonicMs()
+    return nowMs < view.validUntilMs || confirmLate(view, nowMs, via)
+  }
+
+  return { views, refresh, confirm }
+}

@@ -1,0 +1,183 @@
+/**
+ * Reads on replicas with read-your-writes consistency, for pools and shards. A write only marks the last position as outdated,
+ * so it costs no round trip. The next read gets a new one, and uses a replica only if that has reached it.
+ */
+
+import { isHoldfastError } from '../../../core/errors/errors.ts'
+import type { BranchDatabase } from '../../../core/ports/database-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { Database } from '../../../core/ports/transaction.ts'
+import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
+import { processWide } from '../../../core/runtime/modules/process-wide.ts'
+import { sleep } from '../../../core/runtime/sleep.ts'
+import type { InFlight } from '../../../core/sql/sql-server/in-flight.ts'
+import { includes, type Position, parsePositionRow, primaryOnly } from './position.ts'
+import { replicasTriedMax } from './reads.ts'
+import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
+
+export interface ReplicaRead<Result> {
+  /** It can run several times. `undefined` rejects the replica. */
+  onReplica(connection: unknown): Promise<{ readonly result: Result } | undefined>
+  onPrimary(): Promise<Result>
+  readonly signal?: AbortSignal | undefined
+  /** Whether it may miss the writes of this process. */
+  readonly allowsStale?: boolean
+}
+
+export interface ReplicaReads {
+  readonly primary: Database<unknown>
+  readonly replicas: readonly Database<unknown>[]
+  /** The sessions that keep a connection of the primary until they close, even while nobody uses them. */
+  readonly pinned: Set<object>
+  /** A connection of the primary. If pinned sessions may have filled its pool, it can be an extra one. */
+  readonly connect: Database<unknown>['session']
+  /** Call it after a write may have committed, and before its caller continues. */
+  noteWrite(): void
+  /** Later reads include this position. */
+  advanceTo(position: Position): void
+  read<Result>(read: ReplicaRead<Result>): Promise<Result>
+}
+
+/** For each result of `readWriteSplit`. */
+export const replicaReadsOf: WeakMap<object, ReplicaReads> = processWide(
+  'replica-reads.replicaReadsOf',
+  () => new WeakMap(),
+)
+
+/** The waits for a replica that lacks a recent write. Without them, steady writes would keep all reads on the primary. */
+const catchUpMs = [0, 1, 3]
+/** The position is read this soon even without a read, so that replicas can answer if the primary then fails. */
+const refreshMs = 100
+
+export function createReplicaReads(
+  node: HoldfastNode,
+  pool: ReplicaPool<unknown>,
+  { name, primary, replicas, queries }: PoolSettings<unknown>,
+  { fallbacks, readPosition }: { fallbacks: InFlight; readPosition(): Promise<Position> },
+): ReplicaReads {
+  const { runtime, observer } = node
+  const { required, ...writes } = trackWrites(node, readPosition)
+  const reached = new WeakMap<object, Position>()
+
+  /** A restarted replica can be behind its last health check, so each connection is checked once for a position. */
+  async function hasReached({ lag }: Replica<unknown>, tx: unknown, position: Position) {
+    const { connection = tx as object } = tx as { connection?: object }
+    const known = [lag.position, reached.get(connection)]
+    if (known.every((last) => last !== undefined && includes(last, position))) return true
+    for (const waitMs of catchUpMs) {
+      if (waitMs > 0) await sleep(runtime.timers, waitMs)
+      const replayed = parsePositionRow(await queries.rows(tx, queries.replayed))
+      reached.set(connection, replayed)
+      if (includes(replayed, position)) return true
+    }
+    return false
+  }
+
+  async function readOnReplica<Result>(
+    replica: Replica<unknown>,
+    read: ReplicaRead<Result>,
+    position: Position | undefined,
+    signal: AbortSignal,
+  ) {
+    const { tx, release } = await replica.database.session()
+    const run = async () =>
+      !position || (await hasReached(replica, tx, position)) ? read.onReplica(tx) : undefined
+    let isClean = false
+    try {
+      const done = signal.aborted ? undefined : await untilAborted(run(), signal)
+      isClean = true
+      return done
+    } finally {
+      release(isClean)
+    }
+  }
+
+  async function read<Result>(read: ReplicaRead<Result>): Promise<Result> {
+    await pool.open()
+    const position = read.allowsStale ? undefined : await required()
+    const tried: Replica<unknown>[] = []
+    while (position !== primaryOnly && tried.length < replicasTriedMax) {
+      const replica = pool.pick(position, tried)
+      if (replica === undefined) break
+      tried.push(replica)
+      const done = await replica.reads
+        .run(read.signal, (signal) =>
+          untilAborted(readOnReplica(replica, read, position, signal), signal),
+        )
+        // The primary decides about other errors, because a replica refuses writes and can lack a new column.
+        .catch((error: unknown) => {
+          if (read.signal?.aborted || exceedsLimit(error)) throw error
+        })
+      if (!done) continue
+      observer.count('splitReads', { name, server: replica.name })
+      return done.result
+    }
+    return fallbacks.run(undefined, () => {
+      observer.count('splitReads', { name, server: 'primary' })
+      return read.onPrimary()
+    })
+  }
+
+  return { primary, replicas, ...primaryConnections(node, primary), ...writes, read }
+}
+
+function primaryConnections({ runtime }: HoldfastNode, primary: Database<unknown>) {
+  const pinned = new Set<object>()
+  let store: ReturnType<BranchDatabase<unknown>['branches']> | undefined
+  function connect() {
+    if (pinned.size === 0) return primary.session()
+    store ??= (primary as Partial<BranchDatabase<unknown>>).branches?.(runtime)
+    return (store?.prepares && store.session?.('unbounded')) || primary.session()
+  }
+  return { pinned, connect }
+}
+
+/** A statement that was too slow or too large for a replica must not load the primary too. */
+function exceedsLimit(error: unknown): boolean {
+  if (isHoldfastError(error)) return error.code === 'limit-exceeded'
+  const { code, errno = 0 } = (error ?? {}) as { code?: string; errno?: number }
+  return code === '57014' || [1969, 3024].includes(errno)
+}
+
+function trackWrites({ runtime }: HoldfastNode, readPosition: () => Promise<Position>) {
+  let position: Position | undefined
+  /** Counts writes. `position` includes the first `covered` of them. */
+  let [writes, covered] = [0, 0]
+  let reading: Promise<boolean> | undefined
+  let isScheduled = false
+
+  async function refresh(): Promise<boolean> {
+    const count = writes
+    const current = await readPosition()
+    reading = undefined
+    if (current !== primaryOnly) [position, covered] = [current, count]
+    return current !== primaryOnly
+  }
+
+  async function required(): Promise<Position | undefined> {
+    for (const count = writes; covered < count; ) {
+      reading ??= refresh()
+      if (!(await reading)) return primaryOnly
+    }
+    return position
+  }
+
+  async function refreshSoon(): Promise<void> {
+    await sleep(runtime.timers, refreshMs, { background: true })
+    isScheduled = false
+    await required()
+  }
+
+  function noteWrite(): void {
+    writes++
+    if (!isScheduled) runtime.tasks.spawn('write-position', refreshSoon)
+    isScheduled = true
+  }
+
+  /** The primary's own position stands in for it, so a forged one cannot exclude the replicas. */
+  function advanceTo(other: Position): void {
+    if (position === undefined || !includes(position, other)) noteWrite()
+  }
+
+  return { required, noteWrite, advanceTo }
+}

@@ -1,0 +1,104 @@
+/**
+ * The index from an owner to their sessions: one record for each pair. An entry is written before its session and outlives
+ * it, so the index may name sessions that have ended, but omits none. Its value is the session's identifier.
+ */
+import type { RecordStore, StoredRecord } from '../../../core/ports/record-store.ts'
+import { decodeRecord, digest, ownersOf, type SessionRecord } from './session-record.ts'
+
+export interface OwnerIndex {
+  /** Whether the session's entries last at least until this time. */
+  covers(record: SessionRecord, untilMs: number): boolean
+  /** Writes the entries of a session that has this long to live. @returns what the session must record. */
+  add(key: string, record: SessionRecord, ttlMs: number): Promise<SessionRecord['indexed']>
+  /** The keys of the sessions that an owner may have, or only of those that may have this identifier. */
+  keysOf(owner: string, identifier?: string): Promise<readonly string[]>
+}
+
+const pageSize = 50
+const backfillPageSize = 500
+/** An entry outlives its session by this much, so that few writes of a session also extend it. */
+const marginMs = 6 * 3_600_000
+const backfilledKey = 'backfilled'
+/** A session of 0.4 has no identifier until its next use. Its key stands in for one. */
+const unidentified = '0'
+
+export function createOwnerIndex(
+  name: string,
+  storage: () => Promise<RecordStore>,
+  ageMaxMs: number,
+): OwnerIndex {
+  const space = `session-owner:${name}`
+  const prefixOf = (owner: string): string => `${digest(owner)}/`
+
+  async function writeEntries(key: string, record: SessionRecord, ttlMs: number): Promise<void> {
+    const records = await storage()
+    for (const owner of ownersOf(record)) {
+      const entry = {
+        space,
+        key: prefixOf(owner) + key,
+        value: record.identifier ?? unidentified,
+        expiresInMs: ttlMs,
+      }
+      let expected: bigint | 'absent' = 'absent'
+      while ((await records.put({ ...entry, expected })) === undefined)
+        expected = (await records.get(space, entry.key))?.version ?? 'absent'
+    }
+  }
+
+  /** Indexes the sessions that releases up to 0.4 created, once. */
+  async function backfill(records: RecordStore): Promise<void> {
+    if ((await records.get(space, backfilledKey)) !== undefined) return
+    async function index({ key, value }: StoredRecord): Promise<void> {
+      const record = decodeRecord(`a session of "${name}"`, value)
+      if (record.indexed === undefined) await writeEntries(key, record, ageMaxMs + marginMs)
+    }
+    for await (const page of pages(records, `session:${name}`, '', backfillPageSize))
+      await Promise.all(page.map(index))
+    await records.put({ space, key: backfilledKey, value: '0', expected: 'absent' })
+  }
+
+  return {
+    covers(record, untilMs) {
+      const { indexed } = record
+      return ownersOf(record).every(
+        (owner) => indexed?.owners.includes(owner) && indexed.untilMs >= untilMs,
+      )
+    },
+    async add(key, record, ttlMs) {
+      await writeEntries(key, record, ttlMs + marginMs)
+      // The other half allows for clock skew.
+      return { owners: ownersOf(record), untilMs: record.usedMs + ttlMs + marginMs / 2 }
+    },
+    async keysOf(owner, identifier) {
+      const records = await storage()
+      await backfill(records)
+      const prefix = prefixOf(owner)
+      const keys: string[] = []
+      for await (const page of pages(records, space, prefix, pageSize)) {
+        for (const entry of page) {
+          const key = entry.key.slice(prefix.length)
+          if (identifier === key || identifier === entry.value) return [key]
+          if (identifier === undefined || entry.value === unidentified) keys.push(key)
+        }
+      }
+      return keys
+    },
+  }
+}
+
+async function* pages(
+  records: RecordStore,
+  space: string,
+  prefix: string,
+  limit: number,
+): AsyncGenerator<readonly StoredRecord[]> {
+  for (let after: string | undefined = prefix; after !== undefined; ) {
+    const listed: readonly StoredRecord[] = await records.list(space, {
+      ...(after !== '' && { after }),
+      limit,
+    })
+    const page = listed.filter(({ key }) => key.startsWith(prefix))
+    yield page
+    after = page[limit - 1]?.key
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Turns the rows that triggers write into a log that followers read with a cursor.
+ *
+ * Transactions commit out of the order of `seq`, so a cursor over those rows would skip late commits. Instead, committed rows are
+ * copied into the next batch of the log and then deleted. Any process may do that without a lock: the primary key admits one batch
+ * for each number, and a process that appends a batch has first deleted the rows of the one before it.
+ */
+import { textOf } from '../../core/sql/join/runner.ts'
+import type { Queries } from './tables.ts'
+
+/** A change with its key as text, or as a list of texts if `key` is a list. After `reset`, any row may have changed. */
+export type TableChange<Key = string> =
+  | { readonly kind: 'changed' | 'deleted'; readonly key: Key }
+  | { readonly kind: 'reset'; readonly key?: undefined }
+
+export type StoredChange = TableChange<readonly string[]>
+
+export interface Batch {
+  readonly number: number
+  /** Also unique after a restore of the database, which repeats numbers. */
+  readonly id: string
+  readonly changes: readonly StoredChange[]
+}
+
+export interface ChangeLog {
+  /** Appends the oldest committed rows after `head`, the last batch. @returns `undefined` if there were none, or another process was first. */
+  append(head: number): Promise<Batch | undefined>
+  /** Whether the last `append` left committed rows behind. */
+  hasBacklog(): boolean
+  /** @returns `undefined` if it has been trimmed. */
+  read(number: number): Promise<Batch | undefined>
+  /** Deletes some old batches, but never the last. */
+  trim(): Promise<void>
+}
+
+const rowsMax = 1_000
+/** A follower that is further behind gets a reset. */
+const retainMs = 86_400_000
+/** Batches that all followers have applied are kept this long, for one that is just starting. */
+const appliedRetainMs = 60_000
+const trimMax = 1_000
+
+// The statistics of Postgres usually say that these tables are empty. It would then read a whole backlog for `max()`, for a list
+// without a range, and for a constant LIMIT.
+export const lastSeqSql =
+  '(SELECT seq FROM holdfast_change WHERE feed = ? ORDER BY seq DESC LIMIT 1)'
+export const lastBatchSql =
+  '(SELECT batch FROM holdfast_change_log WHERE feed = ? ORDER BY batch DESC LIMIT 1)'
+const deleteListed = {
+  postgres:
+    "DELETE FROM holdfast_change WHERE seq = ANY (string_to_array(?, ',')::bigint[]) AND feed = ? AND seq BETWEEN ? AND ?",
+  // A scan would wait for the rows of open transactions.
+  mysql: `DELETE holdfast_change FROM JSON_TABLE(?, '$[*]' COLUMNS (wanted BIGINT PATH '$')) AS listed
+    STRAIGHT_JOIN holdfast_change FORCE INDEX (PRIMARY) ON seq = wanted AND feed = ?`,
+  sqlite: 'DELETE FROM holdfast_change WHERE seq IN (SELECT value FROM json_each(?)) AND feed = ?',
+}
+
+export async function recordReset({ write }: Queries, feed: string): Promise<void> {
+  await write('INSERT INTO holdfast_change (feed) VALUES (?)', feed)
+}
+
+function changesOf({ old, fresh }: Readonly<Record<string, unknown>>): StoredChange[] {
+  if (old === null && fresh === null) return [{ kind: 'reset' }]
+  function change(kind: 'changed' | 'deleted', stored: unknown): StoredChange[] {
+    const key = JSON.parse(textOf(stored)) as string[] | null
+    return key?.every((part) => part !== null) ? [{ kind, key }] : []
+  }
+  return [
+    ...(textOf(old) === textOf(fresh) ? [] : change('deleted', old)),
+    ...change('changed', fresh),
+  ]
+}
+
+export function createChangeLog(queries: Queries, feed: string, newId: () => string): ChangeLog {
+  const { dialect, read, write, time, ago } = queries
+  /**
+   * The rest of a backlog, so that each batch need not scan the deleted rows before it. This keeps the order of a key: a row up to
+   * `last` was written before the backlog was first read, so earlier transactions on its key had committed by then.
+   */
+  let backlog: { readonly head: number; readonly after: number; readonly last: number } | undefined
+
+  async function deleteRowsOf(batch: number): Promise<void> {
+    const [row] = await read(
+      'SELECT seqs FROM holdfast_change_log WHERE feed = ? AND batch = ?',
+      feed,
+      batch,
+    )
+    if (row === undefined) return
+    const list = textOf(row.seqs)
+    const seqs = list.split(',')
+    const range = dialect === 'postgres' ? [Number(seqs[0]), Number(seqs.at(-1))] : []
+    await write(deleteListed[dialect], dialect === 'postgres' ? list : `[${list}]`, feed, ...range)
+  }
+
+  return {
+    hasBacklog: () => backlog !== undefined,
+    async append(head) {
+      const range = backlog?.head === head ? backlog : undefined
+      backlog = undefined
+      await deleteRowsOf(head)
+      const found = await read(
+        `SELECT seq, old_key AS old, new_key AS fresh, ${lastSeqSql} AS newest
+        FROM holdfast_change WHERE feed = ? AND seq > ? ORDER BY seq LIMIT ${dialect === 'postgres' ? `(SELECT ${rowsMax})` : rowsMax}`,
+        feed,
+        feed,
+        range?.after ?? 0,
+      )
+      const last = range?.last ?? Number(found[0]?.newest)
+      const rows = found.filter(({ seq }) => Number(seq) <= last)
+      if (rows.length === 0) return undefined
+      const content = { id: newId(), changes: rows.flatMap(changesOf) }
+      const number = head + 1
+      const isAppended = await queries.insertMissing(
+        `holdfast_change_log (feed, batch, at, seqs, changes) VALUES (?, ?, ${time}, ?, ?)`,
+        feed,
+        number,
+        ago(0),
+        rows.map(({ seq }) => seq).join(),
+        JSON.stringify(content),
+      )
+      if (!isAppended) return undefined
+      const after = Number(rows.at(-1)?.seq)
+      if (after < last) backlog = { head: number, after, last }
+      return { number, ...content }
+    },
+    async read(number) {
+      const [row] = await read(
+        'SELECT changes FROM holdfast_change_log WHERE feed = ? AND batch = ?',
+        feed,
+        number,
+      )
+      return row && { number, ...(JSON.parse(textOf(row.changes)) as Omit<Batch, 'number'>) }
+    },
+    async trim() {
+      const [row] = await read(
+        `SELECT max(batch) AS batch FROM (SELECT batch, at FROM holdfast_change_log WHERE feed = ? ORDER BY batch LIMIT ${trimMax}) AS oldest
+        WHERE batch < ${lastBatchSql}
+          AND (at < ${time} OR at < ${time} AND batch <= (SELECT min(batch) FROM holdfast_change_follower WHERE feed = ?))`,
+        feed,
+        feed,
+        ago(retainMs),
+        ago(appliedRetainMs),
+        feed,
+      )
+      if (row?.batch)
+        await write(
+          'DELETE FROM holdfast_change_log WHERE feed = ? AND batch <= ?',
+          feed,
+          Number(row.batch),
+        )
+    },
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Lists the keys of a followed table in pages, spelled as its triggers spell them. A page costs only its own rows if the key has an index.
+ */
+import type { SqlDialect } from '../../core/ports/transaction.ts'
+import { textOf } from '../../core/sql/join/runner.ts'
+import type { Feed } from './options.ts'
+import type { Queries } from './tables.ts'
+import { quote, tableOf } from './triggers/engine.ts'
+import { mysqlKeyText } from './triggers/mysql.ts'
+import { sqliteKeyText } from './triggers/sqlite.ts'
+
+/** The last key of a page. It is JSON, so a listing can continue in another process. */
+export type KeyCursor = readonly { readonly text: string; readonly type: string }[]
+
+export interface KeyPage {
+  /** A key that several rows share is repeated. */
+  readonly keys: readonly (readonly string[])[]
+  /** `undefined` on the last page. */
+  readonly next: KeyCursor | undefined
+}
+
+interface KeySyntax {
+  text(column: string): string
+  /** An expression that tells `parameter` how to turn the text back into a value. */
+  type(column: string): string
+  parameter(type: string): string
+}
+
+const sqliteParameters: Readonly<Record<string, string>> = {
+  integer: 'CAST(? AS INTEGER)',
+  real: 'CAST(? AS REAL)',
+  blob: 'unhex(?)',
+}
+
+const syntaxes: Readonly<Record<SqlDialect, KeySyntax>> = {
+  postgres: {
+    // The trigger runs in UTC, and this session may not.
+    text: (column) => `CASE WHEN pg_typeof(${column}) = 'timestamptz'::regtype
+      THEN (${column}::text::timestamptz AT TIME ZONE 'UTC')::text || '+00' ELSE ${column}::text END`,
+    type: () => "''",
+    parameter: () => '?',
+  },
+  mysql: {
+    text: mysqlKeyText,
+    type: (column) => `CHARSET(CONCAT(${column}))`,
+    parameter: (type) => (type === 'binary' ? 'UNHEX(?)' : '?'),
+  },
+  sqlite: {
+    text: sqliteKeyText,
+    type: (column) => `typeof(${column})`,
+    parameter: (type) => sqliteParameters[type] ?? '?',
+  },
+}
+
+function afterCondition(
+  dialect: SqlDialect,
+  columns: readonly string[],
+  after: KeyCursor,
+): { readonly condition: string; readonly values: readonly string[] } {
+  const parameters = after.map(({ type }) => syntaxes[dialect].parameter(type))
+  const texts = after.map(({ text }) => text)
+  if (dialect !== 'mysql')
+    return { condition: `(${columns.join()}) > (${parameters.join()})`, values: texts }
+  // MySQL reads the index from its beginning for a comparison of rows.
+  const alternatives = columns.map((_, last) =>
+    columns
+      .slice(0, last + 1)
+      .map((column, at) => `${column} ${at < last ? '=' : '>'} ${parameters[at]}`)
+      .join(' AND '),
+  )
+  return {
+    condition: `(${alternatives.join(' OR ')})`,
+    values: columns.flatMap((_, last) => texts.slice(0, last + 1)),
+  }
+}
+
+export async function listKeys(
+  { dialect, read }: Queries,
+  feed: Feed,
+  after: KeyCursor | undefined,
+  limit: number,
+): Promise<KeyPage> {
+  const { text, type } = syntaxes[dialect]
+  const columns = feed.columns.map((column) => `followed.${quote(dialect, column)}`)
+  const selected = columns.map(
+    (column, at) => `${text(column)} AS k${at}, ${type(column)} AS t${at}`,
+  )
+  const conditions = columns.map((column) => `${column} IS NOT NULL`)
+  const range = after && afterCondition(dialect, columns, after)
+  if (range !== undefined) conditions.push(range.condition)
+  const rows = await read(
+    `SELECT ${selected.join()} FROM ${tableOf(dialect, feed)} AS followed
+    WHERE ${conditions.join(' AND ')} ORDER BY ${columns.join()} LIMIT ${limit}`,
+    ...(range?.values ?? []),
+  )
+  const last = rows[limit - 1]
+  return {
+    keys: rows.map((row) => columns.map((_, at) => textOf(row[`k${at}`]))),
+    next:
+      last &&
+      columns.map((_, at) => ({ text: textOf(last[`k${at}`]), type: textOf(last[`t${at}`]) })),
+  }
+}

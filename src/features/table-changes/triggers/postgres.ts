@@ -1,0 +1,107 @@
+/**
+ * The triggers on Postgres. They send no `NOTIFY`, which would make the writers commit one at a time, and forbid
+ * `PREPARE TRANSACTION`.
+ */
+import { cancelAutovacuum, lockedBlock } from '../../../core/runtime/migrations/sql-statements.ts'
+import type { Feed } from '../options.ts'
+import {
+  checkInsertPrivilege,
+  prefixOf,
+  quote,
+  recordChange,
+  type TriggerEngine,
+  tableOf,
+} from './engine.ts'
+
+const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
+
+/** The oids of the table and its partitions. `pg_partition_tree` would lock them. */
+const treeOf = (table: string): string => `(WITH RECURSIVE tree (relid) AS (SELECT ${table}::oid
+    UNION ALL SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = relid) SELECT relid FROM tree)`
+
+/**
+ * A session keeps the function's plan, which fails once the type of a key column has changed. A constant with the table's oid makes
+ * Postgres plan it again after each ALTER TABLE. Unlike a name, it does no harm after a rename or a restore.
+ */
+const withPlanDependency = (value: string): string =>
+  `CASE WHEN '0'::regclass IS NOT NULL THEN ${value} END`
+const oidConstant = (table: string): string => `quote_literal(${table}::oid) || '::regclass'`
+const hasPlanDependency = (table: string): string =>
+  `bool_and(strpos(pg_get_functiondef(tgfoid), ${oidConstant(table)}) > 0)`
+
+function create(feed: Feed): readonly string[] {
+  const name = prefixOf(feed)
+  const table = tableOf('postgres', feed)
+  const oid = `${literal(table)}::regclass`
+  const keyOf = (row: string): string =>
+    `json_build_array(${feed.columns.map((column) => `${row}.${quote('postgres', column)}::text`).join(', ')})`
+  // ALWAYS includes sessions with session_replication_role = replica, such as those of logical replication.
+  const trigger = (suffix: string, events: string, each: string): string =>
+    `IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = ${oid} AND tgname = '${name}_${suffix}') THEN
+  CREATE TRIGGER ${name}_${suffix} AFTER ${events} ON ${table} FOR EACH ${each} EXECUTE FUNCTION ${name}();
+END IF;
+ALTER TABLE ${table} ENABLE ALWAYS TRIGGER ${name}_${suffix};`
+  // OLD is null in an INSERT and NEW in a DELETE, and a key with a null gives no change.
+  return [
+    lockedBlock(`IF (SELECT count(DISTINCT tgname) = 2 AND bool_and(tgenabled = 'A') AND ${hasPlanDependency(oid)} FROM pg_trigger
+  WHERE starts_with(tgname, '${name}') AND tgrelid IN ${treeOf(oid)}) THEN RETURN; END IF;
+${checkInsertPrivilege};
+${cancelAutovacuum(table)}PERFORM ${keyOf('followed')} FROM ${table} AS followed WHERE false;
+CREATE OR REPLACE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $holdfast_body$ BEGIN
+  IF TG_OP = 'TRUNCATE' THEN INSERT INTO holdfast_change (feed) VALUES ('${feed.id}');
+  ELSE ${recordChange(feed, 'update', (row) => withPlanDependency(keyOf(row)))};
+  END IF;
+  RETURN NULL;
+END $holdfast_body$;
+EXECUTE replace(pg_get_functiondef(to_regproc('${name}')), ${oidConstant('0')}, ${oidConstant(oid)});
+EXECUTE format('ALTER FUNCTION %s() SET search_path = pg_catalog, %s, pg_temp', to_regproc('${name}'),
+  (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = 'holdfast_change'::regclass));
+IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = ${oid} AND attname IN (${feed.columns.map(literal).join(', ')})
+  AND atttypid <> ALL ('{int2,int4,int8,numeric,text,varchar,uuid}'::regtype[])) THEN
+  ALTER FUNCTION ${name}() SET DateStyle = ISO SET TimeZone = 'UTC' SET bytea_output = hex SET extra_float_digits = 1;
+END IF;
+REVOKE ALL ON FUNCTION ${name}() FROM PUBLIC;
+EXECUTE format('GRANT EXECUTE ON FUNCTION %s() TO %s', to_regproc('${name}'),
+  (SELECT relowner::regrole FROM pg_class WHERE oid = ${oid}));
+${trigger('row', 'INSERT OR UPDATE OR DELETE', 'ROW')}
+${trigger('truncate', 'TRUNCATE', 'STATEMENT')}`),
+  ]
+}
+
+export const postgresTriggers: TriggerEngine = {
+  create,
+  drop: async (_, feed) => [`DROP FUNCTION IF EXISTS ${prefixOf(feed)}() CASCADE`],
+  privileges: 'start once as the owner of the table, with CREATE on the schema of holdfast_change',
+  async inspect({ read }, feed) {
+    const table = tableOf('postgres', feed)
+    const columns = await read(
+      `SELECT attname::text AS name, (relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = attrelid))::int AS inherited
+      FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid
+      WHERE attrelid = to_regclass(?) AND relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped`,
+      table,
+    )
+    if (columns.length === 0) return undefined
+    // Disabling a trigger changes its xmin. Each partition has a copy of the row trigger, and a new file after a TRUNCATE.
+    const triggers = await read(
+      `SELECT tgname::text AS name, tgenabled::text AS state, ${hasPlanDependency('to_regclass(?)')}::int AS replans,
+        md5(string_agg(concat_ws(' ', t.oid, t.xmin, CASE WHEN relispartition THEN relfilenode END), ',' ORDER BY t.oid)) AS version
+      FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid WHERE tgrelid IN ${treeOf('to_regclass(?)')} GROUP BY 1, 2 ORDER BY 1, 2`,
+      table,
+      table,
+    )
+    const own = triggers.filter(({ name }) => String(name).startsWith(prefixOf(feed)))
+    const allAre = (states: string): boolean =>
+      new Set(own.map(({ name }) => name)).size === 2 &&
+      own.every(({ state }) => states.includes(String(state)))
+    return {
+      missingColumns: feed.columns.filter((column) => !columns.some(({ name }) => name === column)),
+      triggerNames: triggers.map(({ name }) => String(name)),
+      refusal: Number(columns[0]?.inherited)
+        ? 'other tables inherit from it, and their rows do not fire its triggers; follow each of those, or use declarative partitioning'
+        : undefined,
+      fingerprint: allAre('AO') ? own.map(({ version }) => version).join() : undefined,
+      missedWrites: allAre('A') ? undefined : 'writes with session_replication_role = replica',
+      repairs: allAre('A') && own.every(({ replans }) => Number(replans)) ? [] : create(feed),
+    }
+  },
+}

@@ -1,0 +1,110 @@
+/**
+ * Serves TCC, sagas and messages on a `sqliteDatabase`, where a handler returns the statements of one batch.
+ */
+
+import {
+  InvalidArgumentError,
+  isRefusal,
+  type Refusal,
+  refuse,
+} from '../../../core/errors/errors.ts'
+import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import { requireList } from '../../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { SqlStatement } from '../../../core/runtime/sql.ts'
+import { effectMarker } from '../participant/batch-marker.ts'
+import { databaseParticipant, withTable } from '../participant/database-participant.ts'
+import type { Applied } from '../participant/participant.ts'
+import { refusedResponse, requireMarker, stateResponse } from './responses.ts'
+import type { BatchBranchOptions, BranchExecutor } from './types.ts'
+
+/** Stands for a handler that cannot run. It fails the request only if there is something to confirm or undo. */
+const unmet = [{ sql: 'SELECT 1', expect: 0 }]
+
+export const isBatchDatabase = (
+  database: { dialect?: unknown; run?: unknown } | undefined,
+): boolean => typeof database?.dialect === 'string' && typeof database.run === 'function'
+
+function refusalOf(id: string, applied: Applied): Refusal | undefined {
+  if (applied.status === 'applied') return undefined
+  if (applied.status === 'undone') return refuse(`"${id}" was undone`)
+  const { refusedAt } = applied
+  if (refusedAt === undefined) return refuse(`"${id}" was refused at an earlier attempt`)
+  const reason = `statement ${refusedAt} did not affect the number of rows that its \`expect\` names`
+  return refuse(`"${id}" was refused: ${reason}`, { refusedAt })
+}
+
+export function batchExecutor(
+  node: HoldfastNode,
+  name: string,
+  options: BatchBranchOptions<unknown>,
+  retainMs: number,
+): BranchExecutor {
+  const { database, appliedRetainMs } = options
+  if ('ifNotApplied' in options) {
+    throw new InvalidArgumentError(
+      `branch "${name}" has ifNotApplied, which needs sqlite(connection)`,
+    )
+  }
+  const scope = `${node.namespace}/${name}`
+  const wallMs = (): number => node.runtime.clock.wallMs()
+  const once = databaseParticipant(scope, { retainMs, appliedRetainMs, wallMs })
+
+  const readMarker = (id: string) =>
+    withTable(database, () => effectMarker(database, { scope, id }).read())
+
+  /**
+   * A handler runs before its marker is read, so a repeat can fail on the effect of the first request.
+   * @returns the refusal, if it is now stored.
+   */
+  async function afterFailure(
+    id: string,
+    error: unknown,
+    isMessage: boolean,
+  ): Promise<Refusal | undefined> {
+    const refusal = isRefusal(error) && !isMessage ? error : undefined
+    const state = refusal ? await once.apply(database, id, unmet) : (await readMarker(id))?.state
+    if (state === 'applied' || state === 'confirmed') return undefined
+    if (refusal === undefined) throw error
+    return refusal
+  }
+
+  return {
+    start: async () => void (await node.nameClaims?.claim('participant', name)),
+    async execute({ call, context, input }) {
+      const { protocol, operation } = call
+      const { id } = context
+      const purpose = ['branch-input', scope, id]
+      const handler = options[(operation === 'action' ? 'run' : operation) as 'run']
+      async function statements(): Promise<readonly SqlStatement[]> {
+        const list = handler ? throwIfRefusal(await handler(input.read(), context)) : []
+        if (Array.isArray(list) && list.length === 0) return []
+        requireList(`result of ${operation} of branch "${name}"`, list, 10_000)
+        return list as readonly SqlStatement[]
+      }
+      if (operation === 'try' || operation === 'action') {
+        // These handlers have no result, so the marker has room for the input.
+        const stored = input.stored && node.encryption.encrypt(input.stored, purpose)
+        const refusal = await statements().then(
+          async (list) => refusalOf(id, await once.applyBatch(database, id, list, stored)),
+          (error) => afterFailure(id, error, protocol === 'msg'),
+        )
+        if (refusal !== undefined) return refusedResponse(refusal, true)
+        if (protocol === 'msg') await once.confirm(database, id, [])
+      } else {
+        if (call.asksState || call.isApplied || options.input !== undefined) {
+          const { state = 'new', result } = (await readMarker(id)) ?? {}
+          if (call.asksState) return stateResponse(state)
+          requireMarker(id, call.isApplied, state)
+          if (typeof result === 'string') input.restore(node.encryption.decrypt(result, purpose))
+        }
+        const finish = operation === 'confirm' ? once.confirm : once.undo
+        await statements().then(
+          (list) => finish(database, id, list),
+          (error) => finish(database, id, unmet).catch(() => Promise.reject(error)),
+        )
+      }
+      return { status: 'done', result: undefined }
+    },
+  }
+}

@@ -1,0 +1,160 @@
+/**
+ * The watchdog of a choreography: one decision for each id. Events reach it as requests, and it becomes due at its
+ * timeout. It never guesses an end: what is overdue is parked until an event or an operator ends it.
+ */
+
+import type { DurableView, End } from '../../../core/ports/durable.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
+import type { Decision, Ownership } from '../../../core/primitives/decision/types.ts'
+import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
+import type { Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
+import { stepErrorFields } from '../saga/state.ts'
+import { attemptStep, discardResult } from '../saga/step-attempt.ts'
+import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import type { BehindMs } from './backlog.ts'
+
+export const choreographyPrefix: string = 'choreography/'
+
+export interface SeenEvent {
+  /** The message id. */
+  readonly id: string
+  readonly step: string
+  readonly atMs: number
+  readonly end?: 'committed' | 'rolled-back'
+}
+
+export interface ChoreographyState {
+  readonly format: 1
+  readonly name: string
+  readonly id: string
+  /** Wall time: `timeoutMs` after the first event was seen. */
+  readonly deadlineMs: number
+  /** The latest events, up to `eventsMax`. */
+  readonly events: readonly SeenEvent[]
+  /** Set once the transaction is overdue. */
+  readonly parked?: { readonly isHandled: boolean; readonly error?: string }
+}
+
+export interface Watchdog {
+  readonly node: HoldfastNode
+  readonly deadlines: Deadlines
+  readonly behindMs: BehindMs
+  readonly timeoutMs: number
+  readonly overdue: (id: string, context: { readonly signal: AbortSignal }) => unknown
+}
+
+const eventsMax = 100
+const overdueTimeoutMs = 30_000
+const overdueRetryMs = 10_000
+const backlogRecheckMs = 5_000
+
+export async function runWatchdog(
+  watchdog: Watchdog,
+  ownership: Ownership<ChoreographyState, End>,
+): Promise<void> {
+  const { node, deadlines, overdue } = watchdog
+  const { clock } = node.runtime
+  const handledRequestIds = ownership.requests.map(({ id }) => id)
+  const state = withEvents(ownership.state, ownership.requests)
+  const { name, id, events, parked } = state
+  const last = events.find(({ end }) => end !== undefined)
+  if (last !== undefined) {
+    const end: End =
+      last.end === 'committed'
+        ? { status: 'committed', results: undefined }
+        : { status: 'rolled-back', reason: last.step }
+    await ownership.settle(end, state)
+    return
+  }
+  if (parked?.isHandled) return ownership.giveUp({ state, answered: handledRequestIds })
+  if (parked === undefined) {
+    const dueInMs = clampRemainingMs(state.deadlineMs - clock.wallMs(), watchdog.timeoutMs)
+    if (dueInMs > 0) return ownership.giveUp({ state, answered: handledRequestIds, dueInMs })
+    const behindMs = await watchdog.behindMs(state.deadlineMs)
+    if (behindMs > 0) {
+      return ownership.giveUp({
+        state,
+        answered: handledRequestIds,
+        dueInMs: Math.ceil(Math.min(backlogRecheckMs, 200 + behindMs / 10)),
+      })
+    }
+    // The write picks up any events that have arrived since this check began.
+    await ownership.save(state, handledRequestIds)
+    if (ownership.requests.length > 0) return runWatchdog(watchdog, ownership)
+    await ownership.save({ ...state, parked: { isHandled: false } }, handledRequestIds)
+  }
+  // The timeout is reported at least once. A crash can repeat it.
+  if (parked?.error === undefined) {
+    node.observer.event('choreographyTimedOut', { choreography: name, id })
+    node.emit('transactionParked', { name, id, step: events.at(-1)?.step ?? '' })
+  }
+  const limits = {
+    clock,
+    deadlines,
+    ownership,
+    timeoutMs: overdueTimeoutMs,
+    isCancelled: () => false,
+  }
+  const ending = await attemptStep(
+    async ({ signal }) => discardResult(await overdue(id, { signal })),
+    limits,
+  )
+  if (ending.kind === 'done')
+    return ownership.giveUp({
+      state: { ...state, parked: { isHandled: true } },
+      answered: handledRequestIds,
+    })
+  const reason = ending.kind === 'refused' ? ending.reason : ending.kind
+  const error = ending.kind === 'failed' ? ending.error.message : reason
+  if (ending.kind !== 'cut') {
+    const fields = ending.kind === 'failed' ? stepErrorFields(ending.error) : { error }
+    node.observer.event('transactionStepFailed', { name, id, step: 'overdue', ...fields })
+  }
+  await ownership.giveUp({
+    state: { ...state, parked: { isHandled: false, error } },
+    answered: handledRequestIds,
+    dueInMs: ending.kind === 'cut' ? 0 : overdueRetryMs,
+  })
+}
+
+function withEvents(
+  state: ChoreographyState,
+  requests: Decision<ChoreographyState, End>['requests'],
+): ChoreographyState {
+  const fresh = requests
+    .map(({ body }) => body as SeenEvent | null)
+    .filter((event): event is SeenEvent => event?.atMs !== undefined)
+    .filter((event) => !state.events.some(({ id }) => id === event.id))
+  return { ...state, events: [...state.events, ...fresh].slice(-eventsMax) }
+}
+
+export function toChoreographyView({
+  state,
+  requests,
+  outcome,
+}: Decision<ChoreographyState, End>): DurableView<End> {
+  const { name, id, events, parked } = withEvents(state, requests)
+  const steps: DurableView<End>['steps'][number][] = events.map(({ step, atMs }) => ({
+    name: step,
+    status: 'done',
+    attempts: 1,
+    endedAtMs: atMs,
+  }))
+  if (parked?.error !== undefined)
+    steps.push({ name: 'overdue', status: 'failed', attempts: 1, error: parked.error })
+  if (outcome !== undefined) return { name, id, status: 'ended', steps, end: outcome }
+  return { name, id, status: parked ? 'parked' : 'running', steps }
+}
+
+export function choreographyListing({
+  state,
+  outcome,
+}: Listable<ChoreographyState, End>): TransactionListing {
+  const { events, parked, deadlineMs } = state
+  if (outcome !== undefined)
+    return { status: outcome.status, atMs: events.at(-1)?.atMs ?? deadlineMs }
+  return parked
+    ? parkedSince(deadlineMs)
+    : { status: 'running', atMs: events[0]?.atMs ?? deadlineMs }
+}

@@ -1,0 +1,83 @@
+/**
+ * The second phase: sends the decision to the branches, and ends the transaction.
+ */
+import type { BranchOutcome } from '../../../../core/ports/database-store.ts'
+import type { Participants } from '../protocol.ts'
+import { finishRemotely } from '../remote-calls.ts'
+import type { Round } from '../round.ts'
+import { type BranchState, type CommitDecision, type CommitState, isDeclared } from '../state.ts'
+import { forEachInDoubt } from '../step-branches.ts'
+
+export async function finishBranch(
+  round: Round,
+  participants: Participants,
+  decided: BranchOutcome,
+  index: number,
+): Promise<void> {
+  const step = round.step(index)
+  step.attempts += 1
+  const ending = await round.call(index, 'finish', (context) =>
+    step.joined || round.definitionOf(index)?.remote
+      ? finishRemotely(round, index, decided, context)
+      : participants.finish(index, decided, context),
+  )
+  if (ending.kind !== 'done' || ending.result === 'ongoing') return
+  step.doubt = undefined
+  step.status = ending.result === 'committed' ? 'done' : 'undone'
+  if (ending.result === decided) return
+  round.state.mixed ??= `the decision is ${decided}, but step "${step.name}" is ${ending.result}`
+}
+
+/** Sends the decision to all participants concurrently, so that one that is down does not delay the others. */
+export async function runSecondPhase(
+  round: Round,
+  participants: Participants,
+  decided: BranchOutcome,
+): Promise<void> {
+  const { state } = round
+  const finish = (_: BranchState, index: number): Promise<void> =>
+    finishBranch(round, participants, decided, index)
+  const first = decided === 'committed' ? branchesToCommitFirst(state) : []
+  if (first.length === 0) return forEachInDoubt(state, finish)
+  const attempts = first.map(async (step) => {
+    await finish(step, state.steps.indexOf(step))
+    return !step.doubt
+  })
+  const all = Promise.all(attempts)
+  await Promise.race(attempts.map(async (attempt) => (await attempt) || all))
+  if (first.some(({ doubt }) => !doubt))
+    await forEachInDoubt(state, async (step, index) =>
+      first.includes(step) ? undefined : finish(step, index),
+    )
+  await all
+}
+
+/**
+ * One of these must commit before any remote branch does. Not every callee can be asked how it ended, but a local
+ * marker always shows the decision after the log has been restored from a backup.
+ */
+function branchesToCommitFirst({ way, arbiter, steps }: CommitState): readonly BranchState[] {
+  if (way === 'TCC' || arbiter !== undefined) return []
+  const local = steps.filter((step) => isDeclared(step) && step.address === undefined)
+  return local.length < steps.length && local.every(({ doubt }) => doubt) ? local : []
+}
+
+export async function settle(round: Round, verdict: CommitDecision): Promise<void> {
+  markEnded(round)
+  if ((await round.ownership.settle(verdict, round.copyState())).won) reportEnded(round, verdict)
+}
+
+export function markEnded({ state, node }: Round): void {
+  state.parked = undefined
+  state.endedAtMs = node.runtime.clock.wallMs()
+}
+
+export function reportEnded(
+  { state: { name, mixed }, node, id }: Round,
+  verdict: CommitDecision,
+): void {
+  const status = mixed === undefined ? verdict.status : 'mixed'
+  if (mixed !== undefined) node.observer.event('transactionMixed', { name, id, reason: mixed })
+  node.observer.event('transactionEnded', { name, id, status })
+  node.observer.count('transactionsEnded', { name, status })
+}

@@ -1,0 +1,36 @@
+/**
+ * Finds the global transactions of one id as they are stored, whichever process runs them.
+ */
+import { requireNode, requireText } from '../../../core/options/arguments.ts'
+import type { DurableView, End } from '../../../core/ports/durable.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { storedSagas } from '../saga/node-sagas.ts'
+import { storedKinds } from './stored-transactions.ts'
+
+/**
+ * Returns every saga, TCC, commit and choreography that has this id, with its steps. It needs no definitions, and costs
+ * two reads for each stored name.
+ *
+ * @example
+ * for (const { name, status, reason } of await findTransactions(node, order.id)) console.log(name, status, reason)
+ */
+export async function findTransactions(
+  node: HoldfastNode,
+  id: string,
+): Promise<readonly DurableView<End<unknown>>[]> {
+  requireNode(node)
+  requireText('id', id, 200)
+  const stored = await storedSagas(node)
+  const views: DurableView<End<unknown>>[] = []
+  for (const { prefix, viewOf } of storedKinds) {
+    for (let after = prefix; ; ) {
+      const [next] = await stored.list({ prefix, after, limit: 1 })
+      if (next === undefined) break
+      const [, name] = next.key.split('/')
+      const decision = await stored.find<never, never>(`${prefix}${name}/${id}`)
+      if (decision !== undefined) views.push(viewOf(decision))
+      after = `${prefix}${name}0` // the character after "/": behind all ids of this name
+    }
+  }
+  return views
+}

@@ -1,0 +1,142 @@
+/**
+ * The fingerprint of a request. JSON shows a `Map`, `FormData` or `ArrayBuffer` as `{}`, so a second hash covers what it
+ * loses. The first is the hash of the canonical JSON.
+ */
+
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireLength } from '../../../core/options/arguments.ts'
+import type { MisuseContext } from '../../../core/options/misuse.ts'
+import { sha256Hex } from '../../../core/runtime/sha256.ts'
+import { canonicalJson, storedCanonicalJson } from '../../../core/values/canonical-json.ts'
+import { isNestingError, requireDepth } from '../../../core/values/nesting.ts'
+import { checkJson } from '../../../core/values/serializer.ts'
+
+export interface Fingerprint {
+  readonly request: string
+  /** Empty if JSON loses nothing. */
+  readonly exact: string
+}
+
+export interface FingerprintOptions {
+  readonly context: MisuseContext
+  readonly subject: string
+  /** Counts only in the second hash. */
+  readonly scope?: string | undefined
+}
+
+interface Walk {
+  isLossy: boolean
+  /** Hashes of blobs, which can only be read asynchronously. */
+  readonly blobs: Promise<string>[]
+  readonly ancestors: Set<object>
+}
+
+const lengthMax = 1_048_576
+
+/**
+ * Reads the request before it returns or waits. Warns once of an object whose content it cannot see.
+ * @throws {InvalidArgumentError} it is circular, too large, too deep or still unread, as a stream is.
+ */
+export async function computeFingerprint(
+  request: unknown,
+  { context, subject, scope }: FingerprintOptions,
+): Promise<Fingerprint> {
+  const plain = plainJson(subject, request)
+  if (plain !== undefined) requireLength(subject, plain, lengthMax)
+  const mayLose = plain === undefined || plain.includes('{}') || plain.includes('null')
+  if (!mayLose && scope === undefined) return { request: sha256Hex(plain), exact: '' }
+  requireDepth(subject, request)
+  const walk: Walk = { isLossy: scope !== undefined, blobs: [], ancestors: new Set() }
+  const expanded = expand(request, walk)
+  const text = storedCanonicalJson(subject, expanded)
+  checkJson(context, subject, expanded, text)
+  const blobs = await Promise.all(walk.blobs)
+  const exact = walk.isLossy ? sha256Hex(JSON.stringify([scope, text, blobs])) : ''
+  return { request: plain === undefined ? exact : sha256Hex(plain), exact }
+}
+
+function plainJson(subject: string, request: unknown): string | undefined {
+  try {
+    return canonicalJson(subject, request, Number.MAX_SAFE_INTEGER)
+  } catch (error) {
+    if (isNestingError(error)) throw error
+    return undefined // a bigint has a fingerprint all the same; any other cause is thrown by the second pass
+  }
+}
+
+function tag(walk: Walk, kind: string, content: unknown): unknown {
+  walk.isLossy = true
+  return { [`$${kind}`]: content }
+}
+
+function expand(value: unknown, walk: Walk): unknown {
+  if (typeof value === 'bigint') return tag(walk, 'bigint', `${value}`)
+  if (typeof value === 'number' && !Number.isFinite(value)) return tag(walk, 'number', `${value}`)
+  if (typeof value !== 'object' || value === null || walk.ancestors.has(value)) return value
+  walk.ancestors.add(value)
+  const expanded = expandObject(value, walk)
+  walk.ancestors.delete(value)
+  return expanded
+}
+
+function expandObject(value: object, walk: Walk): unknown {
+  const expandMember = (member: unknown): unknown => expand(member, walk)
+  // Not `instanceof`: values also come from other realms and from polyfills.
+  const kind = Object.prototype.toString.call(value).slice(8, -1)
+  switch (kind) {
+    case 'Map':
+    case 'Set': {
+      const members = [...(value as Iterable<unknown>)].map(expandMember)
+      return tag(walk, kind, members.map((member) => storedCanonicalJson(kind, member)).sort())
+    }
+    case 'URLSearchParams':
+    case 'FormData':
+    case 'Headers': {
+      // The order of names means nothing; that of the values of one name does.
+      const entries = [...(value as Iterable<[string, unknown]>)]
+      return tag(
+        walk,
+        kind,
+        entries.sort(([a], [b]) => (a < b ? -1 : Number(a > b))).map(expandMember),
+      )
+    }
+    case 'Blob':
+    case 'File': {
+      const blob = value as { arrayBuffer(): Promise<ArrayBuffer>; name?: string; type: string }
+      const read = blob.arrayBuffer().then((bytes) => sha256Hex(new Uint8Array(bytes)))
+      read.catch(() => {}) // it is awaited after the walk, unless that throws first
+      walk.blobs.push(read)
+      return tag(walk, kind, [blob.name ?? '', blob.type])
+    }
+    case 'ArrayBuffer':
+    case 'SharedArrayBuffer':
+      return tag(walk, 'bytes', sha256Hex(new Uint8Array(value as ArrayBuffer)))
+    case 'RegExp':
+      return tag(walk, kind, (value as RegExp).toString())
+    case 'Error':
+      return tag(walk, kind, [
+        (value as Error).name,
+        (value as Error).message,
+        expandMember({ ...value }),
+      ])
+  }
+  if (ArrayBuffer.isView(value)) {
+    return tag(
+      walk,
+      kind,
+      sha256Hex(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)),
+    )
+  }
+  const { toJSON } = value as { readonly toJSON?: unknown }
+  if (typeof toJSON === 'function') return expandMember(toJSON.call(value))
+  if (Symbol.asyncIterator in value || ['Request', 'Response', 'Promise'].includes(kind)) {
+    throw new InvalidArgumentError(
+      `the request of an idempotency key has a ${kind === 'Object' ? 'stream' : kind}, whose content cannot be compared with that of a retry; read it first, and pass its content or a hash`,
+    )
+  }
+  if (Array.isArray(value)) return value.map(expandMember)
+  const entries = Object.entries(value)
+  return entries.length === 0
+    ? value
+    : Object.fromEntries(entries.map(([key, member]) => [key, expandMember(member)]))
+}

@@ -1,0 +1,177 @@
+/**
+ * Implements `attempt.keep`: stores responses in the user's transactions, finds them for later attempts, and deletes them when
+ * they expire.
+ */
+import { outcomeOf } from '../../../core/errors/errors.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type { Driver } from '../../../core/ports/driver.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import type { Joined, Transaction, TransactionPart } from '../../../core/ports/transaction.ts'
+import { withJitterMs } from '../../../core/runtime/backoff.ts'
+import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
+import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import { repeatUntilStopped } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { isMissingTable } from '../../../core/sql/join/join.ts'
+import { databaseOf, runWhenFree } from '../../../core/sql/leased-row/leased-row.ts'
+import type { LeasedRow } from '../../../core/sql/leased-row/types.ts'
+import type { Serializer } from '../../../core/values/serializer.ts'
+import type { KeyAttempt } from './key-attempt.ts'
+import type { StoredResponse } from './key-record.ts'
+import {
+  deleteExpiredResponses,
+  insertOrReadResponse,
+  keepResponse,
+  type ResponseRow,
+  readResponse,
+} from './response-table.ts'
+import type { CommittedResponses } from './run-attempt.ts'
+
+export interface ResponseStore extends CommittedResponses {
+  keep<Tx extends Transaction, Response>(
+    tx: Tx,
+    id: string,
+    attempt: KeyAttempt,
+    response: Response,
+  ): Joined<Tx, Response>
+  close(): Promise<void>
+}
+
+export interface ResponseStoreOptions {
+  readonly node: HoldfastNode
+  readonly name: string
+  /** The database of the user's transactions. Default: the node's. */
+  readonly database: Driver<'database'> | undefined
+  readonly values: Serializer
+  /** The retention, which exceeds the time in which the request can be retried. */
+  readonly keepMs: number
+  readonly ttlMs: number
+  /** Stops the cleanup. */
+  readonly signal: AbortSignal
+}
+
+const cleanupEveryMsMax = 3_600_000
+
+export function createResponseStore(options: ResponseStoreOptions): ResponseStore {
+  const { node, name, database, values, keepMs, ttlMs, signal } = options
+  const { runtime, namespace, observer, encryption } = node
+  const openDriver = openOnce(async () =>
+    database?.open({ runtime, namespace, observer, ports: ['database'] }),
+  )
+  const store = async (): Promise<DatabaseStore> =>
+    (await openDriver())?.database ?? node.port('database')
+  const schema = database === undefined ? node.databaseSchema : database.schema
+  /** Attempts that have called `keep`. */
+  const keeping = new WeakSet<KeyAttempt>()
+  let isUsed = database !== undefined
+  let isCleaning = false
+
+  /** If the user's transactions use a different database, the cleanup's failures reveal that responses pile up there. */
+  function startCleanup(): void {
+    if (isCleaning) return
+    isCleaning = true
+    const everyMs = Math.min(keepMs / 4, cleanupEveryMsMax)
+    const task = `cleanup of the answers of idempotency "${name}"`
+    const loop = {
+      outage: trackOutage(node, {
+        task,
+        fields: { name },
+        failedEvent: 'answersNotForgotten',
+        signal,
+      }),
+      backoff: { baseMs: Math.min(1_000, everyMs), capMs: everyMs },
+      signal,
+      stream: 'answers-forget',
+      background: true,
+    }
+    runtime.tasks.spawn('answers-forget', () =>
+      repeatUntilStopped(runtime, loop, async () => {
+        await deleteExpiredResponses(await store(), runtime.clock.wallMs())
+        return withJitterMs(everyMs, 0.2, runtime.random, 'answers-forget')
+      }),
+    )
+  }
+
+  function rowFor(id: string, { record: { request } }: KeyAttempt): ResponseRow {
+    const forgetAtMs = runtime.clock.wallMs() + keepMs
+    return { id: `${namespace}/${id}`, request, forgetAtMs, encryption }
+  }
+
+  function leasedRow(id: string, { record: { request }, isHeld }: KeyAttempt): LeasedRow {
+    const holder = {
+      context: node,
+      ttlMs,
+      isHeld,
+      store: () => (database ? store() : databaseOf(node)),
+    }
+    return {
+      name: id,
+      table: 'holdfast_answer',
+      key: { id: `${namespace}/${id}`, request },
+      holder,
+    }
+  }
+
+  /** Each statement is a transaction of its own. `absent`: there is no database or no table, so nothing was kept there. */
+  async function runStatements<Result>(
+    createPart: (dialect: DatabaseStore['dialect']) => TransactionPart<Result>,
+    leased: LeasedRow,
+  ): Promise<Result | 'absent'> {
+    if (database === undefined && !node.hasEngine('database')) return 'absent'
+    const opened = await store()
+    const part = createPart(opened.dialect)
+    let step = part.next()
+    while (!step.done) {
+      const result = await runWhenFree(opened, leased, step.value).catch((error: unknown) => {
+        const isForeign = !isUsed && outcomeOf(error) === 'invalid'
+        if (!isForeign && !isMissingTable(error)) throw error
+      })
+      if (result === undefined) return 'absent'
+      step = part.next(result)
+    }
+    return step.value
+  }
+
+  async function find(id: string, attempt: KeyAttempt): Promise<StoredResponse | undefined> {
+    // The status of InnoDB, which shows the blocker, omits a transaction that takes only shared locks.
+    const stored = await runStatements(
+      (dialect) => readResponse(dialect, rowFor(id, attempt), 'FOR UPDATE'),
+      leasedRow(id, attempt),
+    )
+    return stored === 'absent' ? undefined : stored
+  }
+
+  return {
+    find,
+    keep(tx, id, attempt, response) {
+      isUsed = true
+      keeping.add(attempt)
+      const { onEarlierResponse } = attempt
+      const row = {
+        ...rowFor(id, attempt),
+        onEarlierResponse,
+        values,
+        schema,
+        leased: leasedRow(id, attempt),
+      }
+      const kept = keepResponse(tx, row, response)
+      startCleanup()
+      return kept
+    },
+    async settle(id, attempt, response) {
+      const hasKept = keeping.has(attempt)
+      if (hasKept && response.kind === 'response') return undefined
+      if (!hasKept && attempt.record.attempts === 1) {
+        // The engine of the keys may have lost an earlier attempt.
+        return isUsed && response.kind === 'error' ? find(id, attempt) : undefined
+      }
+      const first = await runStatements(
+        (dialect) => insertOrReadResponse(dialect, rowFor(id, attempt), response),
+        leasedRow(id, attempt),
+      )
+      if (first === 'absent') return hasKept ? 'unknown' : undefined
+      startCleanup()
+      return first
+    },
+    close: async () => (await openDriver.settled())?.close(),
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Stores the response to a request in the user's transaction, together with its effect. The effect then commits only once,
+ * even if the process crashes right after the commit: a later attempt finds the stored response, rolls back, and returns it.
+ */
+
+import { InvalidArgumentError, isRefusal, LeaseLostError } from '../../../core/errors/errors.ts'
+import type { Encryption } from '../../../core/ports/data/encryption.ts'
+import type { DatabaseStore } from '../../../core/ports/database-store.ts'
+import type {
+  Joined,
+  PartTables,
+  SqlDialect,
+  Transaction,
+  TransactionPart,
+} from '../../../core/ports/transaction.ts'
+import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
+import { deleteExpired } from '../../../core/sql/join/delete-expired.ts'
+import { joinLeased, locking } from '../../../core/sql/leased-row/leased-row.ts'
+import type { LeasedRow } from '../../../core/sql/leased-row/types.ts'
+import type { Serializer } from '../../../core/values/serializer.ts'
+import { encodeResponse, type StoredResponse } from './key-record.ts'
+import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
+import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
+import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
+
+/** Ids are compared exactly, so they are bytes in MySQL and MariaDB. `forget_at` is a wall clock. */
+export const responseTables: PartTables = {
+  postgres: postgresBaseline,
+  mysql: mysqlBaseline,
+  sqlite: sqliteBaseline,
+}
+
+export const responseSchema: SqlSchema = {
+  name: 'idempotency',
+  baseline: responseTables,
+  migrations: [],
+}
+
+export interface ResponseRow {
+  /** Includes the namespace, because several may share the database. */
+  readonly id: string
+  /** The hash of the request. A response to a different request does not match. */
+  readonly request: string
+  readonly forgetAtMs: number
+  readonly encryption: Encryption
+  readonly leased?: LeasedRow
+}
+
+export interface KeepOptions extends ResponseRow {
+  readonly values: Serializer
+  /** The Postgres schema of the table. */
+  readonly schema?: string | undefined
+  /** Called with the response that another attempt has committed, before `keepResponse` throws. */
+  onEarlierResponse(response: StoredResponse): void
+}
+
+/**
+ * @returns the response as repeats will get it.
+ * @throws {LeaseLostError} an earlier attempt has committed its response, so roll back.
+ */
+export function keepResponse<Tx extends Transaction, Response>(
+  tx: Tx,
+  target: KeepOptions,
+  response: Response,
+): Joined<Tx, Response> {
+  // A refusal is thrown, so that the transaction rolls back instead of storing it as a response.
+  if (isRefusal(response)) throw response
+  const encoded = encodeResponse(target.id, response, target.values)
+  if (encoded.kind === 'error') throw new InvalidArgumentError(encoded.message)
+  const stored = encoded.response
+  function* keep(dialect: SqlDialect): TransactionPart<Response> {
+    const first = yield* insertOrReadResponse(dialect, target, encoded)
+    if (first === undefined) return target.values.decode(stored) as Response
+    target.onEarlierResponse(first)
+    throw supersededError(target)
+  }
+  return joinLeased(tx, keep, target.schema)
+}
+
+const supersededError = ({ id }: ResponseRow): LeaseLostError =>
+  new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
+
+/** @returns the existing response, or `undefined` if this one was stored. */
+export function* insertOrReadResponse(
+  dialect: SqlDialect,
+  target: ResponseRow,
+  response: StoredResponse,
+): TransactionPart<StoredResponse | undefined> {
+  const { id, request, forgetAtMs, encryption } = target
+  const text = encryption.encrypt(JSON.stringify(response), ['answer', id, request])
+  if (yield* insertIfAbsent(dialect, [id, request, text, Math.round(forgetAtMs)], target.leased))
+    return undefined
+  const first = yield* readResponse(dialect, target)
+  if (first === undefined) throw supersededError(target)
+  return first
+}
+
+export function* readResponse(
+  dialect: SqlDialect,
+  { id, request, encryption }: ResponseRow,
+  mysqlLock = 'LOCK IN SHARE MODE',
+): TransactionPart<StoredResponse | undefined> {
+  // A locking read, or InnoDB answers from a snapshot in which the other has not committed yet.
+  // A failed insert holds a shared lock already; upgrading it deadlocks with other waiters for the row.
+  const lock = dialect === 'mysql' ? ` ${mysqlLock}` : ''
+  const { rows } = yield {
+    text: `SELECT answer FROM holdfast_answer WHERE id = ? AND request = ?${lock}`,
+    values: [id, request],
+  }
+  const [row] = rows
+  return row && JSON.parse(encryption.decrypt(String(row.answer), ['answer', id, request]))
+}
+
+/** It inserts without reading first, because two concurrent attempts would both read nothing. */
+function* insertIfAbsent(
+  dialect: SqlDialect,
+  values: readonly (string | number)[],
+  leased: LeasedRow | undefined,
+): TransactionPart<boolean> {
+  const insert = 'INTO holdfast_answer (id, request, answer, forget_at) VALUES (?, ?, ?, ?)'
+  if (dialect === 'mysql') {
+    // An upsert that changes nothing counts as a row there, with the flags that clients set.
+    return (yield locking(leased, { text: `INSERT IGNORE ${insert}`, values })).changed === 1
+  }
+  const text = `INSERT ${insert} ON CONFLICT DO NOTHING RETURNING 1 AS kept`
+  return (yield locking(leased, { text, values })).rows.length === 1
+}
+
+export async function deleteExpiredResponses(
+  database: DatabaseStore,
+  nowMs: number,
+): Promise<void> {
+  const expired = {
+    table: 'holdfast_answer',
+    primaryKey: ['id', 'request'],
+    condition: 'forget_at < ?',
+    values: [Math.round(nowMs)],
+  }
+  while (await deleteExpired(database, expired));
+}

@@ -1,0 +1,66 @@
+/**
+ * Follows the table of transitions in the user's transaction, which has locked the marker.
+ */
+
+import { isRefusal, type Refusal, refuse } from '../../../core/errors/errors.ts'
+import { checkResponse } from '../../../core/errors/http-response.ts'
+import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
+import type { Marker } from './marker-table.ts'
+import type { Steps } from './savepoints.ts'
+import { type Operation, outOfOrderError, transitionOf } from './transitions.ts'
+
+export type Work = (result?: unknown) => unknown
+
+export interface MarkerOps {
+  readonly onRepeat: ((id: string) => void) | undefined
+  readonly ifNotApplied: (() => unknown) | undefined
+  /** Runs the call in a savepoint. */
+  guarded(call: () => unknown): unknown
+  change(marker: Marker): unknown
+  textOf(result: unknown): string
+  refused(refusal: Refusal): void
+}
+
+/** A program may pass a function whose parameter has a default, which must still apply. */
+const withResult = (work: Work, result: string) => () =>
+  work.length === 0 ? work() : work(JSON.parse(result))
+
+export function* runLockedTransition(
+  operation: Operation,
+  id: string,
+  before: Marker,
+  work: Work,
+  markers: MarkerOps,
+): Steps {
+  const { guarded, change, textOf, refused, onRepeat, ifNotApplied } = markers
+  const transition = transitionOf(operation, before.state, { releases: ifNotApplied !== undefined })
+  if (transition.action === 'reject') throw outOfOrderError(id, operation, before.state)
+  if (transition.action === 'replay')
+    return operation === 'apply' ? replayResult(id, before, onRepeat) : undefined
+  const { to } = transition
+  if (transition.action === 'work' && transition.ifRefused !== undefined) {
+    const result = checkResponse(yield guarded(work))
+    const text = textOf(isRefusal(result) ? shorten(result.message, refusalLengthMax) : result)
+    yield change({ state: isRefusal(result) ? transition.ifRefused : to, result: text })
+    if (isRefusal(result)) refused(result)
+    return isRefusal(result) || result === undefined ? result : JSON.parse(text)
+  }
+  const call = transition.action === 'work' ? withResult(work, before.result) : ifNotApplied
+  if (call) throwIfRefusal(checkResponse(yield guarded(call)))
+  // A repeated `apply` still needs the result after a confirm.
+  yield change({ state: to, result: to === 'confirmed' ? before.result : 'null' })
+  return undefined
+}
+
+function replayResult(
+  id: string,
+  { state, result }: Marker,
+  onRepeat: MarkerOps['onRepeat'],
+): unknown {
+  if (state === 'undone') throw refuse(`"${id}" was undone before it came`)
+  const value: unknown = JSON.parse(String(result))
+  if (state === 'refused') return refuse(String(value ?? `"${id}" was refused`))
+  onRepeat?.(id)
+  return value
+}

@@ -1,0 +1,406 @@
+/**
+ * A participant of a saga or TCC applies and undoes an effect once each, although requests arrive late, twice or out of order.
+ * A marker row for each id commits in the caller's transaction, together with the effect.
+ */
+
+import { errorText } from '../../../core/errors/describe-error.ts'
+import {
+  InvalidArgumentError,
+  isRefusal,
+  OutcomeUnknownError,
+  type Refusal,
+} from '../../../core/errors/errors.ts'
+import {
+  requireFunction,
+  requireHandler,
+  requireInteger,
+  requireNode,
+  requireOptions,
+  requireText,
+} from '../../../core/options/arguments.ts'
+import type { LastResort } from '../../../core/options/last-overload.ts'
+import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import type { Driver } from '../../../core/ports/driver.ts'
+import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
+import type { SqlDatabase } from '../../../core/ports/sql-database.ts'
+import type {
+  AsyncTransaction,
+  SqlDialect,
+  Transaction,
+  TransactionPart,
+} from '../../../core/ports/transaction.ts'
+import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
+import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
+import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
+import { trackRefusalMarker } from '../../../core/runtime/lifecycle/refusal-markers.ts'
+import { schemaStatements } from '../../../core/runtime/migrations/sql-statements.ts'
+import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
+import { join, runPart } from '../../../core/sql/join/join.ts'
+import type { StatementRunner } from '../../../core/sql/join/runner.ts'
+import { statementRunner } from '../../../core/sql/join/statement-runner.ts'
+import { canonicalJson } from '../../../core/values/canonical-json.ts'
+import type { AsJson, IfConcrete } from '../../../core/values/codec.ts'
+import { checkJson } from '../../../core/values/serializer.ts'
+import { bareScope } from './bare-scopes.ts'
+import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
+import { type MarkerOps, runLockedTransition, type Work } from './locked-transition.ts'
+import {
+  heldMs,
+  isRefusedIn,
+  lockMarker,
+  type Marker,
+  participantSchema,
+  purgeMarkers,
+  type Retention,
+  updateMarker,
+} from './marker-table.ts'
+import {
+  inSavepoint,
+  runAsync,
+  runSerially,
+  runSync,
+  type Steps,
+  withNestedCalls,
+} from './savepoints.ts'
+import type { Operation } from './transitions.ts'
+
+/** better-sqlite3 and node:sqlite, inside a transaction that the caller began. */
+export interface SyncTransaction {
+  prepare(text: string): { all(...values: unknown[]): unknown[] }
+}
+
+/** In a transaction of yours, or on a `sqliteDatabase`: the first argument decides. */
+export type Participant = AsyncParticipant & SyncParticipant & DatabaseParticipant & AnyParticipant
+
+/** Takes every kind of transaction. The compiler reports mistakes against these last signatures. */
+interface AnyParticipant {
+  apply<Tx extends AnyTransaction>(tx: Tx, id: LastResort<string>, work: WorkIn<Tx, []>): unknown
+  confirm<Tx extends AnyTransaction>(
+    tx: Tx,
+    id: LastResort<string>,
+    work: WorkIn<Tx, [result: never]>,
+  ): unknown
+  undo<Tx extends AnyTransaction>(
+    tx: Tx,
+    id: LastResort<string>,
+    work: WorkIn<Tx, [result: never]>,
+    options?: Tx extends SqlDatabase ? undefined : UndoOptions,
+  ): unknown
+}
+
+type AnyTransaction = AsyncTransaction | SyncTransaction | SqlDatabase
+type WorkIn<Tx, Values extends unknown[]> = Tx extends SqlDatabase
+  ? Parameters<DatabaseParticipant['apply']>[2]
+  : (...values: Values) => Tx extends AsyncTransaction ? Promise<unknown> : unknown
+
+/** A result is stored as JSON, and arrives as that the first time too. */
+export type EffectResult<Result> = Result extends Refusal ? Result : AsJson<Result>
+
+/** As `SyncParticipant`, in a transaction of an asynchronous client or an ORM. */
+export interface AsyncParticipant {
+  /** Runs the work once for this id. A repeat gets the first result, as JSON. @throws {Refusal} the id has been undone. */
+  apply<Result>(
+    tx: AsyncTransaction,
+    id: string & IfConcrete<Result>,
+    work: () => Promise<Result>,
+  ): Promise<EffectResult<Result>>
+  apply<Result>(tx: AsyncTransaction, id: string, work: () => Promise<Result>): Promise<Result>
+  /** For TCC: makes final what `apply` reserved, once. */
+  confirm<Result>(
+    tx: AsyncTransaction,
+    id: string,
+    work: (result: Result) => Promise<unknown>,
+  ): Promise<void>
+  /** Undoes what `apply` did, once. If it has not come yet, the work is left out and the late `apply` is refused. */
+  undo<Result>(
+    tx: AsyncTransaction,
+    id: string,
+    work: (result: Result) => Promise<unknown>,
+    options?: UndoOptions,
+  ): Promise<void>
+}
+
+export interface UndoOptions {
+  /** Runs in place of the work if no `apply` took effect, to release what a failed one may have left outside the database. */
+  readonly ifNotApplied?: (() => unknown) | undefined
+}
+
+export interface SyncParticipant {
+  /**
+   * Runs the work once for this id. A repeat gets the first result, as JSON. If the work returns a refusal, its writes are
+   * rolled back to a savepoint, and the refusal is recorded. An error from the work passes through: roll back, and nothing is
+   * recorded.
+   * @throws {Refusal} the id has been undone.
+   */
+  apply<Result>(
+    tx: SyncTransaction,
+    id: string & IfConcrete<Result>,
+    work: () => Result,
+  ): EffectResult<Result>
+  apply<Result>(tx: SyncTransaction, id: string, work: () => Result): Result
+  /** For TCC: makes final what `apply` reserved, once. @throws {InvalidArgumentError} it is not applied. @throws {Refusal} the work refused. */
+  confirm<Result>(tx: SyncTransaction, id: string, work: (result: Result) => unknown): void
+  /**
+   * Undoes what `apply` did, once. If it has not come yet, the work is left out and the late `apply` is refused.
+   * @throws {Refusal} the work refused, so nothing was undone.
+   */
+  undo<Result>(
+    tx: SyncTransaction,
+    id: string,
+    work: (result: Result) => unknown,
+    options?: UndoOptions,
+  ): void
+}
+
+export interface ParticipantOptions {
+  /**
+   * How long an id is kept after it was confirmed, undone or refused. Choose it above the longest delay of a request.
+   * 1_000 to 100 years.
+   * @defaultValue 30 days
+   */
+  readonly retainMs?: number
+  /**
+   * How long an id is kept while it is only applied. After that its `undo` undoes nothing and its `confirm` fails, so choose
+   * it above the time for which a transaction can stay parked. 1_000 to 100 years.
+   * @defaultValue forever
+   */
+  readonly appliedRetainMs?: number
+  /**
+   * The database in which `node.start()` creates the table `holdfast_effects`. Without it, run `npx holdfast migrate` for
+   * Postgres, MySQL and MariaDB.
+   */
+  readonly database?: Driver<'database'>
+}
+
+/** The key of a `MarkerHook` in the options of a call. It is for `branch`, and not public. */
+export const markerHook: unique symbol = Symbol('holdfast.markerHook')
+
+export interface MarkerHook {
+  /** Gets the locked marker before anything changes. What it throws fails the call. */
+  inspect?(marker: Marker): void
+  /** Whitespace that is stored after the result of an `apply`. */
+  readonly suffix?: string | undefined
+}
+
+const undoNames = optionNames<UndoOptions>({ ifNotApplied: true })
+const dayMs = 86_400_000
+const resultLengthMax = 65_536
+/** On a server a purge costs a round trip, so only one call in this many makes one. */
+const purgeEvery = 16
+const names = optionNames<ParticipantOptions>(
+  { retainMs: true, appliedRetainMs: true, database: true },
+  { ttlMs: 'retainMs' },
+)
+
+/**
+ * Makes the steps of a saga or TCC idempotent in your own database transaction. `apply`, `confirm` and `undo` each take
+ * effect once for an id, and an `apply` that arrives after its `undo` is refused. The work of `confirm` and `undo` gets the
+ * result of `apply`, if it declares a parameter without a default.
+ *
+ * @example
+ * const stock = participant(node, 'stock')
+ * await stock.apply(tx, order.id, async () => {
+ *   await tx.query('UPDATE stock SET units = units - 1 WHERE sku = $1', [order.sku])
+ * })
+ */
+export function participant(
+  node: HoldfastNode,
+  name: string,
+  options: ParticipantOptions = {},
+): Participant {
+  requireNode(node)
+  requireText('name of the participant', name, 99)
+  requireOptions(`options of the participant "${name}"`, options)
+  checkOptionNames(node, `participant "${name}"`, options, names)
+  const { retainMs = 30 * dayMs, appliedRetainMs, database } = options
+  if (appliedRetainMs !== undefined) {
+    requireInteger(
+      `appliedRetainMs of the participant "${name}"`,
+      appliedRetainMs,
+      1_000,
+      100 * 365 * dayMs,
+    )
+  }
+  if (database !== undefined)
+    requireFunction(`database.open of the participant "${name}"`, database?.open)
+  requireInteger(`retainMs of the participant "${name}"`, retainMs, 1_000, 100 * 365 * dayMs)
+  const schema = database === undefined ? node.databaseSchema : database.schema
+  return node.part('participant', name, options, () =>
+    createParticipant(
+      node,
+      name,
+      { retainMs, appliedRetainMs, schema },
+      database,
+      repeatReporter(node, name),
+    ),
+  )
+}
+
+/** A retry cannot be told from a second effect under the same id, so both are reported, at most once a minute. */
+function repeatReporter({ runtime, observer }: HoldfastNode, name: string): (id: string) => void {
+  let nextMs = Number.NEGATIVE_INFINITY
+  return (id) => {
+    const nowMs = runtime.clock.monotonicMs()
+    if (nowMs < nextMs) return
+    nextMs = nowMs + 60_000
+    observer.event('effectSkipped', { name, id })
+  }
+}
+
+export function createParticipant(
+  node: HoldfastNode,
+  name: string,
+  { schema, ...retention }: Retention & { readonly schema?: string | undefined },
+  database?: ParticipantOptions['database'],
+  onRepeat?: (id: string) => void,
+): Participant & Part {
+  const { runtime, namespace, observer, encryption } = node
+  const scope = `${namespace}/${name}`
+  const wallMs = (): number => Math.round(runtime.clock.wallMs())
+  const resultSubject = `a result of participant "${name}"`
+  const onDatabase = databaseParticipant(scope, { ...retention, wallMs }, onRepeat)
+  const subject = `the participant "${name}"`
+  const running = trackCalls(node, subject)
+  const bare = bareScope(name, scope)
+  let calls = 0
+
+  /** Also purges two old markers for each call, so that finished ones cannot pile up. */
+  function* lock(dialect: SqlDialect, id: string): TransactionPart<Marker> {
+    yield* bare.convertIn(dialect)
+    const nowMs = wallMs()
+    const every = dialect === 'sqlite' ? 1 : purgeEvery
+    if (calls++ % every === 0) {
+      // The purge's read fixes InnoDB's snapshot, which must include the request that this one waits for.
+      if (dialect === 'mysql') yield* lockMarker(dialect, { scope, id }, nowMs)
+      // The first purge also covers the tries of 0.5, which are in the range of `heldMs`.
+      const ranges = calls === 1 ? { ...retention, appliedOffsetMs: heldMs } : retention
+      yield* purgeMarkers(scope, ranges, nowMs, 2 * every)
+    }
+    const marker = yield* lockMarker(dialect, { scope, id }, nowMs)
+    // New markers, and those of `databaseParticipant`, have no result.
+    if (marker.result === 'null') return marker
+    return { ...marker, result: encryption.decrypt(String(marker.result), ['effect', scope, id]) }
+  }
+
+  function inTransaction(
+    operation: Operation,
+    tx: Transaction,
+    id: string,
+    work: Work,
+    options?: UndoOptions & { readonly [markerHook]?: MarkerHook },
+  ): unknown {
+    requireText('id', id, 400)
+    requireHandler(`work of participant "${name}"`, work)
+    checkOptionNames(node, 'undo() of a participant', options, undoNames)
+    const ifNotApplied = options?.ifNotApplied
+    const hook = options?.[markerHook]
+    if (ifNotApplied !== undefined) requireHandler('ifNotApplied', ifNotApplied)
+    node.nameClaims?.assert('participant', name, database)
+    const first = statementRunner(tx)
+    const handle = first.handle ?? tx
+    const textOf = (result: unknown): string => {
+      const text = canonicalJson(`result of "${id}"`, result, resultLengthMax)
+      checkJson(node, resultSubject, result, text)
+      return text
+    }
+    const refused = (refusal: Refusal): void =>
+      trackRefusalMarker([tx, handle], {
+        write: (other) => rewriteRefusal(other as Transaction, id, refusal),
+        isIn: (other) => join(other as Transaction, () => isRefusedIn({ scope, id }), schema),
+      })
+    const lockWith = (runner: StatementRunner) =>
+      runPart(runner, (dialect) => lock(dialect, id), schema)
+    const markerOps = (runner: StatementRunner): MarkerOps => ({
+      onRepeat,
+      ifNotApplied,
+      guarded: (call) =>
+        runner.sync
+          ? runSync(inSavepoint(runner, () => requireSyncResult(name, call())))
+          : runAsync(inSavepoint(runner, () => withNestedCalls(handle, call))),
+      textOf,
+      refused,
+      change({ state, result }: Marker): unknown {
+        const text = state === 'applied' ? result + (hook?.suffix ?? '') : result
+        const stored = text === 'null' ? text : encryption.encrypt(text, ['effect', scope, id])
+        const marker = { state, result: stored }
+        return runPart(
+          runner,
+          (dialect) =>
+            updateMarker(dialect, { scope, id }, marker, wallMs(), retention.appliedOffsetMs),
+          schema,
+        )
+      },
+    })
+    if (first.sync) {
+      const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
+      hook?.inspect?.(before)
+      return runSync(runLockedTransition(operation, id, before, work, markerOps(first)))
+    }
+    return running.run(() =>
+      runSerially(handle, async () => {
+        // The transaction may have ended while this call waited.
+        const runner = statementRunner(tx)
+        const before = (await lockWith(runner)) as Marker
+        hook?.inspect?.(before)
+        return runAsync(runLockedTransition(operation, id, before, work, markerOps(runner)))
+      }),
+    )
+  }
+
+  /** Records a refusal again after its transaction was rolled back. A duplicate request may have arrived in between. */
+  function rewriteRefusal(tx: Transaction, id: string, refusal: Refusal): unknown {
+    function* steps(): Steps {
+      try {
+        if (isRefusal(yield inTransaction('apply', tx, id, () => refusal))) return
+      } catch (error) {
+        if (isRefusal(error)) return // it was undone, which also refuses a late request
+        throw error
+      }
+      const message = `participant "${name}" refused "${id}", but applied a concurrent request with that id`
+      throw new OutcomeUnknownError(message, { cause: refusal })
+    }
+    return statementRunner(tx).sync ? runSync(steps()) : runAsync(steps())
+  }
+
+  /** Dispatches on the first argument, which the compiler cannot narrow. Drizzle has a `dialect`, too. */
+  const dispatch =
+    (operation: Operation) =>
+    (target: Partial<SqlDatabase>, id: string, work: never, options?: UndoOptions): unknown =>
+      typeof target?.dialect === 'string' && typeof target.run === 'function'
+        ? bare.after(target as SqlDatabase, () => onDatabase[operation](target as never, id, work))
+        : inTransaction(operation, target as never, id, work, options)
+
+  return {
+    apply: dispatch('apply') as Participant['apply'],
+    confirm: dispatch('confirm') as Participant['confirm'],
+    undo: dispatch('undo') as Participant['undo'],
+    ...createLifecycle(subject, { drain: running.drain }).running,
+    async start() {
+      await node.nameClaims?.claim('participant', name, database)
+      const opened = await database?.open({ runtime, namespace, observer, ports: ['database'] })
+      if (opened === undefined) return
+      await ensureSchema(node, opened.database, participantSchema).finally(() => opened.close())
+    },
+  }
+}
+
+/** The first use makes the table, in the caller's transaction. */
+function withTable<Result>(tx: SyncTransaction, work: () => Result): Result {
+  try {
+    return work()
+  } catch (error) {
+    if (!errorText(error).includes('no such table: holdfast_effects')) throw error
+    join(tx, function* () {
+      for (const text of schemaStatements(participantSchema, 'sqlite')) yield { text, values: [] }
+    })
+    return work()
+  }
+}
+
+function requireSyncResult(name: string, result: unknown): unknown {
+  // The error below stands for a rejection.
+  if (!catchRejection(result, () => {})) return result
+  throw new InvalidArgumentError(
+    `the work of participant "${name}" returned a promise; a synchronous transaction ends before it does`,
+  )
+}

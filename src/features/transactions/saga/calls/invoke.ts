@@ -1,0 +1,140 @@
+/**
+ * The work of one attempt: it calls a step's handler or its remote branch, or derives what must be stored first.
+ */
+import { outcomeOf, refuse } from '../../../../core/errors/errors.ts'
+import { isThrottled, rejectionOf } from '../../../../core/primitives/remote-branch/failures.ts'
+import { toBranchId } from '../../../../core/primitives/remote-branch/ids.ts'
+import type { BranchCaller, RemoteBranch } from '../../../../core/primitives/remote-branch/types.ts'
+import { CallContext } from '../../steps/step-context.ts'
+import { toStepId } from '../../steps/step-ids.ts'
+import type { PlannedStep } from '../definition.ts'
+import { type Derived, toDerived } from '../progress/partial-results.ts'
+import type { SagaState, StepState } from '../state.ts'
+import { type AttemptLimit, discardResult } from '../step-attempt.ts'
+import type { Move } from '../transitions.ts'
+import {
+  type ArgumentSource,
+  buildArguments,
+  derive,
+  encodeDerived,
+  mustDerive,
+  resultsFor,
+  type StepArguments,
+} from './arguments.ts'
+
+type Caller = ArgumentSource & BranchCaller & { readonly id: string }
+
+export interface StepCall {
+  readonly state: SagaState
+  readonly move: Move & { readonly index: number }
+  /** The input in its stored form. */
+  readonly input: unknown
+  readonly item?: { readonly index: number; readonly progress: StepState }
+}
+
+export type PartialResult =
+  | { readonly kind: 'ongoing' }
+  | { readonly kind: 'derived'; readonly derived: Derived }
+
+/** One attempt, and what it learns beyond the value that it returns. */
+export interface Attempt {
+  readonly call: StepCall
+  readonly step: PlannedStep
+  readonly progress: StepState
+  readonly number: number
+  readonly epoch: number
+  isCalled: boolean
+  /** The callee has stored its refusal. */
+  isRefusalFinal?: boolean
+  partial: PartialResult | undefined
+}
+
+export function invoke(caller: Caller, attempt: Attempt, limit: AttemptLimit): unknown {
+  const { step, progress } = attempt
+  const { state, move, input } = attempt.call
+  const call = (args: StepArguments): unknown => callWith(caller, attempt, limit, args)
+  if ('input' in progress)
+    return call({ input: step.inputValues?.decode(progress.input), results: undefined })
+  const args = buildArguments(caller, state, step, input)
+  if (!mustDerive(caller.plan, state, move.index))
+    return args instanceof Promise ? args.then(call) : call(args)
+  return Promise.resolve(args).then(async (ready) => {
+    const value = await derive(step, ready)
+    if (move.kind === 'undo') return call({ ...ready, input: value })
+    attempt.partial = { kind: 'derived', derived: toDerived(step, encodeDerived(step, value)) }
+    return null
+  })
+}
+
+function callWith(
+  caller: Caller,
+  attempt: Attempt,
+  limit: AttemptLimit,
+  { input, results }: StepArguments,
+): unknown {
+  if (limit.abortReason !== undefined) throw limit.abortReason
+  const { plan, id: sagaId } = caller
+  const { step, progress, epoch } = attempt
+  const { state, move, item } = attempt.call
+  const { run, compensate } = step
+  const id = toStepId(caller.runtime, `${plan.name}/${sagaId}/${progress.name}`, state.gid)
+  attempt.isCalled = true
+  if (run === undefined || compensate === 'remote') return send(caller, attempt, limit, id, input)
+  const context = new CallContext({ id, attempt: attempt.number, results, sagaId, epoch }, limit)
+  if (item !== undefined) {
+    // A copy of an earlier list for every item would be quadratic, so it is made on demand.
+    let copy: unknown
+    Object.defineProperties(context, {
+      index: { value: item.index, enumerable: true },
+      results: { get: () => (copy ??= resultsFor(plan, state, step)) },
+    })
+  }
+  if (move.kind === 'run') return run(input, context)
+  if ('result' in progress) context.result = step.resultValues.decode(progress.result)
+  return Promise.resolve(compensate?.(input, context)).then(discardResult)
+}
+
+async function send(
+  caller: Caller,
+  attempt: Attempt,
+  limit: AttemptLimit,
+  id: string,
+  input: unknown,
+): Promise<unknown> {
+  const { progress } = attempt
+  const { state, move, item } = attempt.call
+  try {
+    const response = await (attempt.step.remote as RemoteBranch).send(caller, {
+      protocol: 'saga',
+      operation: move.kind === 'run' ? 'action' : 'compensate',
+      gid: state.gid as string,
+      branchId: toBranchId(move.index, item?.index),
+      id,
+      input,
+      ...(move.kind === 'undo' && 'result' in progress && { isApplied: true }),
+      timeoutMs: Math.max(1, Math.ceil(limit.atMs - caller.runtime.clock.monotonicMs())),
+      signal: limit.signal,
+    })
+    if (response.status === 'refused') {
+      attempt.isRefusalFinal = response.isFinal === true
+      return refuse(response.reason, response.details)
+    }
+    if (response.status === 'done') return move.kind === 'run' ? (response.result ?? null) : null
+    attempt.partial = { kind: 'ongoing' }
+    return null
+  } catch (error) {
+    const status = rejectionOf(error)
+    const { rejected, attempts, name: step } = progress
+    const isRepeat = status !== undefined && status === rejected?.status
+    if (move.kind === 'undo' && isRepeat && rejected?.attempt === attempts) {
+      const fields = { name: caller.plan.name, id: caller.id, step, status }
+      caller.observer.event('rollbackRejected', fields)
+      return null
+    }
+    // A pivot has no rollback that could confirm a rejection.
+    const isRejectedPivot =
+      (status !== undefined || isThrottled(error)) && attempt.step.kind === 'pivot'
+    attempt.isCalled = outcomeOf(error) === 'unknown' && !isRejectedPivot
+    throw error
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Stores each large saga input in its own record, so that it is not rewritten with every step. It is written before its saga
+ * begins, and expires with it.
+ */
+
+import { CorruptDataError, KeyReusedError } from '../../../core/errors/errors.ts'
+import type { RecordStore } from '../../../core/ports/record-store.ts'
+import { withStoreRetries } from '../../../core/primitives/decision/conditional-write.ts'
+import { centuryMs } from '../../../core/primitives/decision/decision.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { storedCanonicalJson } from '../../../core/values/canonical-json.ts'
+import { type CheckedInput, checkInput } from '../steps/checked-input.ts'
+import type { SagaPlan } from './definition.ts'
+import type { SagaState } from './state.ts'
+import type { StoredSaga } from './view.ts'
+
+/** Longer inputs are stored separately. */
+const inlineLengthMax = 4_096
+export const inputLengthMax = 262_144
+const space = 'saga-input'
+
+export interface SagaInputStore {
+  /**
+   * @returns the part of the state that says where the input is.
+   * @throws {KeyReusedError} a large input of other content was kept under this key.
+   */
+  store(key: string, text: string): Promise<Pick<SagaState, 'input' | 'inputLength'>>
+  load(key: string, state: SagaState): Promise<unknown>
+  /** Lets it expire after the saga's `retainMs`, as the tombstone does. Safe to repeat. */
+  expire(key: string, retainMs: number | undefined): Promise<void>
+}
+
+export function createInputStore(
+  runtime: Runtime,
+  records: RecordStore,
+  retainMsDefault: number,
+): SagaInputStore {
+  return {
+    async store(key, text) {
+      if (text.length <= inlineLengthMax) return { input: JSON.parse(text) }
+      const write = { space, key, expected: 'absent', value: text } as const
+      while ((await withStoreRetries(runtime, () => records.put(write))) === undefined) {
+        const existing = await records.get(space, key)
+        if (existing === undefined) continue
+        if (!isSameInput(JSON.parse(existing.value), JSON.parse(text))) {
+          throw new KeyReusedError(`"${key}" was already used with different input`, {
+            details: { key },
+          })
+        }
+        // It may be left from an expired saga, and about to expire too. `joinExisting` sets the expiry again.
+        const extension = { space, key, expected: existing.version, expiresInMs: centuryMs }
+        if (await withStoreRetries(runtime, () => records.put(extension))) break
+      }
+      return { inputLength: text.length }
+    },
+    async load(key, state) {
+      if (state.inputLength === undefined) return state.input
+      const stored = await withStoreRetries(runtime, () => records.get(space, key))
+      if (stored !== undefined) return JSON.parse(stored.value)
+      throw new CorruptDataError(
+        `the input of "${key}" is missing from the store; the saga cannot continue`,
+      )
+    },
+    async expire(key, retainMs = retainMsDefault) {
+      for (;;) {
+        const stored = await records.get(space, key)
+        if (stored === undefined) return
+        const expected = stored.version
+        if (await records.put({ space, key, expected, expiresInMs: retainMs })) return
+      }
+    },
+  }
+}
+
+/** Compares two inputs, ignoring the order of properties. */
+export function isSameInput(a: unknown, b: unknown): boolean {
+  const text = (input: unknown): string => storedCanonicalJson('input', input)
+  return text(a) === text(b)
+}
+
+/**
+ * Validates the input as the steps will get it. A repeat joins its saga even if a rule of the schema, such as "in the
+ * future", no longer holds.
+ * @param readExisting the input of the saga that has this id already, if any.
+ */
+export async function validateInput(
+  { name, input: schema, inputValues }: SagaPlan,
+  text: string,
+  readExisting: () => Promise<unknown>,
+): Promise<CheckedInput | undefined> {
+  if (schema === undefined) return undefined
+  try {
+    return (await checkInput(schema, inputValues.parse(text), `input of saga "${name}"`)).checked
+  } catch (error) {
+    const existing = await readExisting()
+    if (existing !== undefined && isSameInput(existing, JSON.parse(text))) return undefined
+    throw error
+  }
+}
+
+/** @throws {KeyReusedError} it was already started with different input. */
+export async function joinExisting(
+  inputs: SagaInputStore,
+  { name, retainMs }: SagaPlan,
+  id: string,
+  inputRef: Pick<SagaState, 'input' | 'inputLength'>,
+  { key, state, outcome }: StoredSaga,
+): Promise<void> {
+  const isSeparate = inputRef.inputLength !== undefined
+  const wasSeparate = state?.inputLength !== undefined
+  // The input was just stored for a saga that does not need it.
+  if (isSeparate && (!wasSeparate || outcome !== undefined)) await inputs.expire(key, retainMs)
+  if (state === null) return // cancelled before it was started, whatever the input
+  // `store` has already compared large inputs.
+  if (isSeparate && wasSeparate) return
+  if (!isSeparate && !wasSeparate && isSameInput(state.input, inputRef.input)) return
+  throw new KeyReusedError(
+    `saga "${name}" with id "${id}" was already started with different input`,
+    {
+      details: { saga: name, id },
+    },
+  )
+}

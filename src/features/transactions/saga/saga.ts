@@ -1,0 +1,436 @@
+/**
+ * A saga is a long-running transaction of steps with compensations, which another process finishes after a crash. Others see
+ * each step as soon as it is done. `SagaEngine` states the guarantees.
+ *
+ * After H. Garcia-Molina and K. Salem, *Sagas* (1987).
+ */
+
+import {
+  InvalidArgumentError,
+  LimitExceededError,
+  type Refusal,
+} from '../../../core/errors/errors.ts'
+import {
+  requireNode,
+  requireObject,
+  requireOneOf,
+  requireOptions,
+  requireText,
+  shownValue,
+  toStoredReason,
+} from '../../../core/options/arguments.ts'
+import { withDefault } from '../../../core/options/defaults.ts'
+import type { LastResort } from '../../../core/options/last-overload.ts'
+import { checkOptionNames } from '../../../core/options/option-names.ts'
+import type {
+  BeginOptions,
+  Durable,
+  DurableTransaction,
+  End,
+  UntilOptions,
+} from '../../../core/ports/durable.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
+import type { RemoteBranch } from '../../../core/primitives/remote-branch/types.ts'
+import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
+import { processWide } from '../../../core/runtime/modules/process-wide.ts'
+import type { AsJson, Codec, IfConcrete } from '../../../core/values/codec.ts'
+import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
+import { runTransaction } from '../steps/run-transaction.ts'
+import type {
+  RemoteSagaStep,
+  SagaItemHandlers,
+  SagaItems,
+  SagaStep,
+  StoredResult,
+  With,
+  Without,
+} from '../steps/step.ts'
+import { requireIndependent } from '../steps/step-context.ts'
+import { type RetainedOptions, runOptionNames } from '../steps/transaction-options.ts'
+import { defineSaga, type NestedOptions } from './definition.ts'
+import { isCancellable, resultReader } from './definition-registry.ts'
+import { type DefinedSaga, type Definition, getNodeSagas, storedSagas } from './node-sagas.ts'
+import type { ResultReader, SagaEnd, SagaState } from './state.ts'
+import type { OperatorResult } from './types.ts'
+import { keyOf, toDurableView, toEnd } from './view.ts'
+
+/** `Input` is what `run` takes, `Seen` is what the steps get, and `Chosen` is the type of the option `codec`. */
+export interface Saga<Input, Results, Seen = Input, Chosen = undefined>
+  extends DurableTransaction<Input, End<Results>, End<Partial<Results>>> {
+  /** For operators: retries the step at which the transaction is parked. Returns `false` if it is not parked. */
+  retry(id: string): Promise<boolean>
+  /** For operators: retries all parked sagas of this name now, and returns how many there were. */
+  retryAll(): Promise<number>
+  /**
+   * For operators: continues as if the parked step had succeeded, after you have done its work by hand. Returns `false` if
+   * it is not parked, or is parked at another `step` than the one you name. Like `rollBack` and `force`, it waits up to a
+   * minute for an attempt that is running.
+   */
+  skip(id: string, step?: string): Promise<boolean>
+  /**
+   * For operators: rolls back a saga that is parked at its pivot, after you have verified that the pivot did not take effect.
+   * `false`: it is not parked there.
+   */
+  rollBack(id: string, reason: string): Promise<boolean>
+  /** For operators: ends a parked transaction as `mixed`, without further calls. Returns `false` if it is not parked. */
+  force(id: string, reason: string): Promise<boolean>
+  /**
+   * Appends a step; at most 50.
+   * @throws {InvalidArgumentError} the saga is already in use, or the step is not allowed at this position.
+   */
+  step<Name extends string, Result>(
+    name: Name,
+    step: SagaStep<Seen, Results, Result, StoredResult<Result, Chosen>> & IfConcrete<Result>,
+  ): Saga<Input, With<Results, Name, StoredResult<Result, Chosen>>, Seen, Chosen>
+  /** In generic code, where the stored form of `Result` is not known. */
+  step<Name extends string, Result>(
+    name: Name,
+    step: SagaStep<Seen, Results, Result>,
+  ): Saga<Input, With<Results, Name, Result>, Seen, Chosen>
+  /** Appends a step in another service. Its result is optional, because the response to a repeated request may lack it. */
+  step<Name extends string, Sent, Result>(
+    name: Name,
+    step: RemoteSagaStep<Seen, Results, Sent, Result> & InputIfNeeded<Seen, Sent>,
+  ): Saga<Input, With<Results, Name, Result | undefined>, Seen, Chosen>
+  /** Adds the steps of another saga. They are undone with this one, and their pivot is the pivot of this one. */
+  step<Name extends string, Inner, Result>(
+    name: Name,
+    step: NestedSaga<Seen, Results, Inner, Result>,
+  ): Saga<Input, With<Results, Name, Result>, Seen, Chosen>
+  /** Appends a step of any kind. The compiler reports mistakes against this last signature. */
+  step<Name extends string, Sent, Result>(
+    this: LastResort<object>,
+    name: Name,
+    step:
+      | (SagaStep<Seen, Results, Result> & Without<'remote' | 'saga' | 'input'>)
+      | (RemoteSagaStep<Seen, Results, Sent, Result> &
+          InputIfNeeded<Seen, Sent> &
+          Without<'run' | 'compensate' | 'saga'>)
+      | (NestedSaga<Seen, Results, Sent, Result> &
+          Without<'remote' | keyof SagaStep<never, never, never>>),
+  ): Saga<Input, With<Results, Name, Result | undefined>, Seen, Chosen>
+  /** Appends a step that runs for each item of a list, and compensates them in reverse order. Its result is an array. */
+  each<Name extends string, Item, Result>(
+    name: Name,
+    step: SagaItems<Seen, Results, Item> &
+      SagaItemHandlers<StoredResult<Item, Chosen>, Results, Result, StoredResult<Result, Chosen>>,
+  ): Saga<Input, With<Results, Name, StoredResult<Result, Chosen>[]>, Seen, Chosen>
+  /** Appends a step that sends each item of a list to another service. */
+  each<Name extends string, Item, Result>(
+    name: Name,
+    step: SagaItems<Seen, Results, NoInfer<Item>> & RemoteItems<Item, Result>,
+  ): Saga<Input, With<Results, Name, (Result | undefined)[]>, Seen, Chosen>
+  /** Appends a step of either kind for each item. The compiler reports mistakes against this last signature. */
+  each<Name extends string, Item, Result>(
+    this: LastResort<object>,
+    name: Name,
+    step: SagaItems<Seen, Results, Item> &
+      (
+        | (SagaItemHandlers<
+            StoredResult<Item, Chosen>,
+            Results,
+            Result,
+            StoredResult<Result, Chosen>
+          > &
+            Without<'remote'>)
+        | RemoteItems<Item, Result>
+      ),
+  ): Saga<Input, With<Results, Name, (Result | undefined)[]>, Seen, Chosen>
+  /**
+   * Appends 2 or more branches that run concurrently, each a step or a nested saga, without a pivot. The next step waits
+   * for all of them. If one fails, calls in flight finish first, and then the steps are compensated one at a time.
+   */
+  parallel<Branches extends Readonly<Record<string, Branch<Seen, Results>>>>(
+    branches: Branches & NoInfer<RemoteInputs<Branches, Seen>>,
+  ): Saga<
+    Input,
+    Results & { readonly [Name in keyof Branches]: ResultOf<Branches[Name], Chosen> },
+    Seen,
+    Chosen
+  >
+}
+
+type RemoteItems<Item, Result> = { readonly remote: RemoteBranch<Item, Result> } & Without<
+  'run' | 'compensate'
+>
+
+type InputIfNeeded<Seen, Sent> = [Seen] extends [NoInfer<Sent>]
+  ? unknown
+  : { readonly input: unknown }
+
+export interface NestedSaga<Input, Results, Inner, Result> {
+  /** What `saga()` returns, without a `timeoutMs`. If its steps change, raise the `version` of the outer saga, too. */
+  readonly saga: Durable<Inner, End<Result>>
+  /**
+   * Derives the nested saga's input. It runs before every call of a nested step, so it must be pure.
+   * @defaultValue the input of the outer saga
+   */
+  readonly input?: (input: Input, context: { readonly results: Results }) => NoInfer<Inner>
+}
+
+export type Branch<Input, Results> =
+  | SagaStep<Input, Results, unknown>
+  | (Omit<RemoteSagaStep<Input, Results, unknown, unknown>, 'remote'> & {
+      readonly remote: RemoteBranch<never>
+    })
+  | NestedSaga<Input, Results, unknown, unknown>
+
+/** Requires each remote branch to accept what its step sends. An inline one without types is inferred as `never`. */
+type RemoteInputs<Branches, Input> = {
+  readonly [Name in keyof Branches]: Branches[Name] extends {
+    readonly remote: RemoteBranch<infer Taken>
+  }
+    ? [Taken] extends [never]
+      ? unknown
+      : { readonly remote: RemoteBranch<SentBy<Branches[Name], Input>> }
+    : unknown
+}
+
+type SentBy<Step, Input> = Step extends { readonly input: (...values: never[]) => infer Sent }
+  ? Exclude<Awaited<Sent>, Refusal>
+  : 'input' extends keyof Step
+    ? never
+    : Input
+
+type ResultOf<Step, Chosen> = Step extends { readonly saga: Durable<never, End<infer Result>> }
+  ? Result
+  : Step extends { readonly run: (...values: never[]) => infer Result }
+    ? StoredResult<Exclude<Awaited<Result>, Refusal>, Chosen>
+    : Step extends { readonly remote: RemoteBranch<never, infer Result> }
+      ? Result | undefined
+      : never
+
+type None = Record<never, never>
+
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ *
+ * Add all steps before `node.start()` or the first run. Several versions can be defined together, and new runs use the
+ * highest.
+ *
+ * @example
+ * const placeOrder = saga<typeof order>(node, 'place-order', { version: 1 })
+ *   .step('stock', { run: (order, { id }) => reserve(order, id), compensate: (order, { id }) => release(order, id) })
+ *   .step('payment', { run: (order, { id }) => charge(order, id), pivot: true })
+ * const end = await placeOrder.run(order, { id: order.id })
+ */
+export function saga<Given extends Schema<unknown>, Chosen extends Codec | undefined = undefined>(
+  node: HoldfastNode,
+  name: string,
+  options: Omit<Partial<RetainedOptions<unknown>>, 'input' | 'codec'> & {
+    readonly input: Given & IfConcrete<SchemaOutput<Given>>
+    readonly codec?: Chosen
+  },
+): Saga<SchemaInput<Given>, None, SchemaOutput<Given>, Chosen>
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options: Partial<RetainedOptions<Input>> & { readonly codec: Codec },
+): Saga<Input, None, Input, Codec>
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string & IfConcrete<Input>,
+  options?: Partial<RetainedOptions<Input>> & { readonly input?: never },
+): Saga<Input, None, AsJson<Input>>
+/**
+ * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
+ * continues. A step can run more than once, so make it idempotent by its `id`.
+ */
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options?: Partial<RetainedOptions<Input>>,
+): Saga<Input, None>
+/** Defines a saga. `Parameters<typeof saga>` reads this signature. */
+export function saga<Input = unknown>(
+  node: HoldfastNode,
+  name: string,
+  options: RetainedOptions<Input>,
+): Saga<Input, None>
+export function saga(
+  node: HoldfastNode,
+  name: string,
+  given?: Partial<RetainedOptions<unknown>>,
+): unknown {
+  const options = withDefault(given, 'version', 1)
+  requireNode(node)
+  let current = defineSaga(name, options, node) as unknown as Definition
+  const defined = getNodeSagas(node).define(() => current)
+  let isNested = false
+  function extend(what: string, next: () => Definition): never {
+    if (defined.isComplete() || isNested) {
+      const since = isNested ? 'another saga has nested it' : "the node's start or its first run"
+      throw new InvalidArgumentError(
+        `cannot add ${what} to saga "${name}" after ${since}; add all steps first`,
+      )
+    }
+    current = next()
+    return instance as never
+  }
+  const instance: Saga<unknown, None> = {
+    ...createMethods(node, defined, () => current),
+    step: (stepName: string, step: object) =>
+      extend(`step "${stepName}"`, () => current.step(stepName, toStepOptions(step))),
+    each: (stepName: string, step: object) =>
+      extend(`step "${stepName}"`, () => current.each(stepName, step)),
+    parallel(branches) {
+      requireObject('branches', branches)
+      const entries = Object.entries(branches).map(([branch, step]) => [
+        branch,
+        toStepOptions(step),
+      ])
+      return extend('branches', () => current.parallel(Object.fromEntries(entries)))
+    },
+  }
+  freezers.set(instance, () => {
+    isNested = true
+    return current
+  })
+  return instance
+}
+
+/** Maps each saga to a function that freezes its steps and returns its definition, for nesting. */
+const freezers = processWide('saga.nestings', () => new WeakMap<object, () => Definition>())
+
+type SagaMethods = Omit<Saga<unknown, Record<never, never>>, 'step' | 'each' | 'parallel'>
+
+function createMethods(
+  node: HoldfastNode,
+  defined: DefinedSaga,
+  current: () => Definition,
+): SagaMethods {
+  const sagas = getNodeSagas(node)
+  const { name, version } = current()
+  const subject = `a call of saga "${name}"`
+  const readerOf = (state: SagaState | null): ResultReader =>
+    resultReader(sagas.definitionOf(name, state?.version ?? version) ?? current())
+  const { runtime } = node
+  const { admit } = decisionRunnerOf(node)
+  const target = {
+    runtime,
+    name,
+    label: `saga "${name}"`,
+    stopping: sagas.stopping,
+    newId: sagas.newId,
+  }
+  async function begin(
+    input: unknown,
+    runOptions: BeginOptions | undefined,
+    isAwaited: boolean,
+  ): Promise<{ readonly id: string }> {
+    requireBeginOptions(runOptions)
+    requireIndependent(`saga "${name}"`, runOptions)
+    checkOptionNames(node, subject, runOptions, runOptionNames)
+    const id = runOptions?.id
+    return admit(() => defined.begin(input, id === undefined ? { isAwaited } : { id, isAwaited }))
+  }
+  const methods: SagaMethods = {
+    async run(input: unknown, runOptions?: BeginOptions & UntilOptions) {
+      requireBeginOptions(runOptions)
+      return runTransaction(target, { begin, wait: methods.wait }, input, runOptions) as never
+    },
+    begin: (input, runOptions) => begin(input, runOptions, false),
+    async wait(id: string, waitOptions?: UntilOptions) {
+      requireText('id', id, 200)
+      requireWaitOptions(waitOptions)
+      checkOptionNames(node, subject, waitOptions, runOptionNames)
+      const { signal, until } = waitOptions ?? {}
+      const engine = await limitCall(
+        runtime,
+        { subject, signal, outcome: 'not-applied' },
+        sagas.engine,
+      )
+      if (until !== 'decided') return toEnd(await engine.wait(name, id, signal, readerOf)) as never
+      const decided = await engine.waitForDecision(name, id, signal, readerOf)
+      return { ...toEnd(decided), pending: decided.pending } as never
+    },
+    async find(id) {
+      requireText('id', id, 200)
+      const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
+        keyOf(name, id),
+      )
+      return decision && toDurableView(decision, readerOf(decision.state))
+    },
+    async cancel(id, givenReason) {
+      requireText('id', id, 200)
+      const reason = toStoredReason(givenReason)
+      const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
+        keyOf(name, id),
+      )
+      const state = decision?.status === 'open' ? decision.state : null
+      const applies = (at: SagaState) => isCancellable(sagas.definitionOf(name, at.version), at)
+      if (state && !applies(state)) return false
+      return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason, applies))
+    },
+    async retry(id) {
+      requireText('id', id, 200)
+      return isAccepted(name, id, await (await sagas.engine()).retry(name, id))
+    },
+    retryAll: async () => (await sagas.engine()).retryAll(name),
+    async skip(id, step) {
+      requireText('id', id, 200)
+      if (step !== undefined) requireText('step', step, 105)
+      return isAccepted(name, id, await (await sagas.engine()).skip(name, id, step))
+    },
+    async rollBack(id, givenReason) {
+      requireText('id', id, 200)
+      const reason = toStoredReason(givenReason)
+      return isAccepted(name, id, await (await sagas.engine()).rollBack(name, id, reason))
+    },
+    async force(id, givenReason) {
+      requireText('id', id, 200)
+      const reason = toStoredReason(givenReason)
+      return isAccepted(name, id, await (await sagas.engine()).force(name, id, reason))
+    },
+  }
+  return methods
+}
+
+/** @throws {LimitExceededError} */
+function isAccepted(name: string, id: string, result: OperatorResult): boolean {
+  if (result !== 'full') return result === 'asked' || result === 'done'
+  throw new LimitExceededError(
+    `too many operator requests are pending for saga "${name}" with id "${id}"`,
+  )
+}
+
+/** @throws {InvalidArgumentError} */
+function requireWaitOptions(options: UntilOptions | undefined): void {
+  requireOptions('options', options)
+  if (options?.until !== undefined) requireOneOf('until', options.until, ['decided', 'ended'])
+}
+
+/** @throws {InvalidArgumentError} */
+function requireBeginOptions(options: (BeginOptions & UntilOptions) | undefined): void {
+  requireWaitOptions(options)
+  const { id } = options ?? {}
+  if (id !== undefined) requireText('id', id, 200)
+}
+
+/** The definition validates ordinary steps. */
+function toStepOptions(step: object): SagaStep<unknown, unknown, unknown> | NestedOptions {
+  requireObject('step', step)
+  return 'saga' in step ? toNestedOptions(step) : (step as SagaStep<unknown, unknown, unknown>)
+}
+
+function toNestedOptions(step: { readonly saga: unknown }): NestedOptions {
+  const other = Object.keys(step).find((key) => key !== 'saga' && key !== 'input')
+  if (other !== undefined) {
+    throw new InvalidArgumentError(
+      `a nested saga has ${shownValue(other)}; expected only saga and input`,
+    )
+  }
+  const definition = freezers.get(step.saga as object)
+  if (definition !== undefined) return { ...step, saga: definition() }
+  throw new InvalidArgumentError(`saga is ${shownValue(step.saga)}; expected what saga() returns`)
+}

@@ -1,0 +1,293 @@
+/**
+ * Calls a step's `run` or `compensate` in a span, and derives the next state, the retry delay and the failure event from its
+ * result.
+ */
+
+import { InvalidArgumentError, isHoldfastError } from '../../../core/errors/errors.ts'
+import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
+import type { Observer, Span } from '../../../core/observability/observer.ts'
+import {
+  busyMsOf,
+  isThrottled,
+  rejectionOf,
+} from '../../../core/primitives/remote-branch/failures.ts'
+import { backoffMs } from '../../../core/runtime/backoff.ts'
+import { createDeadline, type Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import type { ArgumentSource } from './calls/arguments.ts'
+import { type Attempt, invoke, type PartialResult, type StepCall } from './calls/invoke.ts'
+import type { SagaInputStore } from './inputs.ts'
+import { recordBatch, recordDerived, recordOngoing } from './progress/partial-results.ts'
+import {
+  type SagaOwnership,
+  type SagaRequest,
+  type SagaState,
+  type StepState,
+  stepErrorFields,
+  toStepError,
+} from './state.ts'
+import {
+  type AttemptResult,
+  attemptStep,
+  enforceSizeLimit,
+  stateBytes,
+  stateBytesMax,
+} from './step-attempt.ts'
+import {
+  applyCancel,
+  type Move,
+  mustGoForward,
+  nextMove,
+  recordHandover,
+  recordInterruption,
+  recordRunResult,
+  recordUndoResult,
+  type StepResult,
+} from './transitions.ts'
+
+export interface Execution extends ArgumentSource {
+  readonly runtime: Runtime
+  readonly observer: Observer
+  readonly deadlines: Deadlines
+  readonly inputs: SagaInputStore
+  /** The saga's own id, without its name. */
+  readonly id: string
+  /** For a longer backoff, the saga is released until it is due. */
+  readonly localWaitMaxMs: number
+  /** Whether to release the saga at the next step. */
+  isDraining(): boolean
+  /** Whether the node's stop has caused this error. If so, the saga is released at the next step. */
+  interruptIfClosed(error: unknown): boolean
+  /** Whether the saga may continue here from this state. Once it is decided, it may need another slot. */
+  hasSlot(state: SagaState): boolean
+  /** Called after progress has been stored. */
+  readonly saved: (ownership: SagaOwnership) => void
+  /** Called when the saga is parked. */
+  readonly parked: (saga: string, id: string, step: string) => void
+}
+
+/** What a call needs of the ownership. Each parallel branch has its own. */
+export type CallOwner = Pick<SagaOwnership, 'epoch' | 'requests' | 'stopped' | 'heed'>
+
+export interface BatchResult {
+  readonly kind: 'batch'
+  /** Its steps are the items. */
+  readonly after: SagaState
+  /** The backoff of an item, if it was too long to wait for within the batch. */
+  readonly pauseMs: number
+}
+
+export type CallResult = AttemptResult | PartialResult | BatchResult
+
+export async function performStep(
+  execution: Execution,
+  ownership: CallOwner,
+  call: StepCall,
+): Promise<CallResult> {
+  const { runtime, observer, plan, id, deadlines } = execution
+  const { state, item } = call
+  const { kind, index } = call.move
+  const step = plan.steps[index]
+  const progress = item?.progress ?? state.steps[index]
+  if (step === undefined || progress === undefined) throw new RangeError(`no step ${index}`)
+  const isRun = kind === 'run'
+  const number = isRun ? progress.attempts : (progress.undoAttempts ?? 1)
+  const { epoch } = ownership
+  const attempt: Attempt = {
+    call,
+    step,
+    progress,
+    number,
+    epoch,
+    isCalled: false,
+    partial: undefined,
+  }
+  const isCancellable = isRun && step.kind === 'compensatable'
+  const options = {
+    clock: runtime.clock,
+    deadlines,
+    timeoutMs: isCancellable
+      ? Math.min(step.timeoutMs, remainingMs(execution, state))
+      : step.timeoutMs,
+    ownership,
+    values: isRun ? step.resultValues : undefined,
+    isRemote: step.remote !== undefined,
+    isCancelled: () => isCancellable && ownership.requests.some(isCancel),
+  }
+  const attributes = { saga: plan.name, id, step: progress.name, attempt: number }
+  let result: AttemptResult | undefined
+  // A span counts as failed if its work throws, so a failure is thrown inside it.
+  const work = async (span: Span): Promise<void> => {
+    result = await attemptStep((limit) => invoke(execution, attempt, limit), options)
+    if (result.kind === 'refused') span.set('refused', result.reason)
+    if (result.kind === 'failed') throw result.thrown
+  }
+  try {
+    await observer.span(`${kind} ${plan.name}.${step.name}`, { attributes }, work)
+  } catch (error) {
+    if (result === undefined) throw error
+  }
+  if (result === undefined) throw new Error('an observer did not run the work of its span')
+  if (result.kind === 'failed' && execution.interruptIfClosed(result.thrown))
+    return { kind: 'cut', isGraceful: true }
+  if (result.kind === 'failed' && step.remote !== undefined)
+    result = {
+      ...result,
+      rejectedWith: rejectionOf(result.thrown),
+      isThrottled: isThrottled(result.thrown),
+      busyMs: busyMsOf(result.thrown),
+    }
+  if (result.kind === 'refused' && attempt.isRefusalFinal) result = { ...result, isFinal: true }
+  if (result.kind === 'failed' && !attempt.isCalled) {
+    return { ...result, error: { ...result.error, outcome: 'not-applied', isBeforeCall: true } }
+  }
+  if (result.kind === 'done') return attempt.partial ?? result
+  // A callee may forget its refusal, so that a duplicate of the request succeeds. The compensation prevents that.
+  if (result.kind === 'refused' && step.compensate === 'remote' && attempt.isCalled)
+    return { ...result, isInDoubt: !step.refusalIsFinal }
+  return result
+}
+
+/** Turns a result that would make the saga outgrow its record into a failure. */
+export function fitResult(state: SagaState, index: number, result: CallResult): CallResult {
+  if (result.kind === 'done') return enforceSizeLimit(state, result)
+  if (result.kind !== 'derived') return result
+  const bytes = stateBytes(recordDerived(state, index, result.derived))
+  if (bytes <= stateBytesMax) return result
+  const thrown = new InvalidArgumentError(
+    `with the ${result.derived.items ? 'items' : 'input'} of this step the saga needs ${bytes} bytes; at most ${stateBytesMax} are kept`,
+  )
+  const error = { ...toStepError(thrown, 'not-applied'), isBeforeCall: true } as const
+  return { kind: 'failed', error, isFinal: true, thrown }
+}
+
+function isCancel({ body }: SagaOwnership['requests'][number]): boolean {
+  return (body as Partial<SagaRequest> | null)?.kind === 'cancel'
+}
+
+export function isLost({ stopped }: SagaOwnership): boolean {
+  return isHoldfastError(stopped) && stopped.code === 'lease-lost'
+}
+
+export function applyResult(
+  { plan, nested }: Execution,
+  before: SagaState,
+  { kind, index }: Move & { index: number },
+  result: CallResult,
+  nowMs: number,
+): SagaState {
+  const state =
+    nested.size === 0
+      ? before
+      : { ...before, nested: { ...before.nested, ...Object.fromEntries(nested) } }
+  if (result.kind === 'cut' && result.isGraceful) return recordHandover(state, index)
+  if (result.kind === 'cut') return recordInterruption(plan, state, index, nowMs)
+  if (result.kind === 'derived') return recordDerived(state, index, result.derived)
+  if (result.kind === 'ongoing')
+    return recordOngoing(state, index, plan.steps[index]?.kind === 'pivot')
+  if (result.kind === 'batch') return recordBatch(state, index, result.after)
+  const transition = kind === 'run' ? recordRunResult : recordUndoResult
+  return transition(plan, state, index, result, nowMs)
+}
+
+/** Rolls back if the saga's timeout has passed. It uses wall clocks, because a saga spans processes. */
+export function applyTimeout({ runtime, plan }: Execution, state: SagaState): SagaState {
+  const { timeoutMs } = plan
+  if (timeoutMs === undefined) return state
+  if (runtime.clock.wallMs() - state.startedAtMs < timeoutMs) return state
+  return applyCancel(plan, state, { kind: 'timeout', afterMs: timeoutMs })
+}
+
+/** Returns the time after which the saga's timeout has certainly passed. */
+function remainingMs({ runtime, plan }: Execution, { startedAtMs }: SagaState): number {
+  if (plan.timeoutMs === undefined) return Number.POSITIVE_INFINITY
+  return Math.max(0, Math.ceil(startedAtMs + plan.timeoutMs - runtime.clock.wallMs())) + 1
+}
+
+/** Reports an attempt that has failed or is still in progress. @returns the delay before the next one, or 0. */
+export function planRetry(
+  execution: Execution,
+  state: SagaState,
+  move: Move & { index: number },
+  result: CallResult,
+): number {
+  if (result.kind === 'done' || result.kind === 'cut' || result.kind === 'derived') return 0
+  if (result.kind === 'batch')
+    return state.direction === result.after.direction ? result.pauseMs : 0
+  const { name: step, failures = 0, ongoing = 0 } = state.steps[move.index] as StepState
+  if (result.kind === 'ongoing') {
+    const { observer, plan, id } = execution
+    const retryMs = retryDelayMs(execution, state, move, ongoing)
+    observer.event('sagaStepDeferred', { saga: plan.name, id, step, retryMs })
+    return retryMs
+  }
+  // A wait that the callee has asked for counts as no failure.
+  const waits = result.kind === 'failed' && result.busyMs ? 1 : 0
+  const pauseMs = retryDelayMs(execution, state, move, failures || waits, result.thrown)
+  reportFailure(execution, state, move, result, pauseMs)
+  return pauseMs
+}
+
+/** The step's backoff, or longer if its error asks for that. 0 unless the step is tried again. */
+function retryDelayMs(
+  execution: Execution,
+  state: SagaState,
+  { kind, index }: Move & { index: number },
+  failures: number,
+  thrown?: unknown,
+): number {
+  const step = execution.plan.steps[index]
+  const isRepeated =
+    state.parked === undefined && (kind === 'undo' || state.direction === 'forward')
+  if (failures === 0 || step === undefined || !isRepeated) return 0
+  const delayMs = backoffMs(step.retry, execution.runtime.random, 'saga-backoff', failures)
+  const pauseMs = Math.ceil(Math.max(delayMs, retryAfterMsOf(thrown)))
+  const canTimeOut = kind === 'run' && step.kind === 'compensatable'
+  return canTimeOut ? Math.min(pauseMs, remainingMs(execution, state)) : pauseMs
+}
+
+/** Ends early on a request, and when the work must stop. */
+export function waitForRetry(
+  { runtime, deadlines }: Execution,
+  ownership: CallOwner,
+  pauseMs: number,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      deadlines.remove(end)
+      ownership.heed(undefined)
+      resolve()
+    }
+    const end = createDeadline(runtime.clock.monotonicMs() + pauseMs, finish)
+    ownership.heed(finish)
+    deadlines.add(end)
+  })
+}
+
+const nextMoveLabels: Readonly<Record<Move['kind'], string>> = {
+  run: 'another attempt',
+  undo: 'undo what was done',
+  park: 'wait for an operator',
+  end: 'rolled back',
+}
+
+function reportFailure(
+  { observer, plan, id }: Execution,
+  state: SagaState,
+  { kind, index }: Move & { index: number },
+  result: Exclude<StepResult, { kind: 'done' }>,
+  pauseMs: number,
+): void {
+  const step = plan.steps[index]
+  const progress = state.steps[index]
+  if (step === undefined || progress === undefined) return
+  const error = result.kind === 'refused' ? { error: result.reason } : stepErrorFields(result.error)
+  const name = kind === 'run' ? 'sagaStepFailed' : 'sagaCompensationFailed'
+  const attempt = kind === 'run' ? progress.attempts : (progress.undoAttempts ?? 0)
+  const onlyForward = kind === 'undo' || mustGoForward(step, progress.doubt === true)
+  const attemptsMax = onlyForward ? step.retry.parkAfter : step.retry.attemptsMax
+  const retryMs = state.parked?.isTransient ? plan.parkedRetryMs : pauseMs
+  const next = retryMs ? { retryMs } : { next: nextMoveLabels[nextMove(plan, state).kind] }
+  const fields = { saga: plan.name, id, step: step.name, ending: result.kind, ...error }
+  observer.event(name, { ...fields, attempt, attemptsMax, ...next })
+}

@@ -1,0 +1,256 @@
+/**
+ * Views of a stored saga, for people and programs, and the keys of its record.
+ */
+
+import type { Observer } from '../../../core/observability/observer.ts'
+import type { DurableView, End } from '../../../core/ports/durable.ts'
+import type { DecisionRunner } from '../../../core/primitives/decision/decision-runner.ts'
+import { parkedWatch } from '../../../core/primitives/decision/parked-watch.ts'
+import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
+import type { Decision, Decisions } from '../../../core/primitives/decision/types.ts'
+import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { toStepSummary } from '../steps/step-summary.ts'
+import { type DefinitionRegistry, resultReader } from './definition-registry.ts'
+import {
+  collectResults,
+  parkedOf,
+  type ResultReader,
+  type RollbackCause,
+  type SagaEnd,
+  type SagaOwnership,
+  type SagaState,
+  type StepState,
+} from './state.ts'
+import { isInFlight, nextBatch } from './transitions.ts'
+import type { SagaOutcome, SagaView } from './types.ts'
+
+export const sagaPrefix: string = 'saga/'
+
+/** `null` if it was cancelled before it was ever started. */
+export type StoredSaga = Decision<SagaState | null, SagaEnd>
+
+export function prefixOf(name: string): string {
+  return `${sagaPrefix}${name}/`
+}
+
+/** Names contain no slash, so the second slash of a key separates the name from the id. */
+export function keyOf(name: string, id: string): string {
+  return prefixOf(name) + id
+}
+
+export function idOf(key: string): string {
+  return key.slice(key.indexOf('/', sagaPrefix.length) + 1)
+}
+
+export function nameOf(key: string): string {
+  return key.slice(sagaPrefix.length, key.indexOf('/', sagaPrefix.length))
+}
+
+/** Accepts a stored decision or a live ownership. */
+export function toSagaView(
+  saga: Pick<StoredSaga, 'key' | 'epoch' | 'state' | 'owner'> & {
+    readonly outcome?: StoredSaga['outcome'] | undefined
+  },
+): SagaView {
+  const { key, epoch, state, owner, outcome: end } = saga
+  const parked = parkedOf(state, epoch)
+  const fields = state ? viewFields(state, parked) : { name: nameOf(key), version: 0, steps: [] }
+  const common = { cursor: key, id: idOf(key), epoch: String(epoch), ...fields }
+  if (end !== undefined) {
+    return { ...common, status: end.outcome.status, endedAtMs: end.endedAtMs }
+  }
+  const status = parked ? 'parked' : (state?.direction ?? 'forward')
+  return { ...common, status, ...(owner === undefined ? {} : { owner }) }
+}
+
+/** Lists the items of an `each` step in its place. Those of the current batch have the status of the step. */
+export function listSteps(steps: readonly StepState[]): readonly StepState[] {
+  return steps.flatMap((step) => {
+    const { items, address, status } = step
+    if (!items?.length) return step
+    const batch = new Set(isInFlight(step) ? nextBatch(step) : [])
+    return items.map((item, index) => ({
+      ...item,
+      ...(address && { address }),
+      ...(batch.has(index) && { status }),
+    }))
+  })
+}
+
+function viewFields(
+  { saga: name, version, cause, steps, startedAtMs }: SagaState,
+  parked: SagaView['parked'],
+) {
+  return {
+    name,
+    version,
+    // The history of attempts is for the console's page of one saga, which reads the record.
+    steps: listSteps(steps).map(({ failed: _, input: __, rejected: ___, ...step }) => step),
+    startedAtMs,
+    ...(cause ? { cause } : {}),
+    ...(parked ? { parked } : {}),
+  }
+}
+
+export function toSagaOutcome<Results>(
+  { outcome }: Pick<SagaEnd, 'outcome'>,
+  state: SagaState | null,
+  read: ResultReader,
+): SagaOutcome<Results> {
+  if (outcome.status !== 'completed') return outcome
+  return { status: 'completed', results: (state ? collectResults(state, read) : {}) as Results }
+}
+
+export function toDurableView<Results>(
+  saga: StoredSaga,
+  read: ResultReader = resultReader(undefined),
+): DurableView<End<Results>> {
+  const { name, id, status, steps, parked } = toSagaView(saga)
+  const stepViews = steps.map(
+    ({ name: step, status: stepStatus, attempts, startedAtMs, ...more }) => {
+      const endedAtMs = more.undoEndedAtMs ?? more.endedAtMs
+      return {
+        name: step,
+        status: stepStatus,
+        attempts,
+        ...(more.address === undefined ? {} : { address: more.address }),
+        ...(startedAtMs === undefined ? {} : { startedAtMs }),
+        ...(endedAtMs === undefined ? {} : { endedAtMs }),
+        ...(more.error === undefined ? {} : { error: more.error.message }),
+        ...(more.error?.stack === undefined ? {} : { errorStack: more.error.stack }),
+      }
+    },
+  )
+  if (saga.outcome === undefined) {
+    if (status !== 'parked' || parked === undefined)
+      return { name, id, status: 'running', steps: stepViews }
+    return { name, id, status, steps: stepViews, reason: parked.reason }
+  }
+  const end = toEnd(toSagaOutcome<Results>(saga.outcome, saga.state, read))
+  return { name, id, status: 'ended', steps: stepViews, end }
+}
+
+/** Converts an outcome to the result type that all kinds of transaction share. */
+export function toEnd<Results>(outcome: SagaOutcome<Results>): End<Results> {
+  switch (outcome.status) {
+    case 'completed':
+      return { status: 'committed', results: outcome.results }
+    case 'compensated':
+      return { status: 'rolled-back', reason: describeCause(outcome.cause) }
+    case 'cancelled':
+      return { status: 'rolled-back', reason: outcome.reason }
+    case 'forced':
+      return { status: 'mixed', reason: outcome.reason }
+  }
+}
+
+const listedEnds = {
+  completed: 'committed',
+  compensated: 'rolled-back',
+  cancelled: 'rolled-back',
+  forced: 'mixed',
+} as const
+
+export function sagaListing({
+  state,
+  epoch,
+  outcome,
+}: Listable<SagaState | null, SagaEnd>): TransactionListing {
+  if (outcome !== undefined)
+    return { status: listedEnds[outcome.outcome.status], atMs: outcome.endedAtMs }
+  const parked = parkedOf(state, epoch)
+  return parked ? parkedSince(parked.sinceMs) : { status: 'running', atMs: state?.startedAtMs ?? 0 }
+}
+
+function describeCause(cause: RollbackCause): string {
+  switch (cause.kind) {
+    case 'failed':
+      return `step "${cause.step}" failed: ${cause.error.message}`
+    case 'timeout':
+      return `not decided within ${cause.afterMs} ms`
+    default:
+      return cause.reason
+  }
+}
+
+const snapshotMax = 100
+/** Ended sagas kept in memory, for the console. */
+const recentMax = 50
+
+/** What every viewer of the console may see. */
+function toSagaSummary(saga: Parameters<typeof toSagaView>[0]): object {
+  const { name, id, version, status, epoch, owner, cause, parked, steps, startedAtMs, endedAtMs } =
+    toSagaView(saga)
+  return {
+    name,
+    id,
+    version,
+    status,
+    epoch,
+    owner,
+    cause,
+    parked,
+    startedAtMs,
+    endedAtMs,
+    steps: steps.map(toStepSummary),
+  }
+}
+
+interface SnapshotSources {
+  readonly runner: DecisionRunner
+  readonly stored: Decisions
+  readonly registry: DefinitionRegistry
+}
+
+/** Publishes the snapshot `sagas`: what runs here, what has ended here lately, and what is parked. */
+export function publishSagaSnapshots(
+  observer: Observer,
+  { runner, stored, registry }: SnapshotSources,
+): { onFinished(ownership: SagaOwnership): void; withdraw(): void } {
+  const recent: StoredSaga[] = []
+  const parked = parkedWatch<SagaState | null, SagaEnd>(
+    stored,
+    sagaPrefix,
+    ({ outcome, state, epoch }) => outcome === undefined && parkedOf(state, epoch) !== undefined,
+  )
+  let isRereading = false
+
+  /** An operator, or another process, may have ended what was parked here. The next snapshot shows it. */
+  async function rereadParked(): Promise<void> {
+    isRereading = true
+    for (const last of recent.filter(({ outcome }) => outcome === undefined)) {
+      // The runner's poll reports an outage.
+      const decision = await stored.find<SagaState | null, SagaEnd>(last.key).catch(() => undefined)
+      if (decision !== undefined && recent.includes(last)) recent[recent.indexOf(last)] = decision
+    }
+    isRereading = false
+  }
+
+  return {
+    onFinished(ownership) {
+      const last = toStoredSaga(ownership)
+      parked.add(last)
+      recent.push(last)
+      if (recent.length > recentMax) recent.shift()
+    },
+    withdraw: observer.snapshot('sagas', () => {
+      if (!isRereading) void rereadParked()
+      const running = runner.running().filter(({ key }) => key.startsWith(sagaPrefix))
+      const older = parked.snapshot().filter(({ key }) => !recent.some((last) => last.key === key))
+      return {
+        running: running
+          .slice(0, snapshotMax)
+          .map((ownership) => toSagaSummary(ownership as SagaOwnership)),
+        unclaimable: registry.unclaimable(),
+        recent: [...older, ...recent].map(toSagaSummary).reverse(),
+      }
+    }),
+  }
+}
+
+/** The last local state of a saga, for the console. */
+function toStoredSaga({ key, epoch, state, outcome }: SagaOwnership): StoredSaga {
+  const status = outcome === undefined ? 'open' : 'settled'
+  const last = { key, status, epoch, state, requests: [] } as const
+  return outcome === undefined ? last : { ...last, outcome }
+}

@@ -1,0 +1,104 @@
+/**
+ * The branches of a transaction whose definition this process lacks. Each is looked for in all databases that the process has,
+ * because steps may have been renamed, reordered or moved since.
+ */
+import { ConfigurationError } from '../../../core/errors/errors.ts'
+import type { BranchOutcome } from '../../../core/ports/database-store.ts'
+import type { CommitPlan, Participants, StepStore } from '../coordinator/protocol.ts'
+import type { Round } from '../coordinator/round.ts'
+import { type BranchState, isDeclared } from '../coordinator/state.ts'
+import { branchPrefix, branchSuffix, labelOf } from './resources.ts'
+import { agree, hasCommitted, hasMoved, probeBranch } from './termination.ts'
+
+export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]): Participants {
+  const { state, node } = round
+  const key = branchPrefix(node.namespace, state.name, state.version) + state.xid
+  const local = state.steps.filter((step) => isDeclared(step) && step.address === undefined)
+  const keyOf = (step: BranchState) => key + branchSuffix(state, local.indexOf(step))
+  const stores = plans.flatMap(({ protocol }) => protocol.stores?.() ?? [])
+  const last =
+    state.way === 'two-phase commit' && state.arbiter !== undefined ? local.at(-1) : undefined
+
+  async function holds(store: StepStore, step: BranchState): Promise<boolean> {
+    // In this order, because a branch that ends meanwhile leaves its marker.
+    if (store.prepares && (await store.prepared()).some((id) => id.key === keyOf(step))) return true
+    if (step === last && !store.prepares && (await store.read?.('identity')) === state.arbiter)
+      return true
+    const isLast = !store.prepares && step === local.at(-1)
+    return (await store.read?.(isLast ? key : keyOf(step))) !== undefined
+  }
+
+  /** A branch that never prepared has left no trace. */
+  function storeOfSameName({ name }: BranchState): StepStore | undefined {
+    for (const plan of plans) {
+      const position = plan.steps
+        .filter(({ remote }) => !remote)
+        .findIndex((step) => step.name === name)
+      if (plan.name === state.name && position !== -1) return plan.protocol.stores?.()[position]
+    }
+    return undefined
+  }
+
+  /** Leaves the transaction to a process that has more. */
+  function block({ name: step }: BranchState): never {
+    const reason = `no definition in this process is known to have the database or service of step "${step}". Deploy one that has it, such as version ${state.version}, or force the transaction`
+    state.blocked = { step, reason, epoch: round.ownership.epoch }
+    throw new ConfigurationError(reason)
+  }
+
+  function locate(step: BranchState, otherwise?: StepStore): Promise<StepStore> {
+    const searches = stores.map(async (store) =>
+      (await holds(store, step)) ? store : Promise.reject(),
+    )
+    return Promise.any(searches).catch(({ errors }: AggregateError) => {
+      const failure: unknown = errors.find((error) => error !== undefined)
+      if (failure !== undefined) throw failure
+      return otherwise ?? block(step)
+    })
+  }
+
+  async function propose(outcome: BranchOutcome): Promise<BranchOutcome> {
+    if (last === undefined)
+      return agree(await Promise.all(local.map((step) => locate(step))), key, outcome)
+    const note = await (await locate(last)).note(key, 'rolled-back')
+    if (note === 'rolled-back') return note
+    last.result = JSON.parse(node.encryption.decrypt(note, ['branch', key]))
+    last.status = 'done'
+    return 'committed'
+  }
+
+  /** One branch never prepared, or all still are, so the database that is down belongs to other transactions. */
+  async function isCommitRuledOut(): Promise<boolean> {
+    const named = local.map((step) => probeBranch(storeOfSameName(step), keyOf(step)))
+    const anywhere = local.map((step) =>
+      Promise.all(stores.map((store) => probeBranch(store, keyOf(step)))),
+    )
+    const isPrepared = (await Promise.all(anywhere)).map((found) => found.includes('prepared'))
+    return (
+      isPrepared.every(Boolean) ||
+      (await Promise.all(named)).some((found, at) => found === 'absent' && !isPrepared[at])
+    )
+  }
+
+  return {
+    async vote() {}, // only a transaction whose vote has begun is adopted
+    arbiter: { identify: async () => state.arbiter ?? '', propose },
+    hasCommitted: () =>
+      hasCommitted(
+        stores.flatMap((store) => [key, ...local.map(keyOf)].map((id) => [store, id] as const)),
+        isCommitRuledOut,
+      ),
+    async finish(index, outcome) {
+      const step = round.step(index)
+      if (step === last) return outcome
+      if (!local.includes(step)) return block(step)
+      const mayLackTrace = outcome === 'rolled-back' && step.status !== 'prepared'
+      const named = mayLackTrace ? storeOfSameName(step) : undefined
+      const store = await locate(step, named)
+      if (store === named && (await hasMoved(step, store, keyOf(step)))) return block(step)
+      return store.prepares
+        ? store.finish({ key: keyOf(step), label: labelOf(round.id) }, outcome)
+        : outcome
+    },
+  }
+}

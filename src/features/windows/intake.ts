@@ -1,0 +1,219 @@
+/**
+ * The intake of an aggregation: reads a page of each partition, has the events counted in the order of event time, and
+ * moves the watermark.
+ */
+import type { LogStore, Position, StoredEntry } from '../../core/ports/log-store.ts'
+import type { RecordStore } from '../../core/ports/record-store.ts'
+import { batchSize, chooseNext } from './alignment.ts'
+import { countEntries } from './events.ts'
+import { pageMax } from './outputs.ts'
+import { firstCursor, openSourcePartition, type SourcePartition } from './source-partition.ts'
+import type { Definition, State } from './state.ts'
+import { createFollower, readRequest } from './upstream.ts'
+import {
+  advanceWatermark,
+  beforeAllMs,
+  idleUntil,
+  newestMs,
+  progressOf,
+  slowestMs,
+} from './watermark.ts'
+
+/** A page with this many entries is taken as a sign that more are waiting. */
+const backlogMin = 100
+/** Silence is committed this many times within `quietMs`, so a crash loses little of it. */
+const silenceCommits = 10
+
+export interface IntakeStores {
+  readonly logs: LogStore
+  readonly records: RecordStore
+  countPartitions(log: string): Promise<number>
+}
+
+export interface Round {
+  /** The number of entries that were taken. */
+  readonly count: number
+  /** The next round has work at once. */
+  readonly hasMore: boolean
+  /** The state has something to commit. */
+  readonly hasChanged: boolean
+}
+
+/** Its times are monotonic. */
+interface Partition extends SourcePartition {
+  readonly number: number
+  /** Its end when it was opened. Reading up to there says nothing about its producers. */
+  readonly openedAt: Position
+  readonly openedAtMs: number
+  /** When its silence began, as if no time had passed between the processes that observed it. */
+  activeAtMs: number
+  /** When a read last returned entries. */
+  receivedAtMs: number
+  /** What this round has read and taken. */
+  hasBacklog: boolean
+  isHeldBack: boolean
+  /** It has read all that was appended before the round began. */
+  isAtEnd: boolean
+  hasEntries: boolean
+  /** Some of the entries had a usable event time. */
+  hasEvents: boolean
+}
+
+const newRound = { isHeldBack: false, isAtEnd: false, hasEntries: false, hasEvents: false }
+
+/** Returns a function that reads one round. After an error, the state must not be stored. */
+export async function createIntake(
+  definition: Definition,
+  { logs, records, countPartitions }: IntakeStores,
+  state: State,
+): Promise<() => Promise<Round>> {
+  const { node, name, source, lateMaxMs, quietMs, windowsMax } = definition
+  const { clock } = node.runtime
+  const { time, windows, cursors } = state
+  const log = source.log.name
+  const follower = createFollower(records, definition, state)
+  const partitions: Partition[] = []
+
+  async function open(number: number): Promise<Partition> {
+    cursors[number] ??= firstCursor()
+    time.progressMs[number] ??= beforeAllMs
+    const reader = await openSourcePartition(logs, log, number, cursors[number])
+    const { next: openedAt } = await logs.read(log, number, 'newest', { limit: 1 })
+    const openedAtMs = clock.monotonicMs()
+    return {
+      ...reader,
+      ...newRound,
+      number,
+      openedAt,
+      openedAtMs,
+      activeAtMs: openedAtMs - Math.min(state.silentMs?.[number] ?? 0, quietMs),
+      receivedAtMs: openedAtMs,
+      hasBacklog: false,
+    }
+  }
+
+  async function openNewPartitions(): Promise<void> {
+    const known = partitions.length
+    const length = Math.max(await countPartitions(log), cursors.length) - known
+    partitions.push(
+      ...(await Promise.all(Array.from({ length }, (_, index) => open(known + index)))),
+    )
+  }
+
+  await openNewPartitions()
+  const started = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
+  let quiet = {
+    sinceMs: Math.max(...partitions.map(({ activeAtMs }) => activeAtMs)),
+    eventTimeMs: newestMs(time, lateMaxMs),
+  }
+  let changedAtMs = started.monotonicMs
+
+  async function read(partition: Partition): Promise<void> {
+    const { number, hasEntries, hasEvents } = partition
+    Object.assign(partition, newRound)
+    if (partition.buffered() >= pageMax) return
+    // A steady flow of entries without a time never gives an empty page, so the page is compared with the partition's end.
+    const end =
+      hasEntries && !hasEvents ? await logs.read(log, number, 'newest', { limit: 1 }) : undefined
+    const { entries, next, missed, isHeldBack = false } = await partition.read()
+    if (missed) node.observer.event('entriesMissed', { group: `${log}.${name}`, partition: number })
+    if (entries.length > 0) partition.receivedAtMs = clock.monotonicMs()
+    const hasReached = end !== undefined && !end.isHeldBack && next >= end.next
+    partition.isAtEnd = entries.length === 0 ? !isHeldBack : hasReached
+    partition.isHeldBack = isHeldBack
+    partition.hasBacklog = entries.length >= backlogMin
+  }
+
+  async function take(partition: Partition, count: number): Promise<void> {
+    const { number } = partition
+    let progressMs = time.progressMs[number] as number
+    let last = undefined as StoredEntry | undefined
+    await countEntries(definition, state, number, partition.take(count), (entry, event, atMs) => {
+      const reachedMs = progressOf(atMs, entry.appendedAtMs)
+      progressMs = Math.max(progressMs, reachedMs)
+      if (reachedMs > beforeAllMs) last = entry
+      follower.onEvent(event, atMs)
+    })
+    time.progressMs[number] = progressMs
+    follower.onEntries(number, count)
+    partition.hasEntries = true
+    if (last === undefined) return
+    partition.hasEvents = true
+    partition.activeAtMs =
+      last.position > partition.openedAt ? partition.receivedAtMs : partition.openedAtMs
+    const storedAtMs = Math.max(last.appendedAtMs, time.lastEntry?.storedAtMs ?? 0)
+    time.lastEntry = { storedAtMs, eventTimeMs: newestMs(time, lateMaxMs) }
+  }
+
+  async function takeAligned(
+    isFollowing: boolean,
+    isIdle: (partition: Partition) => boolean,
+  ): Promise<Omit<Round, 'hasChanged'>> {
+    const size = batchSize(windowsMax, partitions.length)
+    const progressMs = ({ number }: Partition): number =>
+      isFollowing ? follower.passedMs(number) : (time.progressMs[number] as number)
+    for (let count = 0; ; ) {
+      const active = partitions.filter((partition) => !isIdle(partition))
+      const next = chooseNext(active, progressMs, 2 * windows.size() > windowsMax)
+      if (next === undefined) return { count, hasMore: count >= backlogMin }
+      const length = Math.min(size, next.buffered())
+      if (windows.size() + length > windowsMax) {
+        // A live run would have closed these windows before it got the next events.
+        const reachedMs = isFollowing ? follower.reachedMs() : Math.min(...active.map(progressMs))
+        if (windows.earliestEndMs() <= reachedMs - lateMaxMs) return { count, hasMore: true }
+      }
+      await take(next, length)
+      count += length
+    }
+  }
+
+  async function followClock(nowMs: number): Promise<void> {
+    const idleForMs = Math.floor(nowMs - quiet.sinceMs - quietMs)
+    if (idleForMs <= 0) return
+    // Downtime counts only after `quietMs` in this process, so producers that were down too can send their backlog.
+    const idleHereMs = Math.min(idleForMs, Math.floor(nowMs - started.monotonicMs - quietMs))
+    const withDowntimeMs = idleHereMs > 0 ? idleUntil(time, started.wallMs) + idleHereMs : -Infinity
+    const timeMs = Math.min(Math.max(quiet.eventTimeMs + idleForMs, withDowntimeMs), clock.wallMs())
+    const wantedMs =
+      windows.size() > 0 ? timeMs : (await readRequest(records, name, time.watermarkMs)) + lateMaxMs
+    if (wantedMs <= timeMs) advanceWatermark(time, wantedMs, lateMaxMs)
+  }
+
+  async function requestProgress(): Promise<void> {
+    const wantedMs =
+      windows.size() > 0
+        ? windows.earliestEndMs()
+        : await readRequest(records, name, time.watermarkMs)
+    await follower.request(wantedMs + lateMaxMs)
+  }
+
+  return async () => {
+    // Sample these before the reads, because a read says nothing about entries appended after it.
+    const isFollowing = await follower.refresh()
+    const seenMs = newestMs(time, lateMaxMs)
+    const nowMs = clock.monotonicMs()
+    const holdMs = isFollowing || quietMs === Infinity ? 0 : quietMs
+    await Promise.all(partitions.map(read))
+    // After the reads, so that no watermark passes a partition that is older than the events that moved it.
+    await openNewPartitions()
+    const isDrained = (partition: Partition): boolean =>
+      partition.isAtEnd && partition.buffered() === 0
+    const isIdle = (partition: Partition): boolean =>
+      isDrained(partition) && !partition.hasEvents && nowMs - partition.activeAtMs >= holdMs
+    const { count, hasMore } = await takeAligned(isFollowing, isIdle)
+    for (const { number } of partitions.filter(isDrained)) follower.onEnd(number)
+    const idle = new Set(partitions.filter(isIdle).map(({ number }) => number))
+    const reachedMs = isFollowing ? follower.reachedMs() : slowestMs(time, idle, seenMs)
+    advanceWatermark(time, reachedMs, lateMaxMs)
+    if (partitions.some(({ hasEvents, isHeldBack }) => hasEvents || isHeldBack))
+      quiet = { sinceMs: clock.monotonicMs(), eventTimeMs: newestMs(time, lateMaxMs) }
+    else if (idle.size === partitions.length)
+      await (isFollowing ? requestProgress() : followClock(nowMs))
+
+    state.silentMs = partitions.map(({ activeAtMs }) => Math.max(0, Math.floor(nowMs - activeAtMs)))
+    const isWaiting = holdMs > 0 && windows.size() > 0 && idle.size < partitions.length
+    const hasChanged = count > 0 || (isWaiting && nowMs - changedAtMs >= holdMs / silenceCommits)
+    if (hasChanged) changedAtMs = nowMs
+    return { count, hasMore, hasChanged }
+  }
+}

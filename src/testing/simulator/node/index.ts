@@ -1,1 +1,0 @@
-export { patched, simulate, inVirtualTime } from './simulate.ts'

@@ -1,0 +1,67 @@
+/**
+ * Finds followed tables whose triggers are missing, or record changes that no process reads.
+ */
+
+import { hasErrorCode } from '../../../core/errors/client-error.ts'
+import { hasTable } from '../../../core/runtime/migrations/sql-target.ts'
+import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { textOf } from '../../../core/sql/join/runner.ts'
+import { findUnfollowed } from '../../../features/table-changes/feeds.ts'
+import type { Feed } from '../../../features/table-changes/options.ts'
+import { createQueries, type Queries } from '../../../features/table-changes/tables.ts'
+import { tableOf } from '../../../features/table-changes/triggers/engine.ts'
+import { triggerEngines } from '../../../features/table-changes/triggers/install.ts'
+import type { CheckedDatabase, Finding } from './finding.ts'
+
+const subject = 'table changes'
+const idleMs = 10_000
+
+export async function checkFollowedTables(
+  database: CheckedDatabase,
+  runtime: Runtime,
+): Promise<readonly Finding[]> {
+  if (!(await hasTable(database, 'holdfast_change_feed'))) return []
+  const queries = createQueries(runtime, database)
+  const unfollowed = await findUnfollowed(queries, database.schema, {
+    idleMs,
+    includesStopped: true,
+  })
+  const findings: Finding[] = []
+  for (const { definition } of await queries.read('SELECT definition FROM holdfast_change_feed')) {
+    const feed = JSON.parse(textOf(definition)) as Feed
+    const [name, table] = [`${feed.namespace}/${feed.name}`, tableOf(queries.dialect, feed)]
+    const isFollowed = !unfollowed.some((one) => one.name === name && one.table === table)
+    if (!(await lacksTriggers(queries, feed))) continue
+    const hidden = queries.dialect === 'mysql' ? ', and grant this user TRIGGER on the table' : ''
+    findings.push({
+      verdict: isFollowed ? 'bad' : 'doubtful',
+      subject,
+      found: table,
+      text: `${subject} "${name}": a trigger of ${table} is missing, disabled or hidden from this user, so followers may miss changes`,
+      remedy: `run the statements of sql(), or start a process without migrate: false${hidden}`,
+    })
+  }
+  return [
+    ...unfollowed.map(
+      ({ name, table, removal }): Finding => ({
+        verdict: 'doubtful',
+        subject,
+        found: table,
+        text: `${subject} "${name}": no process follows ${table}, so its changes pile up in holdfast_change`,
+        remedy: `start a cache, search index or group that follows it, or remove its triggers: ${removal}`,
+      }),
+    ),
+    ...findings,
+  ]
+}
+
+/** A table that this user cannot see may be that of another service. */
+async function lacksTriggers(queries: Queries, feed: Feed): Promise<boolean> {
+  const found = await triggerEngines[queries.dialect]
+    .inspect(queries, feed, [])
+    .catch((error: unknown) => {
+      if (hasErrorCode(error, /^(42501|1142)$/)) return undefined
+      throw error
+    })
+  return found !== undefined && found.fingerprint === undefined
+}

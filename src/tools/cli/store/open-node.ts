@@ -1,0 +1,85 @@
+/**
+ * A node on the store of an application, for an operator. It creates no database, table or namespace.
+ */
+import { existsSync } from 'node:fs'
+import { userInfo } from 'node:os'
+import process from 'node:process'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import type { Driver } from '../../../core/ports/driver.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { nodeRuntime } from '../../../core/runtime/nodejs/node-runtime.ts'
+import { sqlite } from '../../../drivers/sqlite/driver.ts'
+import { holdfast } from '../../../node/index.ts'
+import { loadEngines, readEnvSecrets } from '../engine-choice.ts'
+import { brokerDriver, schemeOf, serverDriver } from './drivers.ts'
+import { chooseNamespace, defaultFile, listSqliteNamespaces } from './sqlite-store.ts'
+import { type StoreValues, storeForms } from './store-options.ts'
+
+interface OpenStore {
+  readonly driver: Driver<never>
+  readonly namespaces: () => Promise<readonly string[]>
+}
+
+async function open(subject: string, store: string, values: StoreValues): Promise<OpenStore> {
+  const { schema, namespace } = values
+  const broker = subject === '--queues' ? brokerDriver(store) : undefined
+  const driver = await (serverDriver(store, { schema, migrate: false }) ?? broker)
+  if (driver !== undefined) return { driver, namespaces: () => listNamespaces(driver, namespace) }
+  const path = store.replace(/^(sqlite|file):(\/\/)?/, '')
+  // It may be a URL with a password, so it is not shown.
+  if (schemeOf(path) !== undefined || !existsSync(path)) {
+    throw new InvalidArgumentError(
+      `${subject} is neither a known URL nor a file that exists; expected ${storeForms}, or --engine`,
+    )
+  }
+  const namespaces = listSqliteNamespaces(path)
+  if (namespaces !== undefined) return { driver: sqlite(path), namespaces: async () => namespaces }
+  throw new InvalidArgumentError(
+    `${path} is not a store of Holdfast 0.2 or later. For your own SQLite database, use --engine`,
+  )
+}
+
+async function listNamespaces(driver: Driver<never>, wanted?: string): Promise<readonly string[]> {
+  return (await driver.namespaces?.({ runtime: nodeRuntime(), wanted })) ?? []
+}
+
+async function openEngines(values: StoreValues) {
+  const { engine, namespace, store = process.env.HOLDFAST_STORE || undefined } = values
+  if (engine === undefined) {
+    const { driver, namespaces } = await open('the store', store ?? defaultFile(namespace), values)
+    return { drivers: { otherwise: driver }, found: await namespaces() }
+  }
+  if (values.store !== undefined) {
+    throw new InvalidArgumentError('a store and --engine were given; expected one of them')
+  }
+  const drivers = await loadEngines({ engine, file: undefined })
+  const found = namespace === undefined && drivers.otherwise && listNamespaces(drivers.otherwise)
+  return { drivers, found: (await found) || [] }
+}
+
+export async function openNode(values: StoreValues): Promise<HoldfastNode> {
+  const { drivers, found } = await openEngines(values)
+  const allNamespaces = new Set(found)
+  for (const port of ['queues', 'jobs', 'database', 'leases'] as const) {
+    const url = values[port]
+    if (url === undefined) continue
+    const { driver, namespaces } = await open(`--${port}`, url, values)
+    for (const name of await namespaces()) allNamespaces.add(name)
+    Object.assign(drivers, { [port]: driver })
+  }
+  const namespace = chooseNamespace(values.namespace, [...allNamespaces])
+  return holdfast({ namespace, secrets: readEnvSecrets(), ...drivers })
+}
+
+/** Who runs this command, for the action log. */
+export const operatorName = (): string =>
+  `${process.env.USER || process.env.USERNAME || accountName()} (command line)`
+
+function accountName(): string {
+  try {
+    return userInfo().username
+  } catch {
+    // A container may run under an id that has no account.
+    return `uid ${process.getuid?.() ?? 'unknown'}`
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Traces: a search over what all processes have recorded, with the place where most of the time went.
+ */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { TraceQuery } from '../../../../core/observability/tracing/recorded-trace.ts'
+import type { ConsoleView } from '../data/view.ts'
+import { hrefOf } from '../frame/route.ts'
+import { Icon, State } from '../parts/icon.tsx'
+import { EmptyState, Head } from '../parts/panel.tsx'
+import { formatTime, Quantity } from '../parts/quantity.tsx'
+import { Pick } from '../parts/rows.tsx'
+import type { AssembledTrace } from './assembled-trace.ts'
+import { findTraces, listRecorders, tracesShown, useGathered } from './trace-requests.ts'
+import { fineTime, placeOf, Silent, shareOf, slowMs } from './trace-words.tsx'
+
+interface Search extends TraceQuery {
+  readonly service?: string
+  /** Differs at each press of the button, so that the same search is made again. */
+  readonly requestedAtMs?: number
+}
+
+const orders = [
+  { key: 'slowest', text: 'Slowest' },
+  { key: 'newest', text: 'Newest' },
+] as const
+
+export function Traces({
+  view,
+  text = '',
+}: {
+  readonly view: ConsoleView
+  readonly text?: string
+}): JSX.Element {
+  const [search, setSearch] = useState<Search>({ text })
+  const [order, setOrder] = useState<'slowest' | 'newest'>('slowest')
+  const recorders = listRecorders(view)
+  const processes = view.processes.filter(({ instance }) => recorders.includes(instance))
+  const searched = processes
+    .filter(({ service }) => !search.service || service === search.service)
+    .map(({ instance }) => instance)
+  const found = useGathered([search, order, recorders], () =>
+    findTraces(recorders, searched, { ...search, order }),
+  )
+  return (
+    <>
+      <Head
+        title="Traces"
+        say="One request through all services, with the place where most of the time went."
+      >
+        <Pick label="First" choices={orders} chosen={order} choose={(key) => setOrder(key)} />
+      </Head>
+      <SearchForm
+        text={text}
+        services={[...new Set(processes.map(({ service }) => service))]}
+        search={setSearch}
+      />
+      <Silent instances={found?.silent ?? []} />
+      <Finding traces={found?.items ?? []} />
+      <section class="panel">
+        {recorders.length === 0 ? (
+          <EmptyState title="No process records traces">
+            Add traceRecorder() of holdfast/observability to the option observe of each node.
+          </EmptyState>
+        ) : (
+          <Results traces={found?.items} />
+        )}
+      </section>
+    </>
+  )
+}
+
+function SearchForm(props: {
+  readonly text: string
+  readonly services: readonly string[]
+  search(search: Search): void
+}): JSX.Element {
+  function submit(event: SubmitEvent): void {
+    event.preventDefault()
+    const form = new FormData(event.currentTarget as HTMLFormElement)
+    props.search({
+      text: String(form.get('text')),
+      service: String(form.get('service')),
+      tookMsMin: Number(form.get('took')),
+      failed: form.has('failed'),
+      requestedAtMs: event.timeStamp,
+    })
+  }
+  return (
+    <form class="row trace-search" onSubmit={submit}>
+      <input
+        type="search"
+        name="text"
+        maxLength={200}
+        defaultValue={props.text}
+        aria-label="Search traces"
+        placeholder="Trace, order, route or text"
+      />
+      <select name="service" aria-label="Service">
+        <option value="">All services</option>
+        {props.services.map((service) => (
+          <option key={service}>{service}</option>
+        ))}
+      </select>
+      <label>
+        at least <input type="number" name="took" min={0} max={86_400_000} placeholder="0" /> ms
+      </label>
+      <label>
+        <input type="checkbox" name="failed" /> only with errors
+      </label>
+      <button type="submit" class="go">
+        Search
+      </button>
+    </form>
+  )
+}
+
+/** Says so if most of the slow ones have one cause. */
+function Finding({ traces }: { readonly traces: readonly AssembledTrace[] }): JSX.Element | null {
+  const causes = traces
+    .filter(({ tookMs }) => tookMs >= slowMs)
+    .map(({ costs }) => costs[0]?.instance)
+  const countOf = (cause: unknown): number => causes.filter((other) => other === cause).length
+  const cause = causes.find((one) => countOf(one) > Math.max(1, causes.length / 2))
+  if (cause === undefined) return null
+  return (
+    <div class="note warn">
+      <Icon name="warn" />
+      <div>
+        <b>
+          {countOf(cause)} of these {causes.length} traces above {slowMs} ms spend most time in{' '}
+          {cause}.
+        </b>
+      </div>
+      <a href={hrefOf('processes', cause)}>See {cause}</a>
+    </div>
+  )
+}
+
+function Results({
+  traces,
+}: {
+  readonly traces: readonly AssembledTrace[] | undefined
+}): JSX.Element {
+  if (traces === undefined) return <p class="q">Searching …</p>
+  if (traces.length === 0) {
+    return (
+      <EmptyState title="No such trace">
+        Each process keeps its last recent, slow and failed ones.
+      </EmptyState>
+    )
+  }
+  const longestMs = Math.max(...traces.map(({ tookMs }) => tookMs))
+  return (
+    <>
+      <table aria-label="Traces">
+        <thead>
+          <tr>
+            <th scope="col">trace</th>
+            <th scope="col" class="w">
+              request
+            </th>
+            <th scope="col" class="num">
+              took
+            </th>
+            <th scope="col" class="w trace-bar">
+              <span class="unseen">as a bar</span>
+            </th>
+            <th scope="col">most time in</th>
+            <th scope="col" class="num w">
+              spans
+            </th>
+            <th scope="col" class="num w">
+              began
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {traces.map((trace) => (
+            <Row key={trace.traceId} trace={trace} longestMs={longestMs} />
+          ))}
+        </tbody>
+      </table>
+      {traces.length === tracesShown && <p class="more">The search finds further ones.</p>}
+    </>
+  )
+}
+
+function Row(props: { readonly trace: AssembledTrace; readonly longestMs: number }): JSX.Element {
+  const { traceId, name, tookMs, costs, failures, isOpen, rows, startMs } = props.trace
+  const largestCost = costs[0] && `${placeOf(costs[0])}, ${shareOf(costs[0])}`
+  const isSlow = tookMs >= slowMs
+  return (
+    <tr data-trace={traceId}>
+      <th scope="row">
+        <a class="mono" href={hrefOf('traces', traceId)}>
+          {traceId.slice(0, 8)}
+        </a>{' '}
+        {failures > 0 && (
+          <State icon="bad" tone="bad">
+            error
+          </State>
+        )}
+        {isOpen && <State icon="run">runs</State>}
+      </th>
+      <td class="w">{name}</td>
+      <td class="num">
+        <Quantity of={fineTime(tookMs)} />
+      </td>
+      <td class="w">
+        <i
+          class={`span-bar ${isSlow ? 'slow' : ''}`}
+          style={{ width: `${(100 * tookMs) / props.longestMs}%` }}
+        />
+      </td>
+      <td>
+        {isSlow ? (
+          <State icon="warn" tone="warn">
+            {largestCost}
+          </State>
+        ) : (
+          largestCost
+        )}
+      </td>
+      <td class="num w">{rows.length}</td>
+      <td class="num w">{formatTime(startMs)}</td>
+    </tr>
+  )
+}

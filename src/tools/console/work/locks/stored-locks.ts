@@ -1,0 +1,84 @@
+/**
+ * The locks of one store, for operators. It validates its arguments, which may be untrusted, and logs every eviction.
+ */
+import { commandFailure } from '../../../../core/observability/publications.ts'
+import {
+  requireInteger,
+  requireLength,
+  requireObject,
+  requireText,
+} from '../../../../core/options/arguments.ts'
+import type { HoldfastNode } from '../../../../core/ports/node.ts'
+import type { ActionLog } from '../action-log.ts'
+import { type LockName, lockMatcher } from './lease-names.ts'
+import { createNameScan } from './name-scan.ts'
+import { evictLease, readBusyLocks, readLock } from './reader.ts'
+import type { LockList, LockQuery, StoredLocks } from './types.ts'
+
+const leaseLengthMax = 512
+
+export function createStoredLocks(node: HoldfastNode, log: ActionLog): StoredLocks {
+  const scan = createNameScan(node)
+
+  async function list({ text, withInternal, limit }: LockQuery): Promise<LockList> {
+    const { names, lagMs } = await scan()
+    const matching = names.filter(lockMatcher(text))
+    const visible = withInternal ? matching : matching.filter(({ kind }) => kind !== 'internal')
+    // Elections have a limit of their own, so that locks cannot crowd them out.
+    const leases = [true, false].flatMap((isElection) =>
+      firstLeases(
+        visible.filter(({ kind }) => (kind === 'election') === isElection),
+        limit,
+      ),
+    )
+    return {
+      locks: await readBusyLocks(node, leases),
+      more: visible.length - leases.length,
+      hidden: matching.length - visible.length,
+      lagMs,
+    }
+  }
+
+  return {
+    async list(query) {
+      requireInteger('limit', query.limit, 0, 100)
+      if (query.text !== undefined) requireLength('text', query.text, leaseLengthMax)
+      return list(query).catch(unreadableList)
+    },
+    async show(lease) {
+      requireText('lease', lease, leaseLengthMax)
+      return readLock(node, lease)
+    },
+    async evict(eviction, user) {
+      requireObject('the eviction', eviction)
+      const { lease, token, reason } = eviction
+      requireText('lease', lease, leaseLengthMax)
+      if (token !== undefined) requireText('token', token, 20)
+      if (reason !== undefined) requireText('reason', reason, 500)
+      const finish = await log.begin({ user, action: 'leases/evict', name: lease, detail: reason })
+      const wasHeld = await evictLease(node, eviction).catch(async (error: unknown) => {
+        const { outcome, message } = commandFailure(error).error
+        await finish({ outcome, error: message })
+        throw error
+      })
+      await finish({ outcome: wasHeld ? 'applied' : 'not-applied' })
+      return wasHeld
+    },
+  }
+}
+
+/** Sorting all names would block the event loop of the application that serves the console. */
+function firstLeases(names: readonly LockName[], limit: number): string[] {
+  const first: string[] = []
+  for (const { lease } of names) {
+    const index = first.findLastIndex((other) => other < lease) + 1
+    if (index === limit) continue
+    first.splice(index, 0, lease)
+    if (first.length > limit) first.pop()
+  }
+  return first
+}
+
+export function unreadableList(error: unknown): LockList {
+  return { locks: [], more: 0, hidden: 0, failure: commandFailure(error).error }
+}

@@ -1,0 +1,60 @@
+/**
+ * Lists dead letters oldest first, which every engine with `inspection` supports. Bulk actions use this order, so that the
+ * messages of one key are redriven in their original order.
+ */
+import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
+import type { HoldfastNode } from '../../../../core/ports/node.ts'
+import type { QueueInspection } from '../../../../core/ports/queue-store.ts'
+import {
+  markRedriven,
+  reasonHeader,
+} from '../../../../features/messaging/topic/dead-letters/dead-queue.ts'
+import type { WorkPage, WorkQuery } from '../types.ts'
+import { fromDeadLetter, toEntry } from './views.ts'
+
+/**
+ * @param newestMs returns the time of the newest dead letter. The cursor keeps this bound, so that a retried message that
+ * fails again is not listed twice.
+ */
+export async function listOldestFirst(
+  inspection: QueueInspection,
+  name: string,
+  { after, limit, fromMs = 0, toMs = Number.POSITIVE_INFINITY }: WorkQuery,
+  newestMs: () => Promise<number>,
+): Promise<WorkPage> {
+  const [, bound, position] = /^(\d{1,16}):(\d{1,20})$/.exec(after ?? '') ?? []
+  if (after !== undefined && position === undefined)
+    throw new InvalidArgumentError('after is not the `next` of a page of dead letters')
+  const lastMs = bound === undefined ? Math.min(toMs, Math.floor(await newestMs())) : Number(bound)
+  const letters = await inspection.deadLetters(
+    name,
+    position === undefined ? { limit } : { limit, after: position },
+  )
+  const inRange = letters.filter(({ diedAtMs }) => Math.floor(diedAtMs) <= lastMs)
+  return {
+    entries: inRange
+      .filter(({ diedAtMs }) => diedAtMs >= fromMs)
+      .map((letter) => toEntry(name, fromDeadLetter(letter))),
+    next:
+      letters.length === limit && inRange.length > 0
+        ? `${lastMs}:${letters.at(-1)?.position}`
+        : undefined,
+  }
+}
+
+/**
+ * A consumer group's dead letters are in the queue `TOPIC.GROUP.dead`, and reach the handler only if they are marked as
+ * redriven.
+ */
+export async function redrive(
+  node: HoldfastNode,
+  inspection: QueueInspection,
+  name: string,
+  ids: readonly string[],
+): Promise<number> {
+  const label = name.replace(/\.dead$/, '')
+  const [oldest] = label === name ? [] : await inspection.deadLetters(name, { limit: 1 })
+  if (oldest?.message.headers?.[reasonHeader] !== undefined)
+    await Promise.all(ids.map((id) => markRedriven(node, label, id)))
+  return inspection.redrive(name, ids)
+}

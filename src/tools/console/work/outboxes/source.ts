@@ -1,0 +1,212 @@
+/**
+ * The rows of transactional outboxes in the node's `database`. A row is deleted when it has been relayed, so a healthy
+ * outbox has few or none.
+ */
+import { InvalidArgumentError, isHoldfastError } from '../../../../core/errors/errors.ts'
+import { requireOneOf } from '../../../../core/options/arguments.ts'
+import type { DatabaseStore } from '../../../../core/ports/database-store.ts'
+import type { HoldfastNode } from '../../../../core/ports/node.ts'
+import {
+  deleteRows,
+  moveRow,
+  type OutboxRow,
+} from '../../../../features/messaging/outbox/outbox-table.ts'
+import type { StoredMessage } from '../../../../features/messaging/outbox/stored-message.ts'
+import { applyEach, applyInBatches } from '../batches.ts'
+import { emptySource } from '../empty-source.ts'
+import { withNamespaceFilter } from '../namespace-filter.ts'
+import { findStore } from '../stores.ts'
+import type {
+  WorkDetail,
+  WorkEntry,
+  WorkFilter,
+  WorkName,
+  WorkPage,
+  WorkQuery,
+  WorkSource,
+  WorkStatus,
+} from '../types.ts'
+import { toWorkValue } from '../values.ts'
+import { trackRelays } from './relays.ts'
+import { countedMax, createOutboxTable, type OutboxTable, type RowFilter } from './rows.ts'
+
+const statuses: readonly WorkStatus[] = [
+  { status: 'waiting', tone: 'busy', actions: [] },
+  { status: 'stuck', tone: 'bad', actions: [] },
+  { status: 'dead', tone: 'bad', actions: ['retry', 'discard'] },
+]
+
+/** A relay takes over within 10 seconds and polls every 5, so a row of this age shows a fault or an overload. */
+const stuckAfterMs = 60_000
+
+export async function openOutboxSource(node: HoldfastNode): Promise<WorkSource> {
+  const database = await findStore(node, 'database')
+  return database === undefined
+    ? emptySource(statuses)
+    : withNamespaceFilter(
+        node,
+        'outbox',
+        createSource(node, database, createOutboxTable(database, node.namespace)),
+      )
+}
+
+function decryptReason(
+  { encryption, namespace }: HoldfastNode,
+  name: string,
+  { reason }: OutboxRow,
+): string | undefined {
+  try {
+    return reason === null
+      ? undefined
+      : encryption.decrypt(reason, ['reason', `${namespace}/${name}`])
+  } catch (error) {
+    if (isHoldfastError(error)) return `The reason cannot be read: ${error.message}`
+    throw error
+  }
+}
+
+function toEntry(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
+  const isOld = row.at < node.runtime.clock.wallMs() - stuckAfterMs
+  const status = row.reason !== null ? 'dead' : isOld ? 'stuck' : 'waiting'
+  const error = decryptReason(node, name, row)?.split('\n')[0]
+  return {
+    kind: 'outbox',
+    name,
+    id: row.id,
+    status,
+    atMs: row.at,
+    summary: `to ${row.target}`,
+    error,
+  }
+}
+
+function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail {
+  const entry = toEntry(node, name, row)
+  const { id, target, message, at } = row
+  const decrypt = (): StoredMessage =>
+    JSON.parse(node.encryption.decrypt(message, ['outbox', name, target, id]))
+  const queue = /^queue\/(.+)$/s.exec(target)?.[1]
+  const stuckNote = `It has not been relayed. Check that a started process defines the outbox and ${target}, and look for outboxRelayFailed in its log.`
+  return {
+    ...entry,
+    actions: entry.status === 'dead' ? ['retry', 'discard'] : [],
+    facts: [
+      { label: 'Written', atMs: at },
+      {
+        label: 'Destination',
+        text: target,
+        link: queue === undefined ? undefined : { kind: 'message', name: queue },
+      },
+    ],
+    values: [
+      { label: 'Payload', value: toWorkValue(() => decrypt().payload) },
+      { label: 'Options', value: toWorkValue(() => decrypt().options) },
+    ],
+    attemptList:
+      entry.status === 'dead'
+        ? [{ status: 'failed', error: entry.error, stack: decryptReason(node, name, row) }]
+        : [],
+    notes: entry.status === 'stuck' ? [stuckNote] : [],
+  }
+}
+
+function createSource(node: HoldfastNode, database: DatabaseStore, table: OutboxTable): WorkSource {
+  const { clock } = node.runtime
+  const relays = trackRelays(node, database)
+
+  function toRowFilter(
+    name: string,
+    { status, fromMs = 0, toMs = Number.MAX_SAFE_INTEGER }: WorkFilter,
+  ): RowFilter {
+    const cutoffMs = Math.ceil(clock.wallMs() - stuckAfterMs)
+    if (status === 'dead') return { name, isDead: true, fromMs, toMs }
+    const times =
+      status === 'stuck'
+        ? { fromMs, toMs: Math.min(toMs, cutoffMs - 1) }
+        : { fromMs: Math.max(fromMs, cutoffMs), toMs }
+    return { name, isDead: false, ...times }
+  }
+
+  async function describeOutbox(name: string): Promise<WorkName> {
+    const counts: Record<string, number> = {}
+    for (const { status } of statuses)
+      counts[status] = await table.count(toRowFilter(name, { status }))
+    const [oldest] = await table.page({ name, isDead: false }, 0, 1)
+    const age =
+      oldest === undefined
+        ? []
+        : [{ label: 'Oldest', durationMs: Math.max(0, clock.wallMs() - oldest.at) }]
+    const isPartial = Object.values(counts).includes(countedMax)
+    return {
+      name,
+      counts,
+      isPartial,
+      actions: [],
+      facts: [...age, ...(await relays.readFacts(name))],
+    }
+  }
+
+  async function list(name: string, query: WorkQuery): Promise<WorkPage> {
+    const { after = '0', limit } = query
+    if (!/^\d{1,15}$/.test(after))
+      throw new InvalidArgumentError('after is not the `next` of a page of this list')
+    const rows = await table.page(toRowFilter(name, query), Number(after), limit)
+    const next = rows.length === limit ? String(rows.at(-1)?.seq) : undefined
+    return { entries: rows.map((row) => toEntry(node, name, row)), next }
+  }
+
+  const findById = async (
+    name: string,
+    id: string,
+    hasMessages: boolean,
+  ): Promise<readonly OutboxRow[]> => [
+    ...(await table.findByIds({ name, isDead: true }, [id], hasMessages)),
+    ...(await table.findByIds({ name, isDead: false }, [id], hasMessages)),
+  ]
+
+  return {
+    statuses,
+    async names() {
+      const all: WorkName[] = []
+      for (const name of new Set([...(await table.names()), ...(await relays.names())]))
+        all.push(await describeOutbox(name))
+      return all
+    },
+    list,
+    async find(id) {
+      const entries: WorkEntry[] = []
+      for (const name of await table.names())
+        entries.push(...(await findById(name, id, false)).map((row) => toEntry(node, name, row)))
+      return entries
+    },
+    async show(name, id) {
+      const [row] = await findById(name, id, true)
+      return row && toDetail(node, name, row)
+    },
+    async act(name, action, target) {
+      requireOneOf('action on an outbox', action, ['retry', 'discard'])
+      const path = `${node.namespace}/${name}`
+      const statementFor = (row: OutboxRow) =>
+        action === 'retry'
+          ? moveRow(database.dialect, `${path}.dead`, path, row, null)
+          : deleteRows(database.dialect, `${path}.dead`, [row])
+      async function apply(ids: readonly string[]): Promise<number> {
+        // Rows are moved sequentially, so that the relay sees the rows of a key in order.
+        let previous: Promise<unknown> = Promise.resolve()
+        const applied = await applyEach(
+          await table.findByIds({ name, isDead: true }, ids),
+          (row) => {
+            const done = previous.then(
+              async () => (await database.run(statementFor(row))).changed > 0,
+            )
+            previous = done
+            return done
+          },
+        )
+        if (action === 'retry') database.notify(path)
+        return applied
+      }
+      return applyInBatches(target, { list: (query) => list(name, query), apply })
+    },
+  }
+}

@@ -1,0 +1,176 @@
+/**
+ * The steps of a stored transaction as a timeline, with their results and failed attempts.
+ */
+
+import type { BranchState } from '../../../../features/transactions/coordinator/state.ts'
+import {
+  isFailingBranch,
+  isFailingStep,
+} from '../../../../features/transactions/find-transactions/progress.ts'
+import type {
+  FailedAttempt,
+  RollbackCause,
+  StepError,
+  StepState,
+} from '../../../../features/transactions/saga/state.ts'
+import type { WorkAttempt, WorkFact, WorkStep } from '../types.ts'
+
+export interface TimelineContext {
+  /** No further step will run forward. */
+  readonly isOver: boolean
+  readonly parkedAt: string | undefined
+  /** Why the saga rolled back. Compensation erases the step's error, so this is the only copy. */
+  readonly cause?: RollbackCause | undefined
+}
+
+function toAttempt(
+  error: StepError,
+  attempt: number | undefined,
+  endedAtMs: number | undefined,
+): WorkAttempt {
+  const { code, message, stack } = error
+  return {
+    attempt,
+    endedAtMs,
+    status: code === 'refused' ? 'refused' : 'failed',
+    error: message,
+    stack,
+  }
+}
+
+function toAttempts(
+  failed: readonly FailedAttempt[] = [],
+): (WorkAttempt & Pick<FailedAttempt, 'phase'>)[] {
+  return failed.map(({ error, attempt, atMs, phase }, at) => {
+    const stack = failed.slice(at).find(({ hasNextStack }) => !hasNextStack)?.error.stack
+    return {
+      ...toAttempt({ ...error, ...(stack && { stack }) }, attempt, atMs),
+      ...(phase && { phase }),
+    }
+  })
+}
+
+/** A refusal is not in the history, and records of 0.2 have none. */
+function withLastError(
+  list: readonly WorkAttempt[],
+  error: StepError | undefined,
+  attempt: number,
+  atMs: number | undefined,
+) {
+  if (error === undefined || list.at(-1)?.error === error.message) return list
+  return [...list, toAttempt(error, attempt, atMs)]
+}
+
+const branchFacts = (
+  { address }: Pick<BranchState, 'name' | 'address'>,
+  attempts: number,
+  label = 'Attempts',
+): WorkFact[] => [
+  ...(address === undefined ? [] : [{ label: 'Address', text: address }]),
+  ...(attempts === 0 ? [] : [{ label, text: String(attempts) }]),
+]
+
+function forwardError(step: StepState, { cause }: TimelineContext): StepError | undefined {
+  if (step.undoAttempts === undefined) return step.error
+  if (cause === undefined || !('step' in cause) || cause.step !== step.name) return undefined
+  if (cause.kind === 'failed') return cause.error
+  return { code: 'refused', message: cause.reason, outcome: 'not-applied' }
+}
+
+function forwardStatus(step: StepState, { isOver, parkedAt }: TimelineContext): string {
+  const { name, status, attempts, error, undoAttempts } = step
+  if (undoAttempts !== undefined)
+    return 'result' in step || step.doubt === undefined ? 'completed' : 'in-doubt'
+  if (status === 'done') return 'completed'
+  if (status === 'failed') return error?.code === 'refused' ? 'refused' : 'failed'
+  if (status !== 'waiting') return status
+  if (attempts === 0) return isOver ? 'not-run' : 'not-started'
+  if (isOver || parkedAt === name) return 'failed'
+  return isFailingStep(step) ? 'retrying' : 'waiting'
+}
+
+export function sagaTimeline(
+  steps: readonly StepState[],
+  context: TimelineContext,
+): readonly WorkStep[] {
+  const forward = steps.map((step): WorkStep => {
+    const { name, status, startedAtMs, endedAtMs, attempts } = step
+    const history = toAttempts(step.failed).filter(({ phase }) => phase === undefined)
+    return {
+      type: 'step',
+      label: name,
+      facts: branchFacts(step, attempts),
+      status: forwardStatus(step, context),
+      startedAtMs,
+      endedAtMs: status === 'running' ? undefined : endedAtMs,
+      value: step.result === undefined ? undefined : { json: step.result },
+      attemptList: withLastError(history, forwardError(step, context), attempts, endedAtMs),
+    }
+  })
+  const compensations = steps.toReversed().flatMap((step): WorkStep[] => {
+    const { name, status, undoAttempts, undoStartedAtMs, undoEndedAtMs } = step
+    if (undoAttempts === undefined) return []
+    const history = toAttempts(step.failed).filter(({ phase }) => phase !== undefined)
+    const isRunning = status === 'undoing' && context.parkedAt !== name
+    const ended = status === 'undone' ? 'completed' : status === 'skipped' ? status : 'failed'
+    return [
+      {
+        type: 'compensation',
+        label: name,
+        facts: branchFacts(step, undoAttempts),
+        startedAtMs: undoStartedAtMs,
+        status: isRunning ? (isFailingStep(step) ? 'retrying' : 'running') : ended,
+        endedAtMs: isRunning ? undefined : undoEndedAtMs,
+        attemptList: withLastError(
+          history,
+          undoEndedAtMs === undefined ? undefined : step.error,
+          undoAttempts,
+          undoEndedAtMs,
+        ),
+      },
+    ]
+  })
+  return [...forward, ...compensations]
+}
+
+const branchStatuses: Readonly<Record<string, string>> = {
+  done: 'completed',
+  undone: 'rolled-back',
+}
+
+export function commitTimeline(
+  steps: readonly BranchState[],
+  { isOver, parkedAt }: TimelineContext,
+  hasEnded: boolean,
+): readonly WorkStep[] {
+  const failing = hasEnded ? 'failed' : 'retrying'
+  return steps.map((step) => {
+    const { name, status, startedAtMs, endedAtMs, result, error, failed, attempts } = step
+    const branchStatus =
+      status === 'waiting'
+        ? isOver
+          ? 'not-run'
+          : 'not-started'
+        : (branchStatuses[status] ?? status)
+    const history = toAttempts(failed).map(({ phase, ...attempt }) => ({
+      ...attempt,
+      error: `${phase}: ${attempt.error}`,
+    }))
+    const isInHistory = error?.message === failed?.at(-1)?.error.message
+    return {
+      type: 'participant',
+      label: name,
+      startedAtMs,
+      endedAtMs,
+      facts: branchFacts(step, attempts, 'Phase 2 attempts'),
+      status: parkedAt === name ? 'failed' : isFailingBranch(step) ? failing : branchStatus,
+      value: result === undefined ? undefined : { json: result },
+      attemptList: withLastError(
+        history,
+        isInHistory ? undefined : error,
+        Math.max(1, attempts),
+        endedAtMs,
+      ),
+    }
+  })
+}

@@ -1,0 +1,163 @@
+/**
+ * Moves a namespace from one engine to another: checks, marks both sides so that no node starts, copies, compares, and opens the
+ * target. Every step is safe to repeat, so the same call continues after a crash.
+ */
+import { type MovablePort, type MoveMark, parseMark } from '../../core/ports/transfer/move-mark.ts'
+import {
+  type Leftover,
+  markerLeftovers,
+  ratesLeftover,
+  stepRecordsLeftover,
+} from '../../core/ports/transfer/transfer.ts'
+import {
+  foreignLeftovers,
+  requireEmptyTarget,
+  requireOnlyOldCopy,
+  requireSourceData,
+  requireStopped,
+  requireUnambiguousNames,
+  requireValuesFit,
+  unsupportedFeatures,
+} from './checks.ts'
+import { createClaim, waitForIdleMark } from './claim.ts'
+import type { KindSummary } from './compare.ts'
+import { planMove } from './plan.ts'
+import { hasRates } from './rates.ts'
+import { listIndexes, readModelLeftovers } from './read-models.ts'
+import {
+  type Move,
+  type MoveOptions,
+  markSource,
+  revivesTarget,
+  run,
+  sameStoreError,
+} from './run.ts'
+import { kindsOf, openStore, type Store, type TargetMark } from './store.ts'
+import { requireNothingUnsent } from './transactional-work.ts'
+
+export interface MoveReport {
+  readonly ports: readonly MovablePort[]
+  /** Absent if an earlier call had copied and compared everything. */
+  readonly summaries?: readonly KindSummary[] | undefined
+  /** What the target had, and `replace` has deleted in this call. */
+  readonly replaced: readonly string[]
+  readonly leftovers: readonly Leftover[]
+  /** The search indexes that the target has. They lack what was written to another engine. */
+  readonly oldIndexes: readonly string[]
+  /** The ports that only the source offers. */
+  readonly missingPorts: readonly string[]
+  /** Features whose records were moved, but which do not support the target's engine. */
+  readonly unsupported: readonly string[]
+  /** The target's clock minus the source's. */
+  readonly skewMs: number
+}
+
+/** @throws {OutcomeUnknownError} if the move has started and is unfinished. After any other error, no data has changed. */
+export async function moveNamespace(options: MoveOptions): Promise<MoveReport> {
+  const source = await openStore('the source', options.from, options)
+  try {
+    const target = await openStore('the target', options.to, options)
+    return await moveBetween(source, target, options).finally(target.close)
+  } finally {
+    await source.close()
+  }
+}
+
+async function moveBetween(
+  source: Store,
+  target: Store,
+  options: MoveOptions,
+): Promise<MoveReport> {
+  const { runtime, namespace, replace = false, silenceMs = 3_000, progress = () => {} } = options
+  if (source.identity === target.identity) throw sameStoreError()
+  const targetText = await waitForIdleMark(runtime, target, silenceMs)
+  const sourceText = await source.readMark()
+  const marks = {
+    sourceMark: parseMark(sourceText),
+    targetMark: parseMark(targetText) as TargetMark,
+  }
+  const plan = planMove({ namespace, source, target, ...marks, ports: options.ports, replace })
+  const { ports } = plan
+  const id = 'id' in plan ? plan.id : runtime.random.id('move')
+  const move: Move = {
+    options,
+    namespace,
+    source,
+    target,
+    ports,
+    kinds: kindsOf(ports),
+    id,
+    progress,
+  }
+  let summaries: MoveReport['summaries']
+  let replaced: MoveReport['replaced'] = []
+  if (plan.step === 'finish') {
+    await source.prepare([])
+    await markSource(move, 'left')
+  } else if (plan.step !== 'none') {
+    const hasBegun = plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined
+    if (!hasBegun) replaced = await checkData(move, marks.targetMark)
+    const checkSourceAgain = await checkProcesses(move, hasBegun)
+    const claim = createClaim(runtime, target, targetText)
+    summaries = await run(move, plan, claim, sourceText, checkSourceAgain).finally(claim.release)
+  }
+  const { offers } = target.driver
+  const copied = [...Object.values(markerLeftovers), ports.includes('jobs') && stepRecordsLeftover]
+  const leftovers = (await source.leftovers()).filter(({ what }) =>
+    what === ratesLeftover.what
+      ? !ports.includes('rates') && marks.sourceMark.ports.rates?.state !== 'left'
+      : target.database === undefined || !copied.includes(what),
+  )
+  return {
+    ports,
+    summaries,
+    replaced,
+    leftovers: [
+      ...leftovers,
+      ...(await readModelLeftovers(move)),
+      ...(await foreignLeftovers(move)),
+    ],
+    oldIndexes: summaries && revivesTarget(options) ? await listIndexes(target, namespace) : [],
+    unsupported: await unsupportedFeatures(move),
+    missingPorts: Object.keys(source.driver.offers).filter((port) => !Object.hasOwn(offers, port)),
+    skewMs: await Promise.all([target.nowMs(), source.nowMs()]).then(([one, other]) => one - other),
+  }
+}
+
+/** @returns what `replace` will delete. */
+async function checkData(move: Move, targetMark: MoveMark): Promise<readonly string[]> {
+  const { replace = false, ports } = move.options
+  move.progress('checking both sides')
+  if (!(move.ports.includes('rates') && (await hasRates(move.source))))
+    await requireSourceData(move)
+  const replaced = await requireEmptyTarget(move, replace)
+  await requireUnambiguousNames(move)
+  if (replace && ports === undefined) await requireOnlyOldCopy(move, targetMark)
+  if (move.kinds.includes('records')) await requireValuesFit(move, 'records')
+  return replaced
+}
+
+/** Also creates the tables. @returns a second check for running processes on the source. */
+async function checkProcesses(move: Move, hasBegun: boolean): Promise<() => Promise<unknown>> {
+  const { namespace, source, target, kinds, options, progress } = move
+  const { runtime, watchMs = 15_000 } = options
+  const watch = { namespace, watchMs, waiting: progress }
+  const watched = hasBegun ? [source] : [source, target]
+  const results = await Promise.allSettled(
+    watched.map((store) => requireStopped(runtime, store, watch)),
+  )
+  const [sourceActivity, targetActivity] = results.map((result) => {
+    if (result.status === 'rejected') throw result.reason
+    return result.value
+  })
+  // It creates no tables of jobs in a source without jobs.
+  const hasJobs =
+    kinds.includes('jobs') && ((await source.collections.jobs?.names())?.length ?? 0) > 0
+  await source.prepare(kinds.filter((kind) => kind !== 'jobs' || hasJobs))
+  for (const kind of kinds) if (!hasBegun && kind !== 'records') await requireValuesFit(move, kind)
+  if (!hasBegun && options.ports === undefined) await requireNothingUnsent(move, move.ports)
+  await target.prepare(kinds)
+  // The waits and migrations above leave a process time to start.
+  if (!hasBegun) await requireStopped(runtime, target, watch, targetActivity)
+  return () => requireStopped(runtime, source, watch, sourceActivity)
+}

@@ -1,0 +1,112 @@
+/**
+ * Decides from the marks of both sides whether a command begins a move, continues one, or has nothing to do.
+ */
+import { CapabilityMissingError, ConfigurationError } from '../../core/errors/errors.ts'
+import {
+  type MovablePort,
+  type MoveMark,
+  movablePorts,
+} from '../../core/ports/transfer/move-mark.ts'
+import type { Store, TargetMark } from './store.ts'
+
+export type Plan =
+  | { readonly step: 'begin'; readonly ports: readonly MovablePort[] }
+  /** `finish`: only the source's last mark is missing. */
+  | {
+      readonly step: 'continue' | 'finish'
+      readonly ports: readonly MovablePort[]
+      readonly id: string
+    }
+  | { readonly step: 'none'; readonly ports: readonly MovablePort[] }
+
+export interface PlanInput {
+  readonly namespace: string
+  readonly source: Store
+  readonly target: Store
+  readonly sourceMark: MoveMark
+  readonly targetMark: TargetMark
+  readonly ports: readonly MovablePort[] | undefined
+  readonly replace: boolean
+}
+
+export const portsIn = (mark: MoveMark, state: string): readonly MovablePort[] =>
+  movablePorts.filter((port) => mark.ports[port]?.state === state)
+
+/** @throws {ConfigurationError | CapabilityMissingError} */
+export function planMove(input: PlanInput): Plan {
+  const { namespace, source, target, sourceMark, targetMark, replace } = input
+  const wanted = wantedPorts(input)
+  const peerOf = (mark: MoveMark, port: MovablePort): string => mark.ports[port]?.peer ?? ''
+  const hasArrived = (port: MovablePort): boolean =>
+    targetMark.ports[port]?.state === 'arrived' &&
+    targetMark.ports[port].id === sourceMark.ports[port]?.id
+
+  const [incomplete] = portsIn(sourceMark, 'arriving')
+  if (incomplete) {
+    throw new ConfigurationError(
+      `${source.title} is itself the target of an unfinished move from ${peerOf(sourceMark, incomplete)}; finish that first`,
+    )
+  }
+  const leaving = portsIn(sourceMark, 'leaving')
+  if (leaving[0] !== undefined) {
+    const id = sourceMark.ports[leaving[0]]?.id ?? ''
+    const isSame = input.ports === undefined || leaving.every((port) => wanted.includes(port))
+    const isWhole = input.ports?.every((port) => leaving.includes(port) || hasArrived(port)) ?? true
+    if (isSame && isWhole && leaving.every(hasArrived))
+      return { step: 'finish', ports: leaving, id }
+    if (isSame && isWhole && targetMark.run?.id === id)
+      return { step: 'continue', ports: leaving, id }
+    throw new ConfigurationError(
+      `another move of "${namespace}" (${leaving.join(', ')}) from ${source.place} to ${peerOf(sourceMark, leaving[0])} is ` +
+        'running or unfinished; let that command finish, or give it up with --unlock',
+    )
+  }
+
+  const left = portsIn(sourceMark, 'left').filter((port) => wanted.includes(port))
+  const ports = wanted.filter((port) => !left.includes(port))
+  const elsewhere = left.find((port) => !hasArrived(port))
+  if (elsewhere && (input.ports !== undefined || hasNoDataPorts(ports))) {
+    const peer = peerOf(sourceMark, elsewhere)
+    const advice =
+      peer === target.place
+        ? 'the target no longer has that copy. If it is lost, run --unlock and move again: work that was done since will be done again'
+        : 'move them on from there, or use the old copy again with --unlock'
+    throw new ConfigurationError(
+      `the ${elsewhere} of "${namespace}" were already moved from ${source.place} to ${peer}; ${advice}`,
+    )
+  }
+  if (ports.length === 0) return { step: 'none', ports: left }
+
+  const arriving = portsIn(targetMark, 'arriving')
+  const [departing] = portsIn(targetMark, 'leaving')
+  if (departing) {
+    throw new ConfigurationError(
+      `${target.title} is itself the source of an unfinished move to ${peerOf(targetMark, departing)}; finish that, or give it up with --unlock`,
+    )
+  }
+  if (arriving[0] !== undefined && !(replace && arriving.every((port) => ports.includes(port)))) {
+    if (targetMark.ports[arriving[0]]?.id === sourceMark.ports[arriving[0]]?.id) {
+      throw new ConfigurationError(
+        `${target.title} holds the incomplete copy of a move that was given up (${arriving.join(', ')}); to delete it and begin again, add --replace`,
+      )
+    }
+    throw new ConfigurationError(
+      `${target.title} holds another move of "${namespace}" (${arriving.join(', ')}), from ${peerOf(targetMark, arriving[0])}, ` +
+        'which is running or unfinished; let that command finish, or delete its data with --replace',
+    )
+  }
+  return { step: 'begin', ports }
+}
+
+const hasNoDataPorts = (ports: readonly MovablePort[]): boolean =>
+  ports.every((port) => port === 'leases' || port === 'registry' || port === 'rates')
+
+function wantedPorts({ source, target, ports }: PlanInput): readonly MovablePort[] {
+  const findLacking = (port: MovablePort): Store | undefined =>
+    [source, target].find(({ driver }) => !Object.hasOwn(driver.offers, port))
+  for (const port of ports ?? []) {
+    const store = findLacking(port)
+    if (store) throw new CapabilityMissingError(`${store.title} does not offer the port ${port}`)
+  }
+  return movablePorts.filter((port) => ports?.includes(port) ?? !findLacking(port))
+}

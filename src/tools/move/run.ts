@@ -1,0 +1,254 @@
+/**
+ * The part of a move that changes data: marks both sides, copies, compares, and opens the target.
+ */
+
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import {
+  ConfigurationError,
+  CorruptDataError,
+  InvalidArgumentError,
+  OutcomeUnknownError,
+  StoreBusyError,
+} from '../../core/errors/errors.ts'
+import {
+  type MovablePort,
+  type MoveMark,
+  type PortMark,
+  parseMark,
+} from '../../core/ports/transfer/move-mark.ts'
+import { type CollectionKind, numbersPerMs } from '../../core/ports/transfer/transfer.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { sleep } from '../../core/runtime/sleep.ts'
+import { type Stores, waitUntilMarkIsSeen } from './checks.ts'
+import type { Claim } from './claim.ts'
+import { compareAll, type KindSummary } from './compare.ts'
+import { copyAdditions, copyAll } from './copy.ts'
+import { copyMarkers } from './markers.ts'
+import type { Plan } from './plan.ts'
+import { copyRates, hasOldRates, hasRates } from './rates.ts'
+import { refillOldIndexes } from './read-models.ts'
+import type { Checkpoint, StoreAddress, TargetMark } from './store.ts'
+import { copyStepRecords } from './transactional-work.ts'
+
+export interface MoveOptions {
+  readonly runtime: Runtime
+  readonly namespace: string
+  readonly from: StoreAddress
+  readonly to: StoreAddress
+  /** Default: all that both engines offer. */
+  readonly ports?: readonly MovablePort[] | undefined
+  /** Deletes the data that the target has in these ports. */
+  readonly replace?: boolean | undefined
+  /** Gets a description of the current step, after each page. */
+  readonly progress?: ((text: string) => void) | undefined
+  /** How long the leases of a process that may have crashed are watched. Default: 15_000. */
+  readonly watchMs?: number | undefined
+  /** How long nodes rely on a reading of the mark. Default: as the source says. */
+  readonly markValidMs?: number | undefined
+  /** Another move counts as crashed after this long without a heartbeat. Default: 3_000. */
+  readonly silenceMs?: number | undefined
+}
+
+export interface Move extends Stores {
+  readonly options: MoveOptions
+  readonly ports: readonly MovablePort[]
+  readonly id: string
+  progress(text: string): void
+}
+
+/** If the target's clock is behind by at most this, the move waits for it, so that versions and fencing tokens need no offset. */
+const waitMsMax = 2_000n
+
+/** Whether the target's caches and search indexes may be from an earlier use, and have missed every change since. */
+export const revivesTarget = ({ ports, replace = false }: MoveOptions): boolean =>
+  ports === undefined || replace
+
+export const sameStoreError = (): Error =>
+  new InvalidArgumentError('the source and the target are the same store; expected two')
+
+export async function run(
+  move: Move,
+  plan: Plan,
+  claim: Claim,
+  sourceText: string | undefined,
+  checkSourceAgain: () => Promise<unknown>,
+): Promise<readonly KindSummary[]> {
+  const { id, ports, source } = move
+  const before = claim.mark().run
+  await claim.update((mark) => ({
+    ...mark,
+    run: plan.step === 'continue' ? before : { id, ports },
+  }))
+  if (plan.step === 'begin') {
+    const unmarked = parseMark(sourceText)
+    const marked = JSON.stringify(withPorts(unmarked, move, 'leaving', move.target.place))
+    if (!(await source.swapMark(sourceText, marked))) {
+      const isSame = (parseMark(await source.readMark()) as TargetMark).run?.id === id
+      await claim.update((mark) => ({ ...mark, run: before }))
+      throw isSame
+        ? sameStoreError()
+        : new StoreBusyError(`another "holdfast move" has just begun on ${source.title}`)
+    }
+    // A process that started since the first check has not read the mark.
+    await checkSourceAgain().catch(async (error: unknown) => {
+      await source.swapMark(marked, JSON.stringify(unmarked))
+      await claim.update((mark) => ({ ...mark, run: before }))
+      throw error
+    })
+  }
+  try {
+    if (claim.mark().run?.checkpoint === undefined) {
+      const { runtime, markValidMs: validMs = source.markValidMs ?? 0 } = move.options
+      await waitUntilMarkIsSeen(runtime, source, { validMs, waiting: move.progress })
+      await markTarget(move, claim)
+    }
+    return await transfer(move, claim)
+  } catch (cause) {
+    throw new OutcomeUnknownError(
+      `${errorMessage(cause)}. The move is unfinished, and no node starts on either side: run the same command again, ` +
+        'or go back to the source with --unlock',
+      { cause },
+    )
+  }
+}
+
+function withPorts<Mark extends MoveMark>(
+  mark: Mark,
+  { ports, id }: Move,
+  state: PortMark['state'],
+  peer: string,
+  more: (port: MovablePort) => Partial<PortMark> = () => ({}),
+): Mark {
+  const marked = ports.map((port) => [
+    port,
+    { ...mark.ports[port], state, id, peer, ...more(port) },
+  ])
+  return { ...mark, ports: { ...mark.ports, ...Object.fromEntries(marked) } }
+}
+
+/** @throws {ConfigurationError} the source was unlocked meanwhile. */
+export async function markSource(move: Move, state: 'leaving' | 'left'): Promise<void> {
+  const { source, target, ports, id } = move
+  const text = await source.readMark()
+  const mark = parseMark(text)
+  const isOurs = ports.every(
+    (port) => mark.ports[port]?.id === id && mark.ports[port].state !== 'open',
+  )
+  const next = JSON.stringify(withPorts(mark, move, state, target.place))
+  if (isOurs && (next === text || (await source.swapMark(text, next)))) return
+  throw new ConfigurationError(`${source.title} was unlocked during the move`)
+}
+
+/** No node can start on the source any more, so its versions and fencing tokens are final. */
+async function markTarget(move: Move, claim: Claim): Promise<void> {
+  const { source, target, options } = move
+  const sourceMark = parseMark(await source.readMark())
+  const larger = (one: bigint, other: bigint): bigint => (one > other ? one : other)
+  const highest = larger(
+    await source.highestNumber(),
+    BigInt((await source.nowMs()) + 1) * numbersPerMs,
+  )
+  const behind = highest - BigInt(await target.nowMs()) * numbersPerMs
+  const gap = behind > waitMsMax * numbersPerMs ? behind : 0n
+  const checkpoint = {
+    highest: String(highest),
+    gap: String(gap),
+    mustClear: options.replace ?? false,
+    mustClearRates: hasOldRates(claim.mark().ports.rates, options.replace ?? false),
+  }
+  const keepsRates =
+    move.ports.includes('rates') && !checkpoint.mustClearRates && !(await hasRates(source))
+  await claim.update((mark) => {
+    const marked = withPorts(mark, move, 'arriving', source.place, (port) => {
+      const {
+        offset: inherited = '0',
+        additionsUntilMs,
+        earlierEngines = [],
+      } = sourceMark.ports[port] ?? {}
+      const offset = larger(BigInt(inherited) + gap, BigInt(mark.ports[port]?.offset ?? 0))
+      const hasNumbers = port === 'records' || port === 'leases' || port === 'registry'
+      return {
+        offset: hasNumbers && offset > 0n ? String(offset) : undefined,
+        additionsUntilMs,
+        isUntouched: (port === 'rates' && keepsRates) || undefined,
+        earlierEngines: [...new Set([...earlierEngines, source.driver.name])],
+      }
+    })
+    return { ...marked, run: { id: move.id, ports: move.ports, checkpoint } }
+  })
+}
+
+async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[]> {
+  const { source, target, kinds, progress, options } = move
+  const checkpoint = claim.mark().run?.checkpoint as Checkpoint
+  const save = (change: Partial<Checkpoint>): Promise<void> =>
+    claim.update(({ run, ...mark }) => ({
+      ...mark,
+      run: run && { ...run, checkpoint: { ...(run.checkpoint as Checkpoint), ...change } },
+    }))
+  function createCounter(verb: string) {
+    let total = 0
+    return (kind: CollectionKind, name: string, count: number): void => {
+      total += count
+      progress(`${verb} ${total.toLocaleString('en-US')} items, now at ${kind} "${name}"`)
+    }
+  }
+
+  if (checkpoint.mustClear) {
+    progress('deleting the old data of the target')
+    for (const kind of kinds) await claim.confirm().then(() => target.clear(kind))
+    await save({ mustClear: false })
+  }
+  const gap = BigInt(checkpoint.gap)
+  await copyAll(move, {
+    from: checkpoint.position,
+    gap,
+    confirm: claim.confirm,
+    save: (position) => save({ position }),
+    onCopied: createCounter('copied'),
+  })
+  if (kinds.includes('jobs')) {
+    await copyStepRecords(options.runtime, move, (workflow) => {
+      progress(`copying the records of flow.transaction of "${workflow}"`)
+      return claim.confirm()
+    })
+  }
+  await copyMarkers(options.runtime, move, (table) => {
+    progress(`copying ${table}`)
+    return claim.confirm()
+  })
+  const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
+  let rates = 0
+  if (move.ports.includes('rates')) {
+    progress('copying rate limits')
+    rates = await copyRates(move, checkpoint.mustClearRates ?? false, claim.confirm)
+  }
+  if (revivesTarget(options)) {
+    await target.clearCache?.()
+    await refillOldIndexes(move)
+  }
+
+  const { summaries, difference } = await compareAll(move, createCounter('compared'))
+  if (difference !== undefined) {
+    await save({ mustClear: true, position: undefined })
+    throw new CorruptDataError(
+      `the two sides differ: ${difference}. A process may still be using one of them; the next attempt copies everything again`,
+    )
+  }
+  const behindMs =
+    Number((BigInt(checkpoint.highest) - gap) / numbersPerMs) + 1 - (await target.nowMs())
+  if (behindMs > 0) {
+    progress("waiting for the target's clock to pass the source's fencing tokens")
+    await sleep(options.runtime.timers, behindMs)
+  }
+  await markSource(move, 'leaving')
+  await claim.update((mark) => ({
+    ...withPorts(mark, move, 'arrived', source.place, (port) => {
+      const untilMs = Math.max(additionsUntilMs, mark.ports.records?.additionsUntilMs ?? 0)
+      return port === 'records' && untilMs > 0 ? { additionsUntilMs: untilMs } : {}
+    }),
+    run: undefined,
+  }))
+  await markSource(move, 'left')
+  return rates > 0 ? [...summaries, { kind: 'rates', names: rates, counts: {} }] : summaries
+}

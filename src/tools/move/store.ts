@@ -1,0 +1,137 @@
+/**
+ * The source or the target of a move, and what the move stores in the target while it runs.
+ */
+import { errorMessage } from '../../core/errors/describe-error.ts'
+import { CapabilityMissingError, HoldfastError, isHoldfastError } from '../../core/errors/errors.ts'
+import { silentObserver } from '../../core/observability/observer.ts'
+import type { Driver } from '../../core/ports/driver.ts'
+import { joinedNamesSpace } from '../../core/ports/queue-store.ts'
+import type { Collection, TransferItem } from '../../core/ports/transfer/collection.ts'
+import {
+  additionSpace,
+  type MovablePort,
+  type MoveMark,
+} from '../../core/ports/transfer/move-mark.ts'
+import type { CollectionKind, Transfer } from '../../core/ports/transfer/transfer.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+
+export interface StoreAddress {
+  readonly driver: Driver<never>
+  /** The location as it appears in messages and marks, so it must contain no credentials. */
+  readonly place: string
+}
+
+export interface Store extends StoreAddress, Transfer {
+  /** `the source (data/shop.db)` */
+  readonly title: string
+}
+
+export interface TargetMark extends MoveMark {
+  readonly run?: Run | undefined
+}
+
+/** A move that has not finished. */
+export interface Run {
+  readonly id: string
+  readonly ports: readonly MovablePort[]
+  /** Changes with every write of the process that works on the move. Absent if no process does. */
+  readonly heartbeat?: string | undefined
+  /** Absent until both sides are marked. */
+  readonly checkpoint?: Checkpoint | undefined
+}
+
+export interface Checkpoint {
+  /** The source's highest version or fencing token, and how much of it the ports' offsets make up for. */
+  readonly highest: string
+  readonly gap: string
+  /** Whether the target's data must be deleted first. */
+  readonly mustClear: boolean
+  readonly mustClearRates?: boolean
+  /** Everything before this name is copied. */
+  readonly position?: Position | undefined
+}
+
+export interface Position {
+  readonly kind: CollectionKind
+  readonly name: string
+  /** The cursor of the next page. Absent if the name is complete. */
+  readonly after?: string | undefined
+  readonly state?: string | undefined
+}
+
+export const allKinds: readonly CollectionKind[] = ['jobs', 'queues', 'logs', 'records']
+
+export const kindsOf = (ports: readonly MovablePort[]): readonly CollectionKind[] =>
+  allKinds.filter((kind) => ports.includes(kind))
+
+export async function openStore(
+  role: string,
+  address: StoreAddress,
+  { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
+): Promise<Store> {
+  const { driver, place } = address
+  const title = `${role} (${place})`
+  if (driver.transfer === undefined) {
+    throw new CapabilityMissingError(
+      `${title} is on ${driver.name}; expected SQLite, Postgres, MariaDB, MySQL or Redis`,
+    )
+  }
+  try {
+    const transfer = await driver.transfer({ runtime, namespace, observer: silentObserver })
+    return { ...transfer, ...address, title }
+  } catch (cause) {
+    // Opening only reads, so nothing has happened, whatever became of its statements.
+    const isKnown = isHoldfastError(cause) && cause.outcome !== 'unknown'
+    const { code, outcome } = isKnown
+      ? cause
+      : ({ code: 'unavailable', outcome: 'not-applied' } as const)
+    throw new HoldfastError(code, outcome, `${title} cannot be opened: ${errorMessage(cause)}`, {
+      cause,
+    })
+  }
+}
+
+export function getCollection(store: Store, kind: CollectionKind): Collection<TransferItem> {
+  const collection = store.collections[kind]
+  if (collection !== undefined) return collection
+  throw new CapabilityMissingError(`${store.title} cannot transfer ${kind}`)
+}
+
+/** Those of these names that the store takes for the queues or topics of another namespace. */
+export async function findForeignNames(
+  store: Store,
+  kind: CollectionKind,
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const mayBeForeign = names.length > 0 && (kind === 'queues' || kind === 'logs')
+  const isForeign = mayBeForeign ? await store.foreignTest?.() : undefined
+  return names.filter((name) => isForeign?.(kind, name))
+}
+
+/** Returns the names sorted, which is the order of copying. */
+export async function listNames(store: Store, kind: CollectionKind): Promise<readonly string[]> {
+  const names = new Set(await getCollection(store, kind).names())
+  for (const name of await findForeignNames(store, kind, [...names])) names.delete(name)
+  if (kind === 'records') names.delete(joinedNamesSpace)
+  return [...names].sort()
+}
+
+/** Remembered ids expire within days, and on MariaDB they include those of other namespaces, which may be running. */
+export const isAdditionSpace = (kind: CollectionKind, name: string): boolean =>
+  kind === 'records' && name === additionSpace
+
+/** Reads the next page while the caller works on the last one. */
+export async function* readPages<Item>(
+  read: (
+    after: string | undefined,
+  ) => Promise<{ readonly items: readonly Item[]; readonly next?: string | undefined }>,
+  after?: string,
+): AsyncIterable<{ readonly items: readonly Item[]; readonly next?: string | undefined }> {
+  for (let page = await read(after); ; ) {
+    const following = page.next === undefined ? undefined : read(page.next)
+    following?.catch(() => {}) // awaited below, unless the caller has failed
+    yield page
+    if (following === undefined) return
+    page = await following
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Joined transactions in the synchronous clients. Node 20 has no `node:sqlite` and cannot load better-sqlite3, so there
+ * the package that stands in for `node:sqlite` is the only one.
+ */
+import { createRequire } from 'node:module'
+import { drizzle } from 'drizzle-orm/better-sqlite3'
+import { drizzle as drizzle1 } from 'drizzle-orm-1/better-sqlite3'
+import { Kysely, SqliteDialect } from 'kysely'
+import { describe, expect, it } from 'vitest'
+import type { SyncTransaction, Transaction } from '../../../../src/core/ports/transaction.ts'
+import { isMissingTable, join } from '../../../../src/core/sql/join/join.ts'
+import { sqlTransaction } from '../../../../src/core/sql/join/sql-transaction.ts'
+import { fence, fenceTables } from '../../../../src/features/coordination/lock/fence.ts'
+
+interface Database extends SyncTransaction {
+  exec(text: string): void
+}
+const require = createRequire(import.meta.url)
+const hasNewNode = Number(process.versions.node.split('.')[0]) >= 22
+
+function better(): Database {
+  return new (require('better-sqlite3'))(':memory:')
+}
+function withoutIsTransaction(): Database {
+  const database = new (require('@photostructure/sqlite').DatabaseSync)(':memory:')
+  return { prepare: (text) => database.prepare(text), exec: (text) => database.exec(text) }
+}
+const libraries: readonly (readonly [string, () => Database])[] = [
+  [
+    '@photostructure/sqlite',
+    () => new (require('@photostructure/sqlite').DatabaseSync)(':memory:'),
+  ],
+  ['node:sqlite before Node 22.16', withoutIsTransaction],
+  ...(hasNewNode
+    ? ([
+        ['node:sqlite', () => new (require('node:sqlite').DatabaseSync)(':memory:')],
+        ['better-sqlite3', better],
+      ] as const)
+    : []),
+]
+
+function withTables(database: Database): Database {
+  for (const table of fenceTables.sqlite) database.exec(table)
+  database.exec('create table noted (text)')
+  return database
+}
+
+const fenced = (token: bigint) => ({ space: 'shop', name: 'invoice', token })
+
+describe.each(libraries)('join in %s', (_, open) => {
+  it('OB-1, LK-1: is synchronous, and commits and rolls back with the transaction', () => {
+    const database = withTables(open())
+    database.exec('begin immediate')
+    expect(fence(database, fenced(7n))).toBeUndefined()
+    database.exec('commit')
+    database.exec('begin immediate')
+    fence(database, fenced(9n))
+    database.exec('rollback')
+    database.exec('begin immediate')
+    fence(database, fenced(8n))
+    expect(() => fence(database, fenced(7n))).toThrow(
+      'a newer holder of "invoice" has used this database',
+    )
+    database.exec('rollback')
+  })
+
+  it('a database without a transaction is refused, and a missing table is named', () => {
+    const database = open()
+    expect(() => fence(database, fenced(1n))).toThrow('no transaction is open')
+    database.exec('begin')
+    expect(() => fence(database, fenced(1n))).toThrow(
+      'no such table: holdfast_fence; "npx holdfast tables sqlite"',
+    )
+    database.exec('rollback')
+  })
+
+  it('whole numbers stay whole, and changes are counted', () => {
+    const database = withTables(open())
+    database.exec('begin')
+    const result = join(database, function* () {
+      const { changed } = yield { text: 'insert into noted values (?), (?)', values: [1, 'a'] }
+      const { rows } = yield { text: 'select typeof(text) as type from noted', values: [] }
+      return [changed, rows.map(({ type }) => type)]
+    })
+    expect(result).toEqual([2, ['integer', 'text']])
+    database.exec('commit')
+  })
+})
+
+describe.runIf(hasNewNode)('join over better-sqlite3', () => {
+  it('in a transaction of Kysely', async () => {
+    const database = withTables(better())
+    const kysely = new Kysely({ dialect: new SqliteDialect({ database: database as never }) })
+    await kysely.transaction().execute((tx) => fence(tx, fenced(7n)))
+    const late = kysely.transaction().execute((tx) => fence(tx, fenced(6n)))
+    await expect(late).rejects.toMatchObject({ code: 'lease-lost' })
+    expect(() => fence(kysely, fenced(8n))).toThrow('not a transaction')
+  })
+
+  it.each([
+    ['0.x', drizzle],
+    ['1.0', drizzle1],
+  ])('in a transaction of Drizzle %s, which is synchronous, too', (_, open) => {
+    const drizzled = open({ client: withTables(better()) })
+    const pass = (token: bigint) =>
+      drizzled.transaction((tx) => void fence(tx as unknown as SyncTransaction, fenced(token)))
+    pass(7n)
+    expect(() => pass(6n)).toThrow('a newer holder')
+    expect(() => fence(drizzled as never, fenced(8n))).toThrow('expected an open transaction')
+  })
+})
+
+describe('a missing table in another language', () => {
+  it.each([
+    [{ code: '42P01' }, 'Relation »public.holdfast_fence« existiert nicht'],
+    [{ errno: 1146 }, "Tabelle 'shop.holdfast_fence' existiert nicht"],
+  ])('is recognised by %o', (fields, message) => {
+    const error = (text) => Object.assign(new Error(text), fields)
+    expect(isMissingTable(error(message))).toBe(true)
+    expect(isMissingTable(new Error('Failed query', { cause: error(message) }))).toBe(true)
+    expect(isMissingTable(error(message.replace('holdfast_fence', 'orders')))).toBe(false)
+    expect(isMissingTable(new Error(message))).toBe(false)
+  })
+})
+
+describe('sqlTransaction', () => {
+  const hooked = (database, shape = (result) => result) =>
+    sqlTransaction({
+      dialect: 'sqlite',
+      query(text, values, { returnsRows }) {
+        const statement = database.prepare(text)
+        if (returnsRows) return shape({ rows: statement.all(...values) })
+        return shape({ rowCount: statement.run(...values).changes })
+      },
+    })
+
+  it('joins an open transaction, and writes nothing outside one', async () => {
+    const database = withTables(withoutIsTransaction())
+    await expect(fence(hooked(database), fenced(9n))).rejects.toThrow('no transaction is open')
+    database.exec('begin')
+    await fence(hooked(database), fenced(7n))
+    await expect(fence(hooked(database), fenced(6n))).rejects.toMatchObject({ code: 'lease-lost' })
+  })
+
+  it('refuses a result of another shape, which would pass for "no rows"', async () => {
+    const database = withTables(withoutIsTransaction())
+    database.exec('begin')
+    const bare = hooked(database, ({ rows }) => rows)
+    await expect(fence(bare, fenced(7n))).rejects.toThrow('returned a list; expected { rows }')
+    expect(() => sqlTransaction({ dialect: 'mssql', query() {} } as never)).toThrow('dialect')
+    expect(() => sqlTransaction({ dialect: 'mysql' } as never)).toThrow('query')
+  })
+})
+
+describe('join', () => {
+  it('says what it expects when it is given anything else', () => {
+    const strange = [
+      undefined,
+      null,
+      0,
+      Number.NaN,
+      'tx',
+      '__proto__',
+      {},
+      [],
+      () => {},
+      { query() {} },
+    ]
+    for (const value of strange) {
+      expect(() => fence(value as unknown as Transaction, fenced(1n))).toThrow(
+        'expected an open transaction of pg, postgres.js',
+      )
+    }
+  })
+})

@@ -1,5 +1,0 @@
-import { storeFactory } from '../../move/stores.ts'
-import { storeTests } from './engines.ts'
-
-const newStore = storeFactory()
-for (const kind of ['postgres', 'redis'] as const) storeTests(kind, newStore)

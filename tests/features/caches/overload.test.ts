@@ -1,0 +1,88 @@
+import { expect, it } from 'vitest'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
+import { sleep } from '../../../src/core/runtime/sleep.ts'
+import { cache } from '../../../src/features/caches/cache.ts'
+import { withNode } from '../../../src/testing/with-node.ts'
+
+const pass = (node, ms) => sleep(node.runtime.timers, ms)
+const options = { freshMs: 600_000, concurrency: 2, timeoutMs: 10_000 }
+
+/** Four misses a second, for a source that takes two calls a second. @returns how many of the last 60 succeeded. */
+async function servedOf(node, products) {
+  const reads = []
+  for (let id = 0; id < 180; id += 1) {
+    reads.push(
+      products.get(id).then(
+        () => 1,
+        () => 0,
+      ),
+    )
+    await pass(node, 250)
+  }
+  return (await Promise.all(reads)).slice(-60).reduce((sum, one) => sum + one)
+}
+
+it(
+  'serves as many callers as the source can in a lasting overload',
+  withNode(async ({ node }) => {
+    const load = (id) => pass(node, 1_000).then(() => id)
+    expect(await servedOf(node, cache(node, 'products', { ...options, load }))).toBeGreaterThan(25)
+  }),
+)
+
+it(
+  'gives loadAll the misses that wait for a slot together',
+  withNode(async ({ node }) => {
+    const loadAll = (ids) => pass(node, 1_000).then(() => new Map(ids.map((id) => [id, id])))
+    expect(await servedOf(node, cache(node, 'products', { ...options, loadAll }))).toBe(60)
+  }),
+)
+
+it(
+  'finishes all pages of a getAll during a stop',
+  withNode(async ({ node }) => {
+    const loadAll = (ids) => pass(node, 500).then(() => new Map(ids.map((id) => [id, id])))
+    const reading = cache(node, 'products', { ...options, loadAll }).getAll([
+      ...Array(1_001).keys(),
+    ])
+    await pass(node, 200)
+    const [values] = await Promise.all([reading, node.stop()])
+    expect(values.at(-1)).toBe('1000')
+  }),
+)
+
+it(
+  'keeps saving a key that is set all the time',
+  withNode(async ({ node, another }) => {
+    const base = sqlite('/journal.db')
+    async function open(context) {
+      const { records, close } = await base.open(context)
+      const put = (write) => pass(node, 30).then(() => records.put(write))
+      return { records: { ...records, put }, close }
+    }
+    const own = another({ records: { ...base, open } })
+    let saved = 0
+    async function save(_, value) {
+      await pass(node, 100 * node.runtime.random.fraction('save'))
+      saved = value
+    }
+    const views = cache(own, 'views', { ...options, saveEveryMs: 50, load: () => saved, save })
+    await own.start()
+    for (let count = 1; count <= 120; count += 1) {
+      await views.set('page', count)
+      await pass(node, 40)
+      expect(count - saved).toBeLessThan(40)
+    }
+  }),
+)
+
+it(
+  'finishes all turns of a getAll during a stop',
+  withNode(async ({ node }) => {
+    const load = (id) => pass(node, 200).then(() => id)
+    const reading = cache(node, 'products', { ...options, load }).getAll([...Array(20).keys()])
+    await pass(node, 100)
+    const [values] = await Promise.all([reading, node.stop()])
+    expect(values.at(-1)).toBe('19')
+  }),
+)

@@ -1,0 +1,62 @@
+/** Waits that span several connections of one transaction. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { readLeaseMs } from '../../../../src/features/sharding/database/ownership.ts'
+import { urgentSessions } from '../../../../src/features/sharding/database/shard.ts'
+import { type PoolFixture, rowsOf } from './fixture.ts'
+import { names, rename } from './transaction-cases.ts'
+
+export function deadlockCases(fixture: PoolFixture): void {
+  const isPostgres = fixture.engine === 'postgres'
+
+  it('fails a transaction that waits for a migration which waits for it', async () => {
+    const { pool, shop, real, usersIn } = fixture
+    const waiting = isPostgres
+      ? "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'"
+      : "SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND state LIKE '%metadata lock'"
+    await fixture.withConnection(pool, async (connection) => {
+      await connection.query('BEGIN')
+      await connection.query(rename(usersIn.b[0], 'lost'))
+      const migration = shop.migrate('ALTER TABLE users ADD extra int')
+      await vi.waitUntil(async () => (await rowsOf(real.b, waiting)).length > 0, 100_000)
+      await expect(
+        connection.query("UPDATE users SET name = 'x' WHERE name = 'lost'"),
+      ).rejects.toMatchObject({ code: isPostgres ? '40P01' : 'ER_LOCK_DEADLOCK' })
+      await migration
+      await connection.query('ROLLBACK')
+    })
+    await shop.migrate('ALTER TABLE users DROP COLUMN extra')
+    await fixture.expectSameTables()
+  })
+
+  it('limits the lock waits of a session with an advisory lock in another database', async () => {
+    await fixture.withConnection(fixture.pool, async (connection) => {
+      await connection.query(
+        `SELECT ${isPostgres ? 'pg_advisory_lock(91)' : 'GET_LOCK(MD5(RAND()), 0)'}`,
+      )
+      await connection.query('BEGIN')
+      await connection.query(rename(fixture.usersIn.b[0], 'x'))
+      const seconds = isPostgres
+        ? "extract(epoch FROM current_setting('lock_timeout')::interval)"
+        : '@@innodb_lock_wait_timeout'
+      const [row] = await rowsOf(connection, `SELECT ${seconds} AS seconds`)
+      expect([2, 3, 4]).toContain(Math.floor(row.seconds))
+    })
+  })
+
+  if (!isPostgres) return
+
+  it('checks its buckets without a second connection, which a pooler may not have', async () => {
+    await fixture.withConnection(fixture.pool, async (connection) => {
+      await connection.query('BEGIN')
+      const rows = await rowsOf(connection, names)
+      const spy = vi.spyOn(urgentSessions, 'get')
+      spy.mockReturnValue(() => Promise.reject(new Error('the pooler is full')))
+      onTestFinished(() => spy.mockRestore())
+      const outlastLease = () => connection.query(`SELECT pg_sleep(${readLeaseMs / 1_000})`)
+      await outlastLease()
+      expect(await rowsOf(connection, names)).toEqual(rows)
+      await outlastLease()
+      await connection.query(rename(1, 'x'))
+    })
+  })
+}

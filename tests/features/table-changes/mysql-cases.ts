@@ -1,0 +1,99 @@
+/** Table changes on MySQL and MariaDB. */
+
+import { createPool } from 'mysql2/promise'
+import { beforeAll, expect, it } from 'vitest'
+import { mysql } from '../../../src/api/drivers/mysql.ts'
+import type { mariadbServer } from '../../../src/api/testing/engines.ts'
+import { commonCases, serverCases } from './cases.ts'
+import { createTable, define, eventually, type Place } from './fixture.ts'
+import { invalidateCases } from './invalidate-cases.ts'
+
+export function mysqlCases(startServer: typeof mariadbServer): void {
+  const place = {} as Place
+  beforeAll(async () => {
+    const server = await startServer({
+      settings: { 'log-bin': 'bin', 'server-id': '1', 'character-set-server': 'utf8mb4' },
+    })
+    // MariaDB gives every user all privileges on the database `test`.
+    const admin = createPool({ uri: server.url })
+    await admin.query('CREATE DATABASE shop').finally(() => admin.end())
+    const url = new URL('/shop', server.url).href
+    const pool = createPool({ uri: url })
+    Object.assign(place, {
+      url,
+      engines: { otherwise: mysql(url) },
+      run: async (text) => (await pool.query(text.replaceAll('"', '`')))[0],
+      connect: () => pool.getConnection(),
+    })
+    return () => pool.end().then(server.stop)
+  })
+  commonCases(place)
+  serverCases(place)
+  invalidateCases(place)
+
+  async function urlOfUser(name: string, ...grants: string[]): Promise<string> {
+    await place.run(`CREATE USER ${name}@'127.0.0.1'`)
+    for (const grant of grants) await place.run(`GRANT ${grant} TO ${name}@'127.0.0.1'`)
+    return place.url.replace(/\/\/\w+/, `//${name}`)
+  }
+
+  it('keeps the results of a writer with few privileges, and gives any key as text', async () => {
+    const table = await createTable(
+      place,
+      'n INT AUTO_INCREMENT PRIMARY KEY, id BINARY(2), name VARCHAR(9) CHARACTER SET latin1, amount DECIMAL(30, 2)',
+    )
+    const { node, consume } = define(place, table, { key: ['id', 'name', 'amount'] })
+    const seen = consume()
+    await node.start()
+    const clerk = createPool({ uri: await urlOfUser('clerk', `INSERT ON ${table}`) })
+    const key = ['ff00', 'Zoë"', '12345678901234567890123.50']
+    const [result] = await clerk.query(
+      `INSERT INTO ${table} VALUES (NULL, x'ff00', ?, ?), (NULL, NULL, '', 0)`,
+      key.slice(1),
+    )
+    await clerk.end()
+    expect(result).toMatchObject({ insertId: 1, affectedRows: 2, warningStatus: 0 })
+    await eventually(() => seen).toEqual([{ kind: 'changed', key }])
+  })
+
+  it('does not make a writer wait for the statement of another', async () => {
+    const table = await createTable(place)
+    await place.run(`INSERT INTO ${table} VALUES (1, 0), (2, 0)`)
+    await define(place, table).node.start()
+    const tx = await place.connect()
+    await tx.query('BEGIN')
+    await tx.query(`UPDATE ${table} SET cents = 1 WHERE id = 2`)
+    const waiting = place.run(`UPDATE ${table} SET cents = 2`)
+    await eventually(
+      async () =>
+        (await place.run("SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'"))[0].Value,
+    ).not.toBe('0')
+    await tx.query(`UPDATE ${table} SET cents = 3 WHERE id = 2`)
+    await tx.query('COMMIT')
+    tx.release()
+    expect(await waiting).toMatchObject({ affectedRows: 2 })
+  })
+
+  it('refuses a cascade unless it is accepted by name', async () => {
+    const parent = await createTable(place)
+    const table = await createTable(
+      place,
+      `id BIGINT PRIMARY KEY, CONSTRAINT "of parent" FOREIGN KEY (id) REFERENCES ${parent} (id) ON DELETE CASCADE`,
+    )
+    await expect(define(place, table).node.start()).rejects.toThrow('acceptCascades: ["of parent"]')
+    await define(place, table, { acceptCascades: ['of parent'] }).node.start()
+  })
+
+  it('names the setting or privilege that triggers need', async () => {
+    const table = await createTable(place)
+    const startAs = (url: string) =>
+      define(place, table, {}, { otherwise: mysql(url) }).node.start()
+    await expect(startAs(await urlOfUser('app', 'ALL ON *'))).rejects.toThrow(
+      'set log_bin_trust_function_creators = 1',
+    )
+    await place.run('SET GLOBAL log_bin_trust_function_creators = 1')
+    await expect(startAs(await urlOfUser('writer', 'SELECT, INSERT, CREATE ON *'))).rejects.toThrow(
+      'grant TRIGGER',
+    )
+  })
+}

@@ -1,0 +1,84 @@
+import { expect, it } from 'vitest'
+import { z } from 'zod'
+import { sleep } from '../../../../../src/core/runtime/sleep.ts'
+import { job } from '../../../../../src/features/jobs/job/job.ts'
+import { workflow } from '../../../../../src/features/jobs/workflow/workflow.ts'
+import { withNode } from '../../../../../src/testing/with-node.ts'
+import { createActionLog } from '../../../../../src/tools/console/work/action-log.ts'
+import { applyAction } from '../../../../../src/tools/console/work/jobs/actions.ts'
+import { createJobSource } from '../../../../../src/tools/console/work/jobs/source.ts'
+import { createStoredWork } from '../../../../../src/tools/console/work/stored-work.ts'
+
+const workOf = (node) =>
+  createStoredWork(node, {
+    job: async (one) => createJobSource(one, 'job'),
+    workflow: async (one) => createJobSource(one, 'workflow'),
+  })
+const test = (name, body, options = {}) => it(name, withNode(body, { observe: [], ...options }))
+const [old, present] = ['a1b2c3d4e5f6'.repeat(4), 'f6e5d4c3b2a1'.repeat(4)]
+const logOf = async (node) => (await createActionLog(node).list({ limit: 20 })).actions
+
+test('a bulk cancel of waiting work leaves what has started since it was read', async ({
+  node,
+}) => {
+  const features = {
+    job: job(node, 'job'),
+    workflow: workflow(node, 'workflow', {}, (_, flow) => flow.waitForSignal('paid')),
+  }
+  features.job.consume(() => sleep(node.runtime.timers, 2_000))
+  for (const feature of Object.values(features)) await feature.begin(1, { id: 'a' })
+  const store = await node.port('jobs')
+  const read = { job: await store.get('job', ['a']), workflow: await store.get('workflow', ['a']) }
+  await node.start()
+  await sleep(node.runtime.timers, 500)
+  const target = { filter: { status: 'waiting' } }
+  for (const kind of ['job', 'workflow'] as const)
+    expect(
+      await applyAction({ node, kind, name: kind, action: 'cancel', target }, read[kind]),
+    ).toBe(0)
+})
+
+test('checks an edited input against the schema, and keeps it out of the log', async ({ node }) => {
+  const error = ({ input }) => `not ${input}`
+  const exporting = job(node, 'export', { schema: z.string().startsWith('ok', { error }) })
+  exporting.consume(() => {})
+  await node.start()
+  await exporting.run('ok', { id: 'a' })
+  const again = (input) =>
+    workOf(node).act({ kind: 'job', name: 'export', action: 'run-again', ids: ['a'], input })
+  expect((await again('private')).failure?.message).toContain('expected text that starts with')
+  expect(JSON.stringify(await logOf(node))).not.toContain('private')
+  expect((await again('ok too')).applied).toBe(1)
+})
+
+test(
+  'writes nothing with a secret that the workers have dropped',
+  async ({ node, another }) => {
+    const order = workflow(node, 'order', {}, (_, flow) => flow.waitForSignal('paid'))
+    await node.start()
+    await order.begin(1, { id: 'a' })
+    await sleep(node.runtime.timers, 1_000)
+    const signal = { name: 'paid', payload: 7 }
+    const send = (one) =>
+      workOf(one).act({ kind: 'workflow', name: 'order', action: 'signal', ids: ['a'], signal })
+    await using stale = another({ secrets: [old, present] })
+    expect((await send(stale)).failure?.message).toMatch(/another secret/)
+    await using same = another()
+    expect((await send(same)).applied).toBe(1)
+    expect((await order.wait('a')).status).toBe('completed')
+    expect((await logOf(same)).map(({ action }) => action).sort()).toEqual(['signal', 'unreadable'])
+  },
+  { secrets: [present] },
+)
+
+test(
+  'lists the log without a secret after its entries were encrypted',
+  async ({ node, another }) => {
+    await createActionLog(node).begin({ action: 'retry' })
+    await using encrypting = another({ secrets: [present, 'unencrypted'] })
+    await (await encrypting.port('records')).reencrypt()
+    await using keyless = another({ secrets: undefined })
+    expect(await logOf(keyless)).toMatchObject([{ action: 'unreadable', atMs: expect.any(Number) }])
+  },
+  { secrets: ['unencrypted', present] },
+)
