@@ -248,6 +248,37 @@ describe('the chunks that Node loads', () => {
     expect(loaded).toContainEqual(expect.stringMatching(/\/esm\/jobs\.js$/))
   })
 
+  it('of sharding and search are loaded by the first call, so a cache needs neither', () => {
+    const program = `
+      import { readFileSync } from 'node:fs'
+      import { createRequire } from 'node:module'
+      import { holdfast } from 'holdfast'
+      import { byHash, cache, searchIndex } from 'holdfast/data'
+      const loaded = () => [
+        ...readFileSync('loaded.txt', 'utf8').split('\\n').filter((url) => url.startsWith('file:')).map((url) => new URL(url)),
+        ...Object.keys(createRequire(import.meta.url).cache),
+      ].map((file) => readFileSync(file, 'utf8')).join()
+      const report = () => console.log(['caches', 'search', 'sharding'].filter((name) => loaded().includes('#region dist/features/' + name)).join())
+      const node = holdfast({ namespace: 'deferred', observe: [] })
+      await cache(node, 'prices', { freshMs: 1_000, load: () => 1 }).get('soap')
+      report()
+      const products = searchIndex(node, 'products', { fields: { name: 'text' }, language: 'german' })
+      await products.set('1', { name: 'Häuser' })
+      console.log((await products.find('Haus')).hits.length)
+      report()
+      byHash({ buckets: 8 })
+      report()
+      await node.stop()`
+    installed.write({ ...loadRecorder, 'loaded.txt': '', 'cache.mjs': program })
+    const { stdout, stderr } = installed.run('cache.mjs', { flags: ['--import=./register.mjs'] })
+    expect(stdout.trim().split('\n'), stderr).toEqual([
+      'caches',
+      '1',
+      'caches,search',
+      'caches,search,sharding',
+    ])
+  })
+
   it.each(['cli', 'drivers/cluster', 'hono', 'observability', 'resilience'])(
     'for holdfast/%s hold no feature of which it only uses a helper',
     (path) => {
@@ -259,9 +290,9 @@ describe('the chunks that Node loads', () => {
         .split('\n')
         .filter((url) => url.includes('/holdfast/dist/'))
         .flatMap((url) => modulesIn(new URL(url)))
-      expect(modules).toContain('errors.js')
+      expect(modules).toContain('core/errors/errors.js')
       const features =
-        /^(compute\/map-reduce|jobs\/schedules|services\/gateway|sharding\/routing|transactions\/saga)\//
+        /^features\/(batch\/map-reduce|jobs\/schedules|services\/gateway|sharding\/routing|transactions\/saga)\//
       expect(modules.filter((module) => features.test(module))).toEqual([])
     },
   )
@@ -341,7 +372,7 @@ await runtime.close()
 it('the tarball has the simulator and the contract cases, but not the scenarios of the repository', () => {
   const files = execFileSync('tar', ['-tzf', installed.tarball], { encoding: 'utf8' }).split('\n')
   const modules = files
-    .filter((file) => /dist\/esm\/.*\.js$/.test(file))
+    .filter((file) => /dist\/esm\/.*\.c?js$/.test(file))
     .flatMap((file) => modulesIn(join(folder, file.replace('package', 'node_modules/holdfast'))))
   expect(modules).toContainEqual(expect.stringMatching(/^testing\/simulator\//))
   expect(modules).toContain('testing/driver-conformance.js')

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { buildChunks, scenarioPrefix, writeChunks } from './chunks.mjs'
 import { buildCommonJs } from './commonjs.mjs'
 import { buildDeclarations } from './declarations.mjs'
+import { deferChunks } from './defer-chunks.mjs'
 import { embedFiles } from './embed-files.mjs'
 import { finishChunk } from './finish-chunk.mjs'
 import { replaceFolder } from './layout.mjs'
@@ -23,5 +24,5 @@ export async function assemblePackage(dist) {
     ...(await buildCommonJs(chunks)),
     ...declarations.cjs,
   ])
-  writeChunks(dist, [...chunks, ...declarations.esm])
+  writeChunks(dist, [...deferChunks(chunks), ...declarations.esm])
 }

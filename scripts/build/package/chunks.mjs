@@ -2,10 +2,11 @@
  * Builds the code of `dist/esm`: the modules of `dist` joined into few files, because Node spends far longer on finding
  * and linking a module than on its code. No name is shortened, and a `#region` comment names each module.
  */
-import { dirname, isAbsolute, join, posix, relative } from 'node:path'
+import { dirname, isAbsolute, join, posix, relative, sep } from 'node:path'
 import { build } from 'rolldown'
 import { Visitor } from 'rolldown/utils'
 import { licences } from '../licences.mjs'
+import { deferredFeatures, deferredPrefix } from './defer-chunks.mjs'
 import {
   chunkName,
   entryFiles,
@@ -46,7 +47,7 @@ const lazyEntriesOfJobs = {
  * constant does not load a whole feature.
  */
 const borrowers = entryFiles.filter((path) =>
-  /^(adapters.(express|fastify|hono)|cli|drivers.(cluster|etcd|nats|opensearch|zookeeper)|observability|primitives|protocol-hosts|resilience|runtime)\b/.test(
+  /^api.(express|fastify|hono|cli|drivers.(cluster|etcd|nats|opensearch|zookeeper)|observability|primitives|protocol-hosts|resilience|runtime)\b/.test(
     path,
   ),
 )
@@ -54,9 +55,14 @@ const borrowers = entryFiles.filter((path) =>
 const coreUsersMin = 4
 /** These are too small for chunks of their own. */
 const smallHelpers =
-  /^(errors|runtime.lifecycle)\b|^(ports.(transaction|data.(entry-store|server-findings))|primitives.(canonical-json|join.(commit-wakes|run-alone))|runtime.(sqlite.synchronous-work|text.statement-checks))\.js$/
+  /^core.(errors|runtime.lifecycle)\b|^core.(ports.(transaction|data.(entry-store|server-findings))|values.canonical-json|sql.join.(commit-wakes|run-alone)|runtime.(sqlite.synchronous-work|text.statement-checks))\.js$/
 
-function groupName(path, users, isBorrowed) {
+function groupName(path, allUsers, isBorrowed) {
+  const isDeferred = (entry) => deferredFeatures.includes(entry)
+  if (allUsers.every(isDeferred) && !smallHelpers.test(path)) {
+    return deferredPrefix + allUsers.join('-') + (isBorrowed ? '-shared' : '')
+  }
+  const users = [...new Set(allUsers.map((entry) => (isDeferred(entry) ? 'data' : entry)))].sort()
   const entries = users.filter((entry) => !(users.includes('jobs') && entry in lazyEntriesOfJobs))
   if (entries.includes('core') || smallHelpers.test(path)) return 'core'
   if (entries.length < coreUsersMin) return entries.join('-') + (isBorrowed ? '-shared' : '')
@@ -116,7 +122,12 @@ function grouping(dist) {
       users = new Map()
       const roots = { core: 'index.js', ...commonEntries, ...lazyEntriesOfJobs }
       for (const [entry, path] of Object.entries(roots)) {
-        reach(entry, join(dist, path), graph)
+        if (entry !== 'data') reach(entry, join(dist, path), graph)
+      }
+      const data = join(dist, commonEntries.data)
+      for (const module of graph.getModuleInfo(data).importedIds) {
+        const feature = relative(join(dist, 'features'), module).split(sep)[0]
+        reach(deferredFeatures.includes(feature) ? feature : 'data', module, graph)
       }
       for (const path of borrowers) reach('borrower', join(dist, path), graph)
     }

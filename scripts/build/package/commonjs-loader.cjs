@@ -47,6 +47,7 @@ const toReturn = (_statement, names) =>
 
 function toFunctionBody(source) {
   return source
+    .replace(/^module\.exports = /, 'return ')
     .replace(/^(?:import .*\n)+/, (imports) => imports.replace(importStatement, toRequire))
     .replace(/\bexport (\{.*\});\s*$/, toReturn)
     .replace(/(?<![\w$.])import\(/g, '__loader.loadAsync(')
@@ -73,6 +74,8 @@ const chunks = new Map()
 
 function load(specifier) {
   if (!specifier.startsWith('./')) return require(bundledDependencies[specifier] ?? specifier)
+  // See `defer-chunks.mjs`. The code is run from here, so that it gets `anyRealm`.
+  if (specifier.endsWith('.require.cjs')) return () => load(specifier.replace('.require.', '.'))
   if (!chunks.has(specifier)) chunks.set(specifier, runChunk(join(__dirname, '../esm', specifier)))
   return chunks.get(specifier)
 }
