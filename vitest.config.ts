@@ -21,11 +21,13 @@ const withRealTime = '**/*.{live,long}.test.ts'
 const simulations = [
   'tests/**/*.sim.test.ts',
   'tests/drivers/sqlite/leases/leases.test.ts',
-  'tests/{compute,coordination,lab,protocols,verification}/**/*.test.ts',
-  'tests/{data/cache/interleavings,node/hostile-input,services/rollout/canary-analysis}.test.ts',
+  'tests/features/{batch,coordination,windows,workloads}/**/*.test.ts',
+  'tests/features/{jobs/schedule,peer-to-peer/{clocks,snapshot}}/**/*.test.ts',
+  'tests/{core/protocols,testing/verification,tools/{console,lab}}/**/*.test.ts',
+  'tests/{features/{caches/interleavings,services/rollout/canary-analysis},node/hostile-input}.test.ts',
   'tests/testing/engine-models/*.test.ts',
   'tests/features/jobs/schedules/{deploys,overlap}.test.ts',
-  'tests/{console,deploys,drivers/{cluster,kafka},jobs/guarantees,protocol-hosts,testing/simulator}/**/*.test.ts',
+  'tests/{deploys,drivers/{cluster,kafka},features/jobs/guarantees,testing/simulator}/**/*.test.ts',
   'tests/features/services/{balancing,dns,hashing,service}/**/*.test.ts',
   'tests/{api/compiler-messages,failures/*-callbacks,package/loaded-modules}.test.ts',
 ]
@@ -33,9 +35,9 @@ const simulations = [
 /** The slowest searches and experimental features, for which CI has no time. */
 const onlyInTrials = [
   'tests/core/protocols/{paxos/{multi-paxos,single-decree},raft/{mutants,small-scope}}.test.ts',
-  'tests/{compute/{learning,workload},verification}/**/*.test.ts',
+  'tests/{features/{batch/learning,workloads/workload},testing/verification}/**/*.test.ts',
   'tests/core/protocols/hosts/paxos/*.sim.test.ts',
-  'tests/data/{gossip,keyspace,search}/**/*.sim.test.ts',
+  'tests/features/{peer-to-peer/{gossip,keyspace},search}/**/*.sim.test.ts',
   'tests/drivers/cluster/mutants.sim.test.ts',
   'tests/examples/shop/planted-bugs.sim.test.ts',
   'tests/core/resilience/brown-out.sim.test.ts',
@@ -88,11 +90,7 @@ const config: ViteUserConfig = defineConfig({
         ),
       },
       { find: /^holdfast$/, replacement: source('index.ts') },
-      {
-        find: /^holdfast\/(express|fastify|hono|nestjs|stores)$/,
-        replacement: source('adapters/$1/index.ts'),
-      },
-      { find: /^holdfast\/(.+)$/, replacement: source('$1/index.ts') },
+      { find: /^holdfast\/(.+)$/, replacement: source('api/$1.ts') },
     ],
   },
   test: {

@@ -1,17 +1,17 @@
 /** `client.mjs BUILD WORKLOAD URL` runs slices of one workload with the Holdfast in the folder BUILD, and reports what each has cost. */
+
 import { readFileSync } from 'node:fs'
 import { Socket } from 'node:net'
-import { join } from 'node:path'
 import process from 'node:process'
-import { pathToFileURL } from 'node:url'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
 import { Redis } from 'ioredis'
 import pg from 'pg'
+import { importEntry } from '../../tests/golden/entry-point.mjs'
 import { workloads } from './workloads.mjs'
 
 const [build, name, url] = process.argv.slice(2)
 const { callers, waves, open } = workloads[name]
-const load = (path) => import(pathToFileURL(join(build, 'dist', path, 'index.js')).href)
+const load = (path) => importEntry(build, path)
 const driver = url.startsWith('redis')
   ? (await load('drivers/redis')).redis(new Redis(url))
   : (await load('drivers/postgres')).postgres(

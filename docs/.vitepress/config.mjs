@@ -52,8 +52,8 @@ export default {
     search: { provider: 'local', options: { detailedView: true } },
     nav: [
       { text: 'Tutorial', link: '/tutorial' },
-      { text: 'Jobs', link: '/guides/jobs' },
-      { text: 'Workflows', link: '/guides/workflows' },
+      { text: 'Jobs', link: '/guides/jobs/jobs' },
+      { text: 'Workflows', link: '/guides/jobs/workflows/workflows' },
       { text: 'Questions', link: '/questions' },
       { text: '经典问题', link: '/questions.zh-CN' },
       { text: 'API', link: '/reference/api/' },

@@ -1,5 +1,5 @@
 /**
- * Writes `exports`, `typesVersions` and `sideEffects` into package.json from the entry points in `layers.mjs`; with `--check` only says whether
+ * Writes `exports`, `typesVersions` and `sideEffects` into package.json from the entry points in `src/api`; with `--check` only says whether
  * they are up to date and built.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

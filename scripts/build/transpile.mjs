@@ -32,7 +32,7 @@ function sources(root) {
     .flatMap((folder) => readdirSync(join(root, folder), { recursive: true, withFileTypes: true }))
     .filter((entry) => entry.isFile() && /\.(tsx?|cjs|sql)$/.test(entry.name))
     .map((entry) => relative(root, join(entry.parentPath, entry.name)).replaceAll('\\', '/'))
-    .filter((path) => !path.endsWith('.d.ts') && !/\/page\/|^src\/lab\//.test(path))
+    .filter((path) => !path.endsWith('.d.ts') && !/\/page\/|^src\/tools\/lab\//.test(path))
 }
 
 /** Points the imports from another source root at their place in the build. */

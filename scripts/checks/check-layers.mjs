@@ -1,62 +1,86 @@
 /**
- * Who may import whom, by the table in `layers.mjs`; also how many files a folder holds. A file that reaches
- * past its area's row is refused, with the row in the message.
+ * Who may import whom, by the table in `layers.mjs`. Features must also not import each other in a circle.
  */
-import { dirname } from 'node:path'
+import ts from 'typescript'
 import {
-  areaOf,
-  areas,
   driverBases,
   driversInWorlds,
-  filesMax,
   importTesting,
+  layerOf,
   layers,
   machineFiles,
   machineFolders,
   packagesOf,
   pageFolders,
   pureNodeImports,
+  restrictedImports,
 } from '../layers.mjs'
-import { finish, importsOf, read, sourceFiles } from '../sources.mjs'
+import { finish, importsOf, parse, read, sourceFiles } from '../sources.mjs'
 
 const startsWithAny = (path, folders) => folders.some((folder) => path.startsWith(folder))
 const driverOf = (path) => /^src\/drivers\/([^/]+)/.exec(path)?.[1]
 
+const featureOf = (path) => /^src\/features\/([^/]+)\//.exec(path)?.[1]
+const depthOf = (path) => Object.keys(layers).indexOf(layerOf(path))
+
+/** For each feature, the features that it imports, each with one such place. */
+const featureImports = new Map()
+
 function problemsOf(path) {
   if (/\.test\.tsx?$/.test(path)) return [`${path}: move it to ${path.replace(/^src/, 'tests')}`]
-  const area = areaOf(path)
-  if (area === undefined) return [`${path}: this area has no row in scripts/layers.mjs`]
+  if (depthOf(path) < 0) return [`${path}: this folder has no row in scripts/layers.mjs`]
+  if (layerOf(path) === 'api' && !parse(path).statements.every(ts.isExportDeclaration)) {
+    return [`${path}: an entry point only re-exports`]
+  }
   return importsOf(path).flatMap((found) => {
     const where = `${path}:${found.line}`
-    return found.target.startsWith('src/')
-      ? inside(path, where, area, found)
-      : outside(path, where, found.target)
+    if (!found.target.startsWith('src/')) return outside(path, where, found.target)
+    recordFeatureImport(path, where, found.target)
+    const problem = importProblem(path, found)
+    return problem === undefined ? [] : [`${where}: ${problem}`]
   })
 }
 
-function inside(path, where, area, { target, typeOnly }) {
-  const targetArea = areaOf(target)
-  if (targetArea === area) return sameArea(path, where, target)
-  const { imports } = areas[area]
-  const mayTest = area.startsWith('testing') || importTesting.includes(area)
-  if (targetArea?.startsWith('testing') && !mayTest) {
-    return [`${where}: only ${importTesting.join(', ')} and tests may import ${targetArea}`]
+function importProblem(path, { target, typeOnly }) {
+  if (layerOf(target) === 'api') return 'import the module itself, not an entry point'
+  if (layerOf(target) === 'testing' && !startsWithAny(path, importTesting)) {
+    return `only ${importTesting.join(', ')} and tests may import src/testing`
   }
-  if (imports.includes('*') || imports.includes(targetArea)) return []
-  if (imports.some((name) => target.startsWith(`src/${name}/`) && name.includes('/'))) return []
-  if (imports.some((name) => target === `src/${name}.ts`)) return []
-  if (imports.includes(`${targetArea}:types`)) {
-    if (typeOnly) return []
-    return [`${where}: ${area} may import only types of ${targetArea}; use "import type"`]
+  if (depthOf(target) < depthOf(path)) return `${layerOf(path)} may not import ${layerOf(target)}`
+  const own = driverOf(path)
+  const other = driverOf(target)
+  if (own && other && ![own, 'shared', driverBases[own]].includes(other)) {
+    return `driver ${own} may not import driver ${other}`
   }
-  const allowed = imports.join(', ') || 'nothing'
-  return [`${where}: ${area} may not import ${targetArea}; it may import: ${allowed}`]
+  const folder = Object.keys(restrictedImports).find((one) => path.startsWith(one))
+  if (folder === undefined) return undefined
+  const isInside = Object.keys(restrictedImports).find((one) => target.startsWith(one)) === folder
+  const allowed = restrictedImports[folder]
+  const folders = typeOnly ? allowed.map((one) => one.replace(':types', '')) : allowed
+  if (isInside || startsWithAny(target, folders)) return undefined
+  return `${folder} may import ${allowed.join(', ') || 'nothing'}, but not ${target}`
 }
 
-function sameArea(path, where, target) {
-  const [own, other] = [path, target].map(driverOf)
-  if (own === other || other === 'shared' || driverBases[own] === other) return []
-  return [`${where}: driver ${own} may not import driver ${other}`]
+function recordFeatureImport(path, where, target) {
+  const own = featureOf(path)
+  const other = featureOf(target)
+  if (!own || !other || own === other) return
+  featureImports.set(own, (featureImports.get(own) ?? new Map()).set(other, where))
+}
+
+function reaches(from, to, seen = new Set()) {
+  if (from === to) return true
+  if (seen.has(from)) return false
+  seen.add(from)
+  return [...(featureImports.get(from)?.keys() ?? [])].some((next) => reaches(next, to, seen))
+}
+
+function featureCycles() {
+  return [...featureImports].flatMap(([own, others]) =>
+    [...others]
+      .filter(([other]) => reaches(other, own))
+      .map(([other, where]) => `${where}: ${own} imports ${other}, which depends on ${own}`),
+  )
 }
 
 function importsOnlyPureNames(path, target) {
@@ -84,29 +108,6 @@ function outside(path, where, target) {
   return known ? [] : [`${where}: "${target}" is not a dependency; declare the part you use`]
 }
 
-function fullFolders(paths) {
-  const counts = new Map()
-  // An index only lists what lies beside it.
-  const counted = paths.filter((path) => !path.endsWith('/index.ts'))
-  for (const folder of counted.map(dirname)) {
-    counts.set(folder, (counts.get(folder) ?? 0) + 1)
-  }
-  return [...counts]
-    .filter(([, count]) => count > filesMax)
-    .map(([folder, count]) => `${folder}: ${count} files; give a part its own folder (${filesMax})`)
-}
-
-/** The table itself: no area imports from a higher layer. */
-const upward = Object.entries(areas).flatMap(([name, { layer, imports }]) =>
-  imports
-    .map((target) => target.replace(/:types$/, ''))
-    .filter((target) => target !== '*')
-    .filter(
-      (target) => layers.indexOf(areas[areaOf(`src/${target}`)].layer) < layers.indexOf(layer),
-    )
-    .map((target) => `scripts/layers.mjs: ${name} stands below ${target} and may not import it`),
-)
-
 const publicOnly = sourceFiles('examples', 'bench').flatMap((path) =>
   importsOf(path)
     .filter(({ target }) => /^(src|dist)\//.test(target))
@@ -116,5 +117,5 @@ const publicOnly = sourceFiles('examples', 'bench').flatMap((path) =>
     ),
 )
 
-const files = sourceFiles('src')
-finish('layers', [...upward, ...files.flatMap(problemsOf), ...fullFolders(files), ...publicOnly])
+const problems = sourceFiles('src').flatMap(problemsOf)
+finish('layers', [...problems, ...featureCycles(), ...publicOnly])

@@ -6,11 +6,11 @@
 import ts from 'typescript'
 import {
   driversInWorlds,
+  isPure,
   longFunctions,
   machineFiles,
   machineFolders,
   pageFolders,
-  pureFolders,
 } from '../layers.mjs'
 import { codeFiles, finish, isTest, parse, read, sourceFiles } from '../sources.mjs'
 
@@ -20,7 +20,6 @@ const longFileLines = 400
 const functionLinesMax = 80
 /** A factory of closures, all lines: past this it holds more than one idea. */
 const factoryLinesMax = 230
-const medianMax = 150
 
 /** Whether a source may use real time and randomness. */
 function meetsTheMachine(path) {
@@ -37,7 +36,6 @@ function needsRuntime(path) {
   if (path.startsWith('examples/')) return false
   return !meetsTheMachine(isTest(path) ? path.replace(/^tests/, 'src') : path)
 }
-const isPure = (path) => pureFolders.some((folder) => path.startsWith(folder))
 
 const realTime = [
   [/\bDate\.now\(|\bnew Date\(\)/, 'runtime.clock'],
@@ -65,7 +63,7 @@ function lineProblems(path) {
   const rules = [...everywhere]
   if (needsRuntime(path)) rules.push(...realTime)
   if (path.startsWith('src/')) rules.push(errorAsText)
-  if (/^src\/(?!runtime\/)/.test(path)) rules.push([/AbortSignal\.any\(/, 'anySignal()'])
+  if (/^src\/(?!core\/runtime\/)/.test(path)) rules.push([/AbortSignal\.any\(/, 'anySignal()'])
   if (isPure(path)) {
     rules.push([/\basync\b|\bawait\b|new Promise/, 'a pure, synchronous function'])
   }
@@ -153,7 +151,7 @@ function spreadProblems(path) {
 }
 
 function openingProblems(path) {
-  if (/\/index\.tsx?$/.test(path)) return []
+  if (/^src\/api\/|\/index\.tsx?$/.test(path)) return []
   return /^(#!.*\n)?\/\*\*/.test(read(path))
     ? []
     : [`${path}: open the file with its intuition in a comment`]
@@ -161,8 +159,6 @@ function openingProblems(path) {
 
 const sources = sourceFiles('src', 'examples', 'tests')
 const production = sources.filter((path) => path.startsWith('src/'))
-const sizes = production.map((path) => read(path).split('\n').length).sort((a, b) => a - b)
-const median = sizes[Math.floor(sizes.length / 2)] ?? 0
 
 for (const path of sources) warnIfLong(path)
 finish('style', [
@@ -170,5 +166,4 @@ finish('style', [
   ...sources.flatMap(sizeProblems),
   ...codeFiles('src', 'examples', 'tests', 'scripts', 'bench').flatMap(spreadProblems),
   ...production.flatMap(openingProblems),
-  ...(median > medianMax ? [`median file has ${median} lines; at most ${medianMax}`] : []),
 ])

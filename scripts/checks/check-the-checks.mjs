@@ -16,8 +16,8 @@ const plants = [
   [
     'check-layers.mjs',
     'src/core/ports/planted.ts',
-    `${opening}import { lock } from '../coordination/lock/held-lock.ts'\nvoid lock\n`,
-    'ports may not import coordination',
+    `${opening}import { lock } from '../../features/coordination/lock/held-lock.ts'\nvoid lock\n`,
+    'core may not import features',
   ],
   [
     'check-layers.mjs',
@@ -34,26 +34,45 @@ const plants = [
   [
     'check-layers.mjs',
     'src/testing/verification/planted.ts',
-    `${opening}import { HoldfastError } from '../errors.ts'\nvoid HoldfastError\n`,
-    'verification may not import errors',
+    `${opening}import { HoldfastError } from '../../core/errors/errors.ts'\nvoid HoldfastError\n`,
+    'src/testing/verification/ may import nothing',
   ],
   [
     'check-layers.mjs',
     'examples/planted.ts',
-    `${opening}import { lock } from '../src/coordination/lock/held-lock.ts'\nvoid lock\n`,
+    `${opening}import { lock } from '../src/features/coordination/lock/held-lock.ts'\nvoid lock\n`,
     'as a user would',
   ],
   [
     'check-layers.mjs',
     'src/testing/simulator/planted.ts',
-    `${opening}import { lock } from '../../coordination/lock/held-lock.ts'\nvoid lock\n`,
-    'testing/simulator may not import coordination',
+    `${opening}import { lock } from '../../features/coordination/lock/held-lock.ts'\nvoid lock\n`,
+    'src/testing/simulator/ may import',
   ],
   [
     'check-layers.mjs',
     'src/features/messaging/planted.ts',
-    `${opening}import { explore } from '../testing/simulator/exploration/explore.ts'\nvoid explore\n`,
-    'tests may import testing/simulator',
+    `${opening}import { explore } from '../../testing/simulator/exploration/explore.ts'\nvoid explore\n`,
+    'tests may import src/testing',
+  ],
+  [
+    'check-layers.mjs',
+    'src/tools/cli/planted.ts',
+    `${opening}export { job } from '../../api/jobs.ts'\n`,
+    'not an entry point',
+  ],
+  ['check-layers.mjs', 'src/api/planted.ts', 'export const own = 1\n', 'only re-exports'],
+  [
+    'check-layers.mjs',
+    'src/features/logs/planted.ts',
+    `${opening}export { searchIndex } from '../search/search-index.ts'\n`,
+    'which depends on logs',
+  ],
+  [
+    'check-layers.mjs',
+    'src/features/search/planted.ts',
+    `${opening}export { logs } from '../logs/logs.ts'\n`,
+    'which depends on search',
   ],
   [
     'check-layers.mjs',
@@ -123,39 +142,28 @@ const plants = [
   ],
 ]
 
-const fullFolder = 'src/core/primitives/planted'
-const faults = [
-  ...plants.map(([script, name, content, expected], index) => {
-    const file = name.replace('planted', `planted-${index}`)
-    return { script, subject: file, files: [file], content, expected }
-  }),
-  {
-    script: 'check-layers.mjs',
-    subject: fullFolder,
-    files: Array.from({ length: 16 }, (_, index) => `${fullFolder}/${index}.ts`),
-    content: opening,
-    expected: '16 files',
-  },
-]
+const faults = plants.map(([script, name, content, expected], index) => {
+  const file = name.replace('planted', `planted-${index}`)
+  return { script, file, content, expected }
+})
 
 /** Runs a check once, on all its faults. */
 function missedBy(script) {
   const own = faults.filter((fault) => fault.script === script)
   const created = []
   try {
-    for (const { files, content } of own) {
-      for (const path of files.map((file) => join(root, file))) {
-        created.push(mkdirSync(dirname(path), { recursive: true }) ?? path)
-        writeFileSync(path, content)
-      }
+    for (const { file, content } of own) {
+      const path = join(root, file)
+      created.push(mkdirSync(dirname(path), { recursive: true }) ?? path)
+      writeFileSync(path, content)
     }
     const { status, stderr } = spawnSync(
       process.execPath,
-      [join(root, 'scripts/checks', script), ...own.flatMap(({ files }) => files)],
+      [join(root, 'scripts/checks', script), ...own.map(({ file }) => file)],
       { encoding: 'utf8' },
     )
-    const isReported = ({ subject, expected }) =>
-      stderr.split('\n').some((line) => line.startsWith(`${subject}:`) && line.includes(expected))
+    const isReported = ({ file, expected }) =>
+      stderr.split('\n').some((line) => line.startsWith(`${file}:`) && line.includes(expected))
     return own.filter((fault) => status === 0 || !isReported(fault))
   } finally {
     for (const path of created) rmSync(path, { recursive: true, force: true })
@@ -163,8 +171,8 @@ function missedBy(script) {
 }
 
 const missed = [...new Set(faults.map(({ script }) => script))].flatMap(missedBy)
-for (const { script, subject, expected } of missed) {
-  console.error(`${script} missed the fault in ${subject}: expected "${expected}"`)
+for (const { script, file, expected } of missed) {
+  console.error(`${script} missed the fault in ${file}: expected "${expected}"`)
 }
 console.log(`negative controls: ${faults.length - missed.length} of ${faults.length} found`)
 process.exitCode = missed.length === 0 ? 0 : 1

@@ -61,7 +61,7 @@ writeFileSync(
   join(site, 'llms-full.txt'),
   paths.map((path) => readFileSync(join(docs, path), 'utf8')).join('\n\n'),
 )
-cpSync(join(root, 'dist/tools/lab/index.html'), join(site, 'tools/lab/index.html'))
+cpSync(join(root, 'dist/tools/lab/index.html'), join(site, 'lab/index.html'))
 
 if (process.argv.includes('--serve')) tool('vitepress', 'preview')
 else console.log('The site is in build/site. To read it: npm run docs -- --serve')

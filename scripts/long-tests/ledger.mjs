@@ -58,7 +58,7 @@ function namesIn(command) {
 function run() {
   const commit = String(git('rev-parse', values.commit)).trim()
   const folder = copyOf(commit)
-  const command = join(folder, 'dist', 'cli', 'main.js')
+  const command = join(folder, 'dist/tools/cli/main.js')
   const names = values.only?.split(',') ?? namesIn(command)
   const last = existsSync(ledger) ? sectionsIn(ledger).at(-1) : undefined
   const begun = last?.commit === commit

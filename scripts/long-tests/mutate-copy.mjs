@@ -22,8 +22,7 @@ export default {
   resolve: {
     alias: [
       { find: /^holdfast$/, replacement: source('index.ts') },
-      { find: /^holdfast\\/errors$/, replacement: source('errors.ts') },
-      { find: /^holdfast\\/(.+)$/, replacement: source('$1/index.ts') },
+      { find: /^holdfast\\/(.+)$/, replacement: source('api/$1.ts') },
     ],
   },
   test: {
@@ -47,7 +46,7 @@ export function copyOfTree(root, { head }) {
   } else {
     for (const part of parts) cpSync(join(root, part), join(folder, part), { recursive: true })
   }
-  const simulator = join(folder, 'src/api/testing/simulator/node.ts')
+  const simulator = join(folder, 'src/testing/simulator/node/simulate.ts')
   const [before, after] = readFileSync(simulator, 'utf8').split(
     `simulateOn } from '../simulate.ts'`,
   )

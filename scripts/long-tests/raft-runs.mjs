@@ -18,7 +18,7 @@ import { isMainThread, parentPort, Worker, workerData } from 'node:worker_thread
 import { root } from '../sources.mjs'
 
 const chunk = 10_000
-const folder = join(root, 'src', 'protocols', 'raft')
+const folder = join(root, 'src/core/protocols/raft')
 const ledger = join(root, 'tests/scenarios/ledger/raft-runs.jsonl')
 
 if (isMainThread) process.exitCode = await lead()

@@ -10,7 +10,7 @@ import type { Plugin } from 'vitest/config'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** `vi.doMock` reaches only modules that Vitest loads. */
-const mocked = /^protocol-hosts.wal/
+const mocked = /^core.protocols.hosts.wal/
 
 /** The Spark client imports these too, and compares their exports with what the test passes. */
 const importedByBuild = /sql-engines\/(functions|sums)\.mjs$/
@@ -19,7 +19,7 @@ const importedByBuild = /sql-engines\/(functions|sums)\.mjs$/
 const engineSuites = join(root, 'scripts/long-tests/plan/engine-suites.mjs')
 const isWrapped = (path: string): boolean =>
   process.env.HOLDFAST_OMITTED_ENGINES !== undefined &&
-  /^testing.engines.(index|engine-suite)\.ts$/.test(path)
+  /^(api.testing.engines|testing.engines.engine-suite)\.ts$/.test(path)
 
 export function builtModules(): Plugin {
   return {

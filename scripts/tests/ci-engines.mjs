@@ -8,7 +8,7 @@ export const extraEngines = ['mariadb', 'mysql']
 
 /** `mysql` includes the conformance cases of every port. They run on MySQL alone, because both servers have the same routines. */
 const onExtraEngines =
-  /contract\/|job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|compute\/(input|map-reduce)/
+  /contract\/|job|schedule|disturbances|batch-isolation|orms\/|sharding\/tables|mariadb|mysql|golden\/dumps|migrations\/sql\.|batch\/(input|map-reduce)/
 
 /** The two share a driver, so the slowest files run only on the last engine named. `test:long` runs them on the other. */
 const onOneExtraEngine =

@@ -16,7 +16,7 @@ const liveFiles = sourceFiles('tests').filter((path) => path.endsWith('.live.tes
 
 /** These let leases and timeouts of a few hundred milliseconds expire, so they must not compete with shops and browsers. */
 const hasShortTimeouts = (path) =>
-  /^tests\/(coordination|drivers|messaging|primitives|protocol-hosts|resilience|runtime|services|transactions)\//.test(
+  /^tests\/(drivers|features\/(coordination|messaging|services|transactions)|core\/(primitives|protocols|resilience|runtime|sql))\//.test(
     path,
   )
 

@@ -1,18 +1,18 @@
 /**
- * `npm run test:area -- AREA…`: the unit tests and simulations of folders of `src`, and of what depends on them.
+ * `npm run test:area -- AREA…`: the unit tests and simulations of folders of `src`, and those that import them.
  *
  *   --live  also the live tests, on the installed engines
  *   --only  without the dependents
- *   --list  prints the folders, and runs nothing
+ *   --list  prints the selection, and runs nothing
  */
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { root } from '../sources.mjs'
 import { npx } from '../steps.mjs'
-import { affectedFolders } from './affected-folders.mjs'
+import { affectedTests } from './affected-tests.mjs'
 
 const { values: options, positionals } = parseArgs({ strict: false })
 const unknownFlag = Object.keys(options).find((name) => !['live', 'only', 'list'].includes(name))
@@ -25,16 +25,21 @@ const foldersIn = (parent) =>
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
 
-const named = positionals.map((path) => posix.normalize(path).replace(/^(src|tests)\/|\/$/g, ''))
-const unknown = named.find(
-  (path) =>
-    /^(\.|$)/.test(path) ||
-    !['src', 'tests'].some((parent) => existsSync(`${join(root, parent, path)}/`)),
-)
+/** `jobs` is short for `features/jobs`. */
+function withLayer(path) {
+  const candidates = [path, ...foldersIn('src').map((layer) => `${layer}/${path}`)]
+  const exists = (one) =>
+    ['src', 'tests'].some((parent) => existsSync(`${join(root, parent, one)}/`))
+  return /^(\.|$)/.test(path) ? undefined : candidates.find(exists)
+}
+
+const given = positionals.map((path) => posix.normalize(path).replace(/^(src|tests)\/|\/$/g, ''))
+const named = given.map(withLayer)
+const unknown = given.find((_, index) => named[index] === undefined)
 if (named.length === 0 || unknown !== undefined) {
   const problem = unknown === undefined ? 'Name an area' : `"${unknown}" is not an area`
   console.error(`${problem}; expected one of these, or a folder below it such as jobs/workflow:`)
-  console.error(foldersIn('src').join(', '))
+  console.error([...foldersIn('src'), ...foldersIn('src/features')].join(', '))
   process.exit(2)
 }
 
@@ -46,9 +51,18 @@ function nearestTests(path) {
   process.exit(2)
 }
 
-const folders = options.only ? named.map(nearestTests) : affectedFolders(named, foldersIn('tests'))
-const paths = folders.map((folder) => `tests/${folder}/`)
-console.log(paths.join(' '))
+const allCode = () =>
+  execFileSync('git', ['ls-files', '-co', '--exclude-standard', 'src', 'tests'], {
+    cwd: root,
+    encoding: 'utf8',
+  })
+    .split('\n')
+    .filter((path) => /\.[cm]?[jt]sx?$/.test(path) && existsSync(join(root, path)))
+
+const paths = options.only
+  ? named.map((path) => `tests/${nearestTests(path)}/`)
+  : affectedTests(named, allCode())
+console.log(paths.join('\n'))
 if (!options.list) {
   const projects = ['unit', 'simulations', ...(options.live ? ['live'] : [])]
   const [file, ...parameters] = npx('vitest', 'run', ...projects.map((name) => `--project=${name}`))

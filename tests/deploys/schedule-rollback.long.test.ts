@@ -1,7 +1,9 @@
 /** A rollback: the previous release takes over a schedule that this build is rechecking. */
+
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { entryPoint } from '../golden/entry-point.mjs'
 import { builtRelease, newStore, previousRelease, project } from '../golden/stores.mjs'
 
 let release: string
@@ -14,7 +16,7 @@ it('the previous release runs a schedule that counts its early wakeups, and this
   onTestFinished(store.stop)
   const runs = []
   function define(build) {
-    const load = (path) => createRequire(import.meta.url)(join(build, 'dist', path, 'index.js'))
+    const load = (path) => createRequire(import.meta.url)(entryPoint(build, path))
     const otherwise = load('drivers/sqlite').sqlite(join(store.address.folder, 'plans.db'))
     const node = load('.').holdfast({ namespace: 'shop', otherwise })
     onTestFinished(() => node.stop())

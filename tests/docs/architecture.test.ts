@@ -18,10 +18,10 @@ it('names only paths that exist, each from the root of the repository', () => {
   expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([])
 })
 
-it('names every folder of src', () => {
-  const folders = readdirSync(join(root, 'src'), { withFileTypes: true })
+it.each(['src', 'src/features', 'src/core'])('names every folder of %s', (parent) => {
+  const folders = readdirSync(join(root, parent), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
-    .map(({ name }) => `src/${name}`)
+    .map(({ name }) => `${parent}/${name}`)
   expect(folders.filter((folder) => !paths.includes(folder))).toEqual([])
 })
 

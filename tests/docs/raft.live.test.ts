@@ -8,7 +8,7 @@ import { afterAll, expect, it, vi } from 'vitest'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const page = readFileSync(join(root, 'docs/internals/raft.md'), 'utf8')
-const command = join(root, 'dist', 'cli', 'main.js')
+const command = join(root, 'dist/tools/cli/main.js')
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-docs-'))
 mkdirSync(join(folder, 'node_modules'))
 symlinkSync(root, join(folder, 'node_modules', 'holdfast'))

@@ -1,4 +1,5 @@
 /** Tags, output and unique keys of jobs on SQLite and Postgres, in large stores. */
+
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -6,6 +7,7 @@ import { silentObserver } from '../../src/api/observability.ts'
 import { nodeRuntime } from '../../src/api/runtime/nodejs.ts'
 import { engineSuiteWith } from '../../src/api/testing/engines.ts'
 import { loadSqlite } from '../../src/core/runtime/nodejs/sqlite/sqlite-library.ts'
+import { importEntry } from '../golden/entry-point.mjs'
 import { newStore, project } from '../golden/stores.mjs'
 
 const plain = { input: '', meta: '{}', group: '', priority: 0, delayMs: 0, hasParent: false }
@@ -22,7 +24,7 @@ async function emptyStore(engine: 'sqlite' | 'postgres') {
   })
   const url = address.url ?? join(address.folder, 'shop.db')
   async function open(build = project) {
-    const driver = (await import(join(build, `dist/drivers/${engine}/index.js`)))[engine]
+    const driver = (await importEntry(build, `drivers/${engine}`))[engine]
     const context = { runtime, namespace: 'test', observer: silentObserver, ports: ['jobs'] }
     const { jobs, close } = await driver(url).open(context)
     onTestFinished(close)

@@ -37,7 +37,7 @@ function engine(
     if (work === undefined) return
     it('background work reports an outage and its recovery', async () => {
       await using proxy = await engines.cutter(started.url)
-      const open = (await import(`../../src/drivers/${driver}/index.ts`))[driver]
+      const open = (await import(`../../src/api/drivers/${driver}.ts`))[driver]
       const events: string[] = []
       const observe = [{ event: (name) => void events.push(name) }]
       await using node = holdfast({ namespace: 'outage', otherwise: open(proxy.url), observe })

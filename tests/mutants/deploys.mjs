@@ -7,7 +7,7 @@ const mutant = (id, scenario, file, from, to, breaks) => ({
   to,
   breaks,
 })
-const host = 'protocol-hosts/raft'
+const host = 'core/protocols/hosts/raft'
 
 export const deploys = [
   mutant(
@@ -69,7 +69,7 @@ export const deploys = [
   mutant(
     'started-before-filled',
     'keyspaceReplaced',
-    'data/keyspace/replicated-store',
+    'features/peer-to-peer/keyspace/replicated-store',
     '(await open()).filled(stopping)',
     'void (await open())',
     'a keyspace whose members are replaced one at a time is empty',
@@ -77,7 +77,7 @@ export const deploys = [
   mutant(
     'stopped-before-copied',
     'keyspaceReplaced',
-    'data/keyspace/replica-host',
+    'features/peer-to-peer/keyspace/replica-host',
     'await health.handOver(drainedAtMs)',
     '',
     'the last filled member stops while the new one copies from it',
@@ -85,7 +85,7 @@ export const deploys = [
   mutant(
     'namesake-unseen',
     'handOver',
-    'primitives/peers/machine-host',
+    'core/primitives/peers/machine-host',
     ', ...peers.namesakes()]',
     ']',
     'a process hands nothing over to a successor of its name',

@@ -32,7 +32,7 @@ export const jobGuarantees = [
   ),
   mutant(
     'longer-input-is-the-same',
-    '../ports/values/same-value',
+    '../../core/values/same-value',
     'a.length === b.length && ',
     '',
     'an id is reused with another array, and no error says so',

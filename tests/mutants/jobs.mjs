@@ -2,7 +2,7 @@
 const mutant = (id, file, from, to, breaks) => ({
   id,
   scenario: 'jobs',
-  file: `src/compute/${file}.ts`,
+  file: `src/features/batch/${file}.ts`,
   from,
   to,
   breaks,

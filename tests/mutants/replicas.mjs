@@ -1,6 +1,6 @@
 /** Bugs in failover and in read-write splitting. */
 const before =
-  (scenario, area = 'data') =>
+  (scenario, area = 'features/recovery') =>
   ([id, file, from, to, breaks]) => ({
     id,
     scenario,
@@ -74,7 +74,7 @@ export const onReplicas = [
 onReplicas.push(
   before(
     'splitting',
-    'sharding',
+    'features/sharding',
   )([
     'position-is-ignored',
     'read-write-split/reads',

@@ -43,27 +43,28 @@ const redeployed = `
   await node.stop()`
 
 const needed = [
-  /^jobs\/(index|all-jobs|job\/|core\/(?!outbox\/(destination|sender))|schedules\/failure-markers)/,
-  /^drivers\/postgres\/(client|connection|database|driver|index|jobs|positions|server)\b/,
-  /^drivers\/shared\/(batcher|connection|jobs|names|pool-snapshot|response-timeout|stored-values|subscribe-with-retry|transactions)\b/,
-  /^(errors|codecs|node|ports|runtime(?!\/nodejs\/sqlite))\b/,
-  /^primitives\/(calls|canonical-json|database-identity|encryption|join)\b/,
-  /^observability\/(events\/|tracing\/(conventions|propagation)|[^/]+$)/,
-  /^resilience\/(backoff|limiter\/rate)\./,
+  /^features\/jobs\/(all-jobs|job\/|core\/(?!outbox\/(destination|sender))|schedules\/failure-markers)/,
+  /^drivers\/postgres\/(client|connection|database|driver|jobs|positions|server)\b/,
+  /^drivers\/shared\/(connection|jobs|names|pool-snapshot|response-timeout|stored-values|subscribe-with-retry|transactions)\b/,
+  /^(api|node)\//,
+  /^core\/(errors|options|ports|values|runtime(?!\/nodejs\/sqlite))\b/,
+  /^core\/(primitives\/(calls|encryption)|sql\/(database-identity|join))\b/,
+  /^core\/observability\/(events\/|tracing\/(conventions|propagation)|[^/]+$)/,
+  /^core\/resilience\/(backoff|limiter\/rate)\./,
 ]
 
 const ofOtherFeatures = [
   // The clients of workflows and schedules work without `start`, and check and copy their arguments before they first wait.
-  /^jobs\/workflow\/(workflow|client|export|fork\/(fork-origin|shared-steps)|load-runner|repair|report-end)\b/,
-  /^jobs\/workflow\/(children\/(cancel-job|child-client)|continuation\/(current-input|message-ids|replace-run|run-version))\./,
-  /^jobs\/workflow\/replay\/(call-plans|call-record|difference|entries|history|repairs|stored-error)\./,
-  /^jobs\/schedules\/(schedules|inherited-job|poll-timer|stored-schedule|view)\./,
-  /^primitives\/cron\/(bounds|clock-gaps|control|cron-dialects|due-times)\./,
+  /^features\/jobs\/workflow\/(workflow|client|export|fork\/(fork-origin|shared-steps)|load-runner|repair|report-end)\b/,
+  /^features\/jobs\/workflow\/(children\/(cancel-job|child-client)|continuation\/(current-input|message-ids|replace-run|run-version))\./,
+  /^features\/jobs\/workflow\/replay\/(call-plans|call-record|difference|entries|history|repairs|stored-error)\./,
+  /^features\/jobs\/schedules\/(schedules|inherited-job|poll-timer|stored-schedule|view)\./,
+  /^core\/primitives\/cron\/(bounds|clock-gaps|control|cron-dialects|due-times)\./,
   // A port can be opened long after the start, when the files may be gone. The driver also checks these tables when it opens.
   /^drivers\/postgres\/(advisory|cache|entries|(shared-)?lease|logs|migrations|queue|rates|record|registry|search\/(migrations|tables))/,
   /^drivers\/shared\/(cache|entries|lease|logs|polling|pull-consumer|(sql-)?queue|rates|record|registry|session-keep-alive)/,
   // The root exports it, and it loads the rest when it is called.
-  /^dynamic-rules\/dynamic-rules\./,
+  /^features\/rules\/dynamic-rules\./,
   // `branches()` and `logicalDecoding()` are synchronous.
   /^drivers\/((postgres|shared)\/branches\/|postgres\/decoding\/logical-decoding)/,
 ]

@@ -30,7 +30,7 @@ it("import 'holdfast' loads neither SQLite nor the network", () => {
   expect(loaded).toContainEqual(expect.stringMatching(/\/dist\/index\.js$/))
   // What only some programs need is loaded when they first use it.
   expect(loaded.filter((url) => /sqlite|network/.test(url))).toEqual([])
-  expect(loaded.filter((url) => /dynamic-rules\/(?!dynamic-rules)|resilience/.test(url))).toEqual(
+  expect(loaded.filter((url) => /features\/rules\/(?!dynamic-rules)|resilience/.test(url))).toEqual(
     [],
   )
 })

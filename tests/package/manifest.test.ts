@@ -19,7 +19,8 @@ it('declares every package that the library imports, also for types', () => {
   const undeclared = readdirSync(join(root, 'dist'), { recursive: true, encoding: 'utf8' })
     .filter((path) => /\.(c?js|d\.ts)$/.test(path))
     .filter(
-      (path) => !/^(cjs|esm|examples|testing\/scenarios|console\/page)\/|embedded-/.test(path),
+      (path) =>
+        !/^(cjs|esm|examples|testing\/scenarios|tools\/console\/page)\/|embedded-/.test(path),
     )
     .flatMap((path) =>
       [...readFileSync(join(root, 'dist', path), 'utf8').matchAll(imports)]

@@ -23,8 +23,7 @@ describe('the inputs of a test', () => {
   const always = [
     'package-lock.json',
     'scripts/build/build.mjs',
-    'src/features/coordination/lock.ts',
-    'src/drivers/a.sql',
+    'src/core/runtime/worker.ts',
     'tests/features/coordination/fixture.json',
   ]
   const jobs = ['src/api/jobs.ts', 'src/features/jobs/job.ts']
@@ -36,10 +35,7 @@ describe('the inputs of a test', () => {
   it.each([
     ["/** See 'docs/a.md'. */", []],
     ["import 'holdfast/jobs'", jobs],
-    [
-      "new URL('../features/jobs/child.mjs', import.meta.url)",
-      [...jobs, 'tests/features/jobs/child.mjs'],
-    ],
+    ["new URL('../jobs/child.mjs', import.meta.url)", [...jobs, 'tests/features/jobs/child.mjs']],
     ["import 'node:child_process'", product],
     ['await import(name)', product],
     ["read('docs/a.md')", ['docs/a.md']],
@@ -49,7 +45,7 @@ describe('the inputs of a test', () => {
   ])('with %s', (text, added) => {
     const tree = treeOf({
       ...Object.fromEntries(paths.map((path) => [path, ''])),
-      'src/api/jobs.ts': "export { job } from './job.ts'",
+      'src/api/jobs.ts': "export { job } from '../features/jobs/job.ts'",
       'tests/features/jobs/child.mjs': "import 'holdfast/jobs'",
       [test]: text,
     })
@@ -61,7 +57,7 @@ describe('the inputs of a test', () => {
 describe('rarer engines', () => {
   const tree = treeOf({
     'src/drivers/kafka/driver.ts': "import '../shared/log.ts'",
-    'src/drivers/shared/log.ts': "import '../../ports/log-store.ts'",
+    'src/drivers/shared/log.ts': "import '../../core/ports/log-store.ts'",
     'src/core/ports/log-store.ts': '',
   })
 

@@ -38,12 +38,12 @@ async function embedDnsPacket(dist) {
     load: (id) => (id === '\0buffer' ? 'exports.Buffer = globalThis.Buffer' : null),
   }
   const { output } = await build({
-    input: { 'packet-codec': join(dist, '../src/runtime/dns/packet-codec.ts') },
+    input: { 'packet-codec': join(dist, '../src/core/runtime/dns/packet-codec.ts') },
     plugins: [globalBuffer, licences()],
     write: false,
   })
   for (const { fileName, code, source } of output) {
-    replaceFile(join(dist, 'runtime/dns', fileName), code ?? source)
+    replaceFile(join(dist, 'core/runtime/dns', fileName), code ?? source)
   }
 }
 
@@ -54,7 +54,7 @@ export async function embedFiles(dist) {
     'embeddedWorkers',
     await Promise.all(workers.map(async (path) => [path, await scriptOf(join(dist, path))])),
   )
-  const page = join(dist, 'console/page')
+  const page = join(dist, 'tools/console/page')
   writeModule(
     join(dist, 'tools/console/server/embedded-page.js'),
     'embeddedPage',

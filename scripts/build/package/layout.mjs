@@ -3,17 +3,22 @@
  * `docs/internals/architecture.md` describes the folders.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { isAbsolute, join, posix } from 'node:path'
-import { entryPoints } from '../../layers.mjs'
+import { isAbsolute, join } from 'node:path'
+import { root } from '../../sources.mjs'
 
 /** The name below `dist/esm` and `dist/cjs`, without its extension, for a module below `dist`. */
-export const chunkName = (path) => path.replace(/(\/index)?\.js$/, '').replaceAll('/', '-')
+export const chunkName = (path) => path.replace(/^api\/|\.js$/g, '').replaceAll('/', '-')
 
-/** `subpath` is the key in `exports`, and `file` the module below `dist`. */
-export const entries = entryPoints.map((folder) => ({
-  subpath: folder === '' ? '.' : `./${folder.replace(/^adapters\//, '')}`,
-  file: posix.join(folder, 'index.js'),
-}))
+const apiNames = readdirSync(join(root, 'src/api'), { recursive: true })
+  .filter((path) => path.endsWith('.ts'))
+  .map((path) => path.replaceAll('\\', '/').slice(0, -'.ts'.length))
+  .sort()
+
+/** `holdfast/jobs` is `src/api/jobs.ts`. `subpath` is the key in `exports`, and `file` the module below `dist`. */
+export const entries = [
+  { subpath: '.', file: 'index.js' },
+  ...apiNames.map((name) => ({ subpath: `./${name}`, file: `api/${name}.js` })),
+]
 
 export const entryFiles = entries.map(({ file }) => file)
 

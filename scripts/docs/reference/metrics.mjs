@@ -7,7 +7,7 @@ import { read, root } from '../../sources.mjs'
 import { hiddenLabels, metricSections } from './metric-descriptions.mjs'
 
 /** These pass on the names that their callers chose. */
-const forwarders = /^src\/(observability\/|resilience\/policy\.ts)/
+const forwarders = /^src\/core\/(observability\/|resilience\/policy\.ts)/
 
 /** The strings that an expression can be, or none if its type does not say. */
 function stringsOf(checker, node) {

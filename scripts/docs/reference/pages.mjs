@@ -173,7 +173,7 @@ function metricsPage(sections) {
   return paragraphs(
     '# Metrics',
     notice,
-    'These are all the metrics that [`prometheus(registry)`](../guides/metrics.md) exports. Counters and histograms cover one process since its start, and most appear with their first value. Metrics that start with `holdfast_cluster_` come from the `monitor` address of a [cluster member](../operations/cluster.md).',
+    'These are all the metrics that [`prometheus(registry)`](../guides/observability/metrics.md) exports. Counters and histograms cover one process since its start, and most appear with their first value. Metrics that start with `holdfast_cluster_` come from the `monitor` address of a [cluster member](../operations/cluster.md).',
     'OpenTelemetry and the option `buckets` use the name in the last column, and milliseconds where it ends in `Ms`.',
     '[Gauges](#gauges) are read during a scrape. Combine those of several processes with the function in their type: `max` if every process reports the same stored value, and `sum` if each reports its own.',
     Object.entries(sections).flatMap(([title, metrics]) => [

@@ -8,10 +8,10 @@ export const areas = {
     engines: 'redis,postgres',
     /** By Vitest project. The largest simulations are left out, because they take most of the time. */
     tests: {
-      unit: /^tests\/(jobs\/(?!disturbances)|console\/work\/(health|jobs|runs|schedules)\/)|job-metrics/,
+      unit: /^tests\/(features\/jobs\/(?!disturbances)|tools\/console\/work\/(health|jobs|runs|schedules)\/)|job-metrics/,
       simulations:
-        /^tests\/jobs\/(?!.*(large-runs|edits|\/workflow\.sim))|check-replay|nestjs\/jobs/,
-      live: /^tests\/(jobs\/(guarantees\/|workflow\/(?!kills)|schedules\/|job\/(jobs|threads))|orms\/jobs)/,
+        /^tests\/features\/jobs\/(?!.*(large-runs|edits|\/workflow\.sim))|check-replay|nestjs\/jobs/,
+      live: /^tests\/(features\/jobs\/(guarantees\/|workflow\/(?!kills)|schedules\/|job\/(jobs|threads))|orms\/jobs)/,
     },
   },
   pool: {
@@ -26,11 +26,11 @@ export const areas = {
     waitMsMax: 90_000,
     /** The first need no server. The tests of ORMs, migrations and reshardings also use the pool, but are left out for their cost. */
     tests: [
-      /^tests\/sharding\/(plans|pool)\/(?!.*\.live\.)/,
-      /^tests\/sharding\/pool\/faults\/postgres/,
-      /^tests\/sharding\/pool\/faults\/mysql/,
-      /^tests\/sharding\/(plans\/|pool\/(?!mysql\.|mariadb\.))/,
-      /^tests\/sharding\/pool\/mysql\./,
+      /^tests\/features\/sharding\/(plans|pool)\/(?!.*\.live\.)/,
+      /^tests\/features\/sharding\/pool\/faults\/postgres/,
+      /^tests\/features\/sharding\/pool\/faults\/mysql/,
+      /^tests\/features\/sharding\/(plans\/|pool\/(?!mysql\.|mariadb\.))/,
+      /^tests\/features\/sharding\/pool\/mysql\./,
     ],
   },
 }

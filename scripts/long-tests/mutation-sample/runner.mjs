@@ -87,7 +87,7 @@ export async function startRunner(copy, { engines, waitMsMax = Infinity }) {
 
   /** Runs tests of one file until the first failure; without `testIds`, all of them. */
   async function run({ file, testIds }, { active = [], candidates = [], singly = false }) {
-    const sharesServers = /^tests\/sharding\/pool\/.*\.live\./.test(file)
+    const sharesServers = /^tests\/features\/sharding\/pool\/.*\.live\./.test(file)
     if (sharesServers && servers.length === 0) await startServers()
     writeFileSync(logPath, '')
     const project = projects.get(file)

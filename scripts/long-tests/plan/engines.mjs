@@ -7,7 +7,7 @@ import { baseEngines, extraEngines } from '../../tests/ci-engines.mjs'
 const rarerEngines = {
   redis8: ['drivers/redis'],
   valkey: ['drivers/redis'],
-  postgres18: ['drivers/postgres', 'sharding/pool'],
+  postgres18: ['drivers/postgres', 'features/sharding/pool'],
   mysql9: ['drivers/mysql', 'drivers/mysql-family'],
   etcd: ['drivers/etcd'],
   'etcd3.6': ['drivers/etcd'],
@@ -23,14 +23,14 @@ const rarerEngines = {
   redisson: ['drivers/redis'],
   curator: ['drivers/zookeeper'],
   etcdctl: ['drivers/etcd'],
-  patroni: ['data/replication'],
-  pgbackrest: ['data/backup'],
-  litestream: ['data/backup', 'drivers/sqlite/backup'],
-  prometheus: ['observability/metrics'],
-  zipkin: ['observability/tracing', 'observability/open-telemetry'],
-  spark: ['compute/spark', 'compute/spark-map-reduce', 'compute/sql-engines'],
-  flink: ['compute/windows'],
-  kubernetes: ['compute/workload/kubernetes', 'docs/cluster-runbook'],
+  patroni: ['features/recovery/replication'],
+  pgbackrest: ['features/recovery/backup'],
+  litestream: ['features/recovery/backup', 'drivers/sqlite/backup'],
+  prometheus: ['core/observability/metrics'],
+  zipkin: ['core/observability/tracing', 'core/observability/open-telemetry'],
+  spark: ['features/batch/spark', 'features/batch/spark-map-reduce', 'features/batch/sql-engines'],
+  flink: ['features/windows'],
+  kubernetes: ['features/workloads/workload/kubernetes', 'docs/cluster-runbook'],
 }
 
 /** Some suites need both. */
@@ -40,7 +40,8 @@ const commonEngines = [...baseEngines, ...extraEngines]
 export const allEngines = [...commonEngines, ...Object.keys(rarerEngines)]
 
 /** The rest of `src/core/ports`, such as the checks of arguments, is the same on CI's engines. */
-const isPort = (path) => /^src\/ports\/.*(-store|registry|sql-database|transfer)\.ts$/.test(path)
+const isPort = (path) =>
+  /^src\/core\/ports\/.*(-store|registry|sql-database|transfer)\.ts$/.test(path)
 
 /** A driver's code includes the shared code of drivers that it uses, and the ports that either imports. */
 export function dueEngines(tree, graph, changedPaths) {

@@ -2,19 +2,23 @@
  * Which files can change the result of a step. Each rule errs towards more files, which costs only a rerun.
  */
 import { dirname, join } from 'node:path'
-import { affectedFolders } from '../../tests/affected-folders.mjs'
 
 const isDoc = (path) => /^docs\/|\.md$|^llms\.txt$/.test(path)
 const isProgram = (path) => /\.[cm]?[jt]sx?$/.test(path)
 const isTestFile = (path) => path.endsWith('.test.ts')
 const isProduct = (path) => /^(src|examples|monitoring|tests\/scenarios)\//.test(path)
-const areaOf = (path) => path.split('/', 2).join('/')
+/** `tests/golden`, or `tests/features/jobs` in a layer that has many areas. */
+const areaOf = (path) =>
+  path.split('/', /^tests\/(core|features|tools)\//.test(path) ? 3 : 2).join('/')
 
 /** Dependencies, configuration, the build and the set-up of tests. */
 const isCommon = (path) =>
   /^((scripts\/|tests\/)?[^/]+$|scripts\/(build|tests)\/|scripts\/long-tests\/plan\/.*suite)/.test(
     path,
   )
+
+/** The runtime starts these programs by a path below `dist`, which is no import. */
+const isWorkerCode = (path) => /^src\/(core\/runtime|drivers\/sqlite)\//.test(path)
 
 /** The long tests and a release write these, and no step reads them. */
 const isOutput = (path) => /^(scripts\/long-tests\/\w+\.json|tests\/api\/names\.txt)$/.test(path)
@@ -35,8 +39,7 @@ function candidatesFor(word, path) {
   const entry = /^holdfast(\/.*)?$/.exec(word)
   if (path.startsWith('src/')) return [join(dirname(path), word)]
   if (entry === null) return [join(dirname(path), word), join('.', word)]
-  const name = entry[1] ?? ''
-  return [`src${name}/index.ts`, `src${name}.ts`, `src/adapters${name}/index.ts`]
+  return [entry[1] === undefined ? 'src/index.ts' : `src/api${entry[1]}.ts`]
 }
 
 /** Follows every quoted path, so that child programs, fixtures and pages count as imports do. */
@@ -65,15 +68,6 @@ export function referenceGraph({ digests, read }) {
   }
 
   const testCodeOf = (tests) => [...reachedFrom(tests, (path) => !path.startsWith('src/'))]
-  const sourceAreas = [...new Set([...digests.keys()].map(areaOf))].filter((area) =>
-    area.startsWith('src/'),
-  )
-  const testFolders = [
-    ...new Set([...digests.keys()].filter(isTestFile).map((path) => path.split('/')[1])),
-  ]
-  const affectedBy = new Map(
-    sourceAreas.map((area) => [area, affectedFolders([area.slice('src/'.length)], testFolders)]),
-  )
 
   /** Whether the tests or their helpers contain the pattern, outside comments. */
   const mentions = (tests, pattern) =>
@@ -87,18 +81,18 @@ export function referenceGraph({ digests, read }) {
     const readsAnyPage =
       mentions(tests, installsPackage) || testCode.some((path) => scan(path).hasUnknownPage)
     const runsAnyCode = readsAnyPage || mentions(tests, loadsUnnamedCode)
-    const areas = new Set([
-      // A fixture's name can be computed.
-      ...testCode.map(areaOf),
-      ...sourceAreas.filter((area) =>
-        tests.some((test) => affectedBy.get(area).includes(test.split('/')[1])),
-      ),
-    ])
+    // A fixture's name can be computed.
+    const areas = new Set(testCode.map(areaOf))
     return (path) => {
       if (reached.has(path)) return true
       if (isDoc(path)) return readsAnyPage
       if (isTestFile(path) || isOutput(path)) return false
-      return isCommon(path) || areas.has(areaOf(path)) || (runsAnyCode && isProduct(path))
+      return (
+        isCommon(path) ||
+        areas.has(areaOf(path)) ||
+        (runsAnyCode && isProduct(path)) ||
+        isWorkerCode(path)
+      )
     }
   }
 

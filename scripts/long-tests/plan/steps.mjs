@@ -34,19 +34,23 @@ const seedsOf = {
 const longTests = (...names) => names.map((name) => `tests/${name}.long.test.ts`)
 
 const disturbances = longTests(
-  'jobs/disturbances/disturbances',
-  'transactions/disturbances/disturbances',
+  'features/jobs/disturbances/disturbances',
+  'features/transactions/disturbances/disturbances',
 )
 const soaks = longTests(
-  'jobs/disturbances/soak',
-  'transactions/disturbances/soak',
-  'sharding/disturbances/soak',
+  'features/jobs/disturbances/soak',
+  'features/transactions/disturbances/soak',
+  'features/sharding/disturbances/soak',
   'drivers/cluster/namespaces/faults',
 )
-const [generatedSql] = longTests('sharding/pool/generated')
+const [generatedSql] = longTests('features/sharding/pool/generated')
 
 /** These test nothing but volume. Other files have cases of volume behind `HOLDFAST_VOLUME`. */
-const onlyVolume = longTests('data/store/expired', 'jobs/workflow/scale', 'move/jobs/million')
+const onlyVolume = longTests(
+  'features/stores/store/expired',
+  'features/jobs/workflow/scale',
+  'tools/move/jobs/million',
+)
 
 /** A helper that only exports the flag does not count. */
 const hasFullSize = /^(?!export const isFull).*(\bisFull\b|HOLDFAST_TEST_ENGINES)/m

@@ -1,11 +1,11 @@
 // A consumer of a topic on Kafka for the tests to kill. It runs a built package: this one, or a release.
+
 import { writeSync } from 'node:fs'
-import { join } from 'node:path'
 import { setTimeout as passMs } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
+import { importEntry } from '../../golden/entry-point.mjs'
 
 const { build, client, host, records, name, options, workMs } = JSON.parse(process.argv[2])
-const load = (entry) => import(pathToFileURL(join(build, 'dist', entry, 'index.js')).href)
+const load = (entry) => importEntry(build, entry)
 const say = (text) => writeSync(1, `${text}\n`)
 const [{ holdfast }, { topic }, { kafka }, { sqlite }] = await Promise.all(
   ['', 'messaging', 'drivers/kafka', 'drivers/sqlite'].map(load),

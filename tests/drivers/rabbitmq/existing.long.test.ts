@@ -1,13 +1,14 @@
 /**
  * Holdfast beside other programs on RabbitMQ: their queues, exchanges and messages.
  */
-import { join } from 'node:path'
+
 import { connect } from 'amqplib'
 import { expect, onTestFinished, test } from 'vitest'
 import { rawBytes } from '../../../src/api/codecs.ts'
 import { type Delivery, type Queue, queue } from '../../../src/api/messaging.ts'
 import { cutter } from '../../../src/api/testing/engines.ts'
 import { refuse } from '../../../src/core/errors/errors.ts'
+import { importEntry } from '../../golden/entry-point.mjs'
 import { builtRelease, previousRelease } from '../../golden/stores.mjs'
 import { json, lettersOf, onBothVersions, patience, quickly, quorum, untilDead } from './fixture.ts'
 
@@ -323,8 +324,7 @@ onBothVersions('existing queues and exchanges', {}, ({ plain, open, take, count,
   )
 
   test('the previous release and this one retry and dead-letter the messages of each other', async () => {
-    const load = (entry: string) =>
-      import(join(builtRelease(previousRelease), 'dist', entry, 'index.js'))
+    const load = (entry: string) => importEntry(builtRelease(previousRelease), entry)
     const [core, messaging, driver] = await Promise.all(
       ['', 'messaging', 'drivers/rabbitmq'].map(load),
     )

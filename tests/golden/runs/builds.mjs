@@ -1,12 +1,13 @@
 /** Nodes of any build on one SQLite file, in this process. */
+
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { entryPoint } from '../entry-point.mjs'
 import { cases, done, world } from './cases.mjs'
 
 /** A node that is not started yet, with the definitions of its own build. */
 export function nodeOf(build, file) {
-  const load = (path) => createRequire(import.meta.url)(join(build, 'dist', path, 'index.js'))
+  const load = (path) => createRequire(import.meta.url)(entryPoint(build, path))
   const events = []
   const node = load('.').holdfast({
     namespace: 'runs',

@@ -1,15 +1,18 @@
 /** Jobs over small files that another build has begun. Release 0.5 did not pack the files into tasks. */
+
 import { execFile } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { temporaryFolder } from '../../features/batch/map-reduce/fixture.ts'
+import { importOfEntries } from '../entry-point.mjs'
 import { builtRelease, previousRelease, project, releases } from '../stores.mjs'
 
 const program = `
+  ${importOfEntries}
   const [root, role] = process.argv.slice(1)
-  const { holdfast } = await import(root + '/dist/index.js')
-  const { jsonLines, mapReduce } = await import(root + '/dist/api/compute.js')
+  const { holdfast } = await importEntry(root, '')
+  const { jsonLines, mapReduce } = await importEntry(root, 'compute')
   const node = holdfast({ namespace: 'releases', observe: [] })
   let calls = 0
   function map({ at }) {

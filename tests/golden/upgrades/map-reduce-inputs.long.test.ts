@@ -1,15 +1,18 @@
 /** Release 0.2 begins a job and is killed halfway, and this build ends it under the same id. */
+
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { temporaryFolder } from '../../features/batch/map-reduce/fixture.ts'
+import { importOfEntries } from '../entry-point.mjs'
 import { builtRelease, project, releases } from '../stores.mjs'
 
 const program = `
+  ${importOfEntries}
   const [root, format, stopAt] = process.argv.slice(1)
-  const { holdfast } = await import(root + '/dist/index.js')
-  const compute = await import(root + '/dist/api/compute.js')
+  const { holdfast } = await importEntry(root, '')
+  const compute = await importEntry(root, 'compute')
   const node = holdfast({ namespace: 'releases', observe: [] })
   let calls = 0
   function map(row) {

@@ -1,14 +1,15 @@
 /** Jobs that release 0.3 wrote are moved whole, and can be worked on in the target. */
-import { join } from 'node:path'
+
 import { engineSuiteWith } from 'holdfast/testing/engines'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { neverMs } from '../../../src/core/ports/jobs/stored-job.ts'
 import { callsOn, end, fillStates, odd, statuses } from '../../tools/move/jobs/sample.ts'
 import { contentsOf, copy, newContext, serverOf, sideOf } from '../../tools/move/jobs/sides.ts'
+import { importEntry } from '../entry-point.mjs'
 import { builtRelease, project, releases } from '../stores.mjs'
 
 async function storeOf(build: string, engine: string, url: string, context) {
-  const drivers = await import(join(build, `dist/drivers/${engine}/index.js`))
+  const drivers = await importEntry(build, `drivers/${engine}`)
   const { jobs, close } = await drivers[engine](url).open(context)
   onTestFinished(close)
   return jobs

@@ -1,4 +1,5 @@
 /** This build and the previous release continue a search index of 0.2 on SQLite, whose trigger they replace. */
+
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,17 +7,19 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../../docs/samples.ts'
+import { importOfEntries } from '../entry-point.mjs'
 import { builtRelease, previousRelease, releases } from '../stores.mjs'
 
 /** Each step opens the index, or uses the handle that its release has open. It prints what the last step's release finds. */
 const program = `
+${importOfEntries}
 const [file, builds, steps] = JSON.parse(process.argv[1])
 const open = new Map()
 let last
 for (const [release, action, from, to] of steps) {
   if (!open.has(release)) {
-    const load = (path) => import(builds[release] + '/dist/' + path + 'index.js')
-    const [{ holdfast }, { searchIndex }, { sqlite }] = await Promise.all(['', 'data/', 'drivers/sqlite/'].map(load))
+    const load = (path) => importEntry(builds[release], path)
+    const [{ holdfast }, { searchIndex }, { sqlite }] = await Promise.all(['', 'data', 'drivers/sqlite'].map(load))
     const node = holdfast({ namespace: 'shop', search: sqlite(file) })
     open.set(release, { node, index: searchIndex(node, 'products', { fields: { name: 'text' } }) })
   }

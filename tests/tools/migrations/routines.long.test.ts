@@ -1,12 +1,13 @@
 /** Tables and routines across releases: an upgraded store equals a new one, and the previous release works on both. */
+
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { migrate, pendingMigrations } from '../../../src/api/migrations.ts'
 import { engineSuiteWith } from '../../../src/api/testing/engines.ts'
 import { end, ids, newJob, takeOf } from '../../drivers/mysql-family/jobs.ts'
 import { loadDump } from '../../golden/dumps.mjs'
+import { importEntry } from '../../golden/entry-point.mjs'
 import { expectedOf } from '../../golden/expected.mjs'
 import { kindsOf } from '../../golden/program/kinds.mjs'
 import {
@@ -117,8 +118,8 @@ async function fill(store, webhookPort: number) {
 
 /** Opens the ports of a build on a database. */
 async function openNode(build: string, engine, url: string, options?) {
-  const load = (path: string) => import(pathToFileURL(join(build, 'dist', path)).href)
-  const [{ holdfast }, drivers] = [await load('index.js'), await load(`drivers/${engine}/index.js`)]
+  const { holdfast } = await importEntry(build, '')
+  const drivers = await importEntry(build, `drivers/${engine}`)
   const events: string[] = []
   const node = holdfast({
     namespace: 'shop',

@@ -99,7 +99,7 @@ export async function packJob({ peers, tasks, ...setup }: Job): Promise<JobArtif
     requirePackageFile('tools/cli/spark-task/main.js', 'mapReduce on Spark'),
   )
   const module = url.protocol === 'file:' ? await realpath(fileURLToPath(url)) : undefined
-  const code = await collectCode(module ?? program, join(program, '../../../..'), peers)
+  const code = await collectCode(module ?? program, join(program, '../../../../..'), peers)
   const job = {
     program: portable(program),
     module: module && portable(module),

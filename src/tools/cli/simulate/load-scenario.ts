@@ -20,7 +20,7 @@ export interface NamedScenario {
 // Holdfast's own test scenarios exist only in the repository. The package has only the shop's.
 const registryPath = import.meta.url.endsWith('.ts')
   ? '../../../../tests/scenarios/registry.ts'
-  : '../../testing/scenarios/registry.js'
+  : '../../../testing/scenarios/registry.js'
 const registry = new URL(registryPath, import.meta.url)
 const shop = {
   about: 'the example shop: every order ends as its customer expects, exactly once',

@@ -39,7 +39,7 @@ export function resolveAsset(path: string): string | undefined {
 }
 
 async function readAsset(file: string): Promise<string | undefined> {
-  const path = packageFile(`console/page/${file}`)
+  const path = packageFile(`tools/console/page/${file}`)
   if (path !== undefined) return readFile(path, 'utf8').catch(() => undefined)
   return (await import('./embedded-page.ts')).embeddedPage[file]
 }

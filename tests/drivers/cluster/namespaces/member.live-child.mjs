@@ -1,12 +1,14 @@
 // One machine: a cluster member, a member of a state machine, and a client of both. `BUILD` is a built checkout of any release.
+
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serveCommands } from '../../../core/protocols/partitions/commands.mjs'
+import { importEntry } from '../../../golden/entry-point.mjs'
 
 const { BUILD, FOLDER, READ_BY } = process.env
-const { holdfast } = await import(`${BUILD}/dist/index.js`)
-const { lock, raft, stateMachine } = await import(`${BUILD}/dist/api/coordination.js`)
-const { cluster, clusterMember } = await import(`${BUILD}/dist/api/drivers/cluster.js`)
+const { holdfast } = await importEntry(BUILD, '')
+const { lock, raft, stateMachine } = await importEntry(BUILD, 'coordination')
+const { cluster, clusterMember } = await importEntry(BUILD, 'drivers/cluster')
 
 const [id, host, ...ids] = process.argv.slice(2)
 const subnet = host.slice(0, host.lastIndexOf('.'))

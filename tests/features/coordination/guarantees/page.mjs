@@ -89,7 +89,7 @@ This page shows what locks, semaphores and leader election did on each engine un
 [resharding and failover](redis-cluster.md#resharding-and-failover).
 
 In each test, process A holds a lease, a fault is injected, and process B asks for the same lease. B then writes through
-[a fence](../guides/fence.md), and A attempts a late write. The histories are in \`${resultsPath}\`, where \`claimed\` is the last time that
+[a fence](../guides/coordination/fence.md), and A attempts a late write. The histories are in \`${resultsPath}\`, where \`claimed\` is the last time that
 \`isHeld()\` returned true. A cell is one run: it shows what can happen, and does not prove that nothing worse can.
 
 | fault | what happens |

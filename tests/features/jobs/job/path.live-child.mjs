@@ -19,7 +19,7 @@ await session.post('Profiler.startPreciseCoverage', { callCount: true })
 
 const { holdfast } = await import(`${dist}index.js`)
 const { job } = await import(`${dist}api/jobs.js`)
-const drivers = await import(`${dist}drivers/${engine}/index.js`)
+const drivers = await import(`${dist}api/drivers/${engine}.js`)
 
 let onCompleted
 // This counter grows when a completion is stored. A listener on the job would add its own code to the path.

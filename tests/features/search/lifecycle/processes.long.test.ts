@@ -1,4 +1,5 @@
 /** Rebuilds on real servers: under SIGKILL with the table in MariaDB, and beside the previous release. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -17,6 +18,7 @@ import {
 } from '../../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../../src/index.ts'
 import { root } from '../../../docs/samples.ts'
+import { importOfEntries } from '../../../golden/entry-point.mjs'
 import { builtRelease, previousRelease } from '../../../golden/stores.mjs'
 
 const engineSuite = engineSuiteWith(describe, { controlled: true })
@@ -29,12 +31,13 @@ const second = { generation: 2, shards: 2, fields: { name: 'text', brand: 'keywo
 
 /** Answers each line of calls on its input with a line of results. */
 const program = `
+${importOfEntries}
 import { createInterface } from 'node:readline'
 const { build, engine, url, namespace, definition, tableUrl } = JSON.parse(process.argv[1])
-const load = (path) => import(build + '/dist/' + path + 'index.js')
-const [{ holdfast }, data, drivers] = await Promise.all(['', 'data/', 'drivers/' + engine + '/'].map(load))
+const load = (path) => importEntry(build, path)
+const [{ holdfast }, data, drivers] = await Promise.all(['', 'data', 'drivers/' + engine].map(load))
 const pool = tableUrl && (await import('mysql2/promise')).createPool(tableUrl)
-const database = pool && { database: (await load('drivers/mariadb/')).mariadb(pool) }
+const database = pool && { database: (await load('drivers/mariadb')).mariadb(pool) }
 const node = holdfast({ namespace, search: drivers[engine](url), ...database })
 const source = pool && {
   source: {

@@ -1,6 +1,5 @@
 /** The previous release and this checkout, on both sides of the wire and on one log. */
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import {
@@ -9,6 +8,7 @@ import {
   mysqlServer,
   postgresServer,
 } from '../../../../src/api/testing/engines.ts'
+import { importEntry } from '../../../golden/entry-point.mjs'
 import { builtRelease, previousRelease } from '../../../golden/stores.mjs'
 import { build } from '../../jobs/disturbances/run.ts'
 import { listen } from '../branch/fixture.ts'
@@ -21,9 +21,8 @@ const builds = {}
 let runs = 0
 
 async function load(folder: string) {
-  const modules = ['index', 'transactions/index', 'drivers/postgres/index', 'drivers/mysql/index']
-  const urls = modules.map((name) => pathToFileURL(join(folder, 'dist', `${name}.js`)).href)
-  return Object.assign({}, ...(await Promise.all(urls.map((url) => import(url)))))
+  const modules = ['', 'transactions', 'drivers/postgres', 'drivers/mysql']
+  return Object.assign({}, ...(await Promise.all(modules.map((name) => importEntry(folder, name)))))
 }
 
 beforeAll(async () => {

@@ -6,7 +6,7 @@ import { kinds } from '../../../../src/node/encryption/rotation/kinds.ts'
 import { portOfKind } from '../../../../src/node/encryption/rotation/usage.ts'
 
 /** The mechanism itself. */
-const exempt = /^(primitives\/encryption|runtime|testing)\/|rotation\/|\.test\.ts$/
+const exempt = /^(core\/primitives\/encryption|core\/runtime|testing)\/|rotation\/|\.test\.ts$/
 const sourceOf = (file: string): string => readFileSync(`src/${file}`, 'utf8')
 
 it('SC-5: every file that encrypts, and every kind that it names, is in the catalogue of kinds', () => {

@@ -43,7 +43,7 @@ function findingOn(path: string, code: number, ...args: readonly string[]): Find
 async function keeper(): Promise<{ readonly pid: number; kill(): Promise<void> }> {
   const library = pathToFileURL(join(project, 'dist')).href
   const program = `
-    import { nodeRuntime } from '${library}/runtime/nodejs/index.js'
+    import { nodeRuntime } from '${library}/api/runtime/nodejs.js'
     import { migrations } from '${library}/drivers/sqlite/migrations.js'
     await nodeRuntime().sql.open({ path: process.argv[1], migrations: migrations })
     console.log('open')

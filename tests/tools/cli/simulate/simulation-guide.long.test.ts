@@ -26,7 +26,7 @@ function replaced(text: string, from: string | RegExp, to: string): string {
 
 function simulate(code: string, ...args: readonly string[]): [number | null, string] {
   writeFileSync(join(folder, 'clicks.mjs'), code)
-  const command = [join(root, 'dist', 'cli', 'main.js'), 'simulate', 'clicks.mjs', ...args]
+  const command = [join(root, 'dist/tools/cli/main.js'), 'simulate', 'clicks.mjs', ...args]
   const { status, stdout } = spawnSync(process.execPath, command, { cwd: folder, encoding: 'utf8' })
   return [status, stdout]
 }

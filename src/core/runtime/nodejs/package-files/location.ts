@@ -11,9 +11,10 @@ import { ConfigurationError } from '../../../errors/errors.ts'
 
 // Only through this variable: webpack rewrites `new URL(…, import.meta.url)` and `createRequire(import.meta.url)`.
 const moduleUrl: string | undefined = import.meta.url
-const packageUrl = /^(file:.*\/)(?:src|dist)\/runtime\/nodejs\/package-files\/location\.[jt]s/.exec(
-  moduleUrl ?? '',
-)?.[1]
+const packageUrl =
+  /^(file:.*\/)(?:src|dist)\/core\/runtime\/nodejs\/package-files\/location\.[jt]s/.exec(
+    moduleUrl ?? '',
+  )?.[1]
 
 export const keepExternal: string =
   'keep the package "holdfast" external (esbuild: --external:holdfast) and install it next to the bundle'

@@ -1,7 +1,8 @@
 /** The previous release shares a checkpoint with this one. */
-import { pathToFileURL } from 'node:url'
+
 import { describe, onTestFinished } from 'vitest'
 import { engineSuiteWith, postgresServer } from '../../../../../src/api/testing/engines.ts'
+import { importEntry } from '../../../../golden/entry-point.mjs'
 import { builtRelease, previousRelease } from '../../../../golden/stores.mjs'
 import { onServer } from './on-server.ts'
 import { postgresPool } from './pools.ts'
@@ -9,9 +10,9 @@ import { postgresPool } from './pools.ts'
 async function startRelease(shop) {
   const version = 1
   const folder = builtRelease(previousRelease)
-  const load = (path) => import(pathToFileURL(`${folder}/dist/${path}index.js`).href)
+  const load = (path) => importEntry(folder, path)
   const [{ holdfast }, data, { postgres }] = await Promise.all(
-    ['', 'data/', 'drivers/postgres/'].map(load),
+    ['', 'data', 'drivers/postgres'].map(load),
   )
   const database = postgres(shop.database.underlyingClient())
   const node = holdfast({

@@ -1,0 +1,15 @@
+/** Finds an entry point among the single modules of a built checkout, whether this one or a release. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+
+/** @param name such as `drivers/redis`, or empty for `holdfast` itself. */
+export function entryPoint(build, name) {
+  const current = join(build, 'dist/api', `${name}.js`)
+  return existsSync(current) ? current : join(build, 'dist', name, 'index.js')
+}
+
+export const importEntry = (build, name) => import(pathToFileURL(entryPoint(build, name)).href)
+
+/** A line for a program that is given as text. */
+export const importOfEntries = `import { importEntry } from '${import.meta.url}'`
