@@ -138,6 +138,43 @@ describe('an update under a schema', () => {
     }
   })
 
+  it('recognises an edited copy beside a new element, in another list, and in a swap', async () => {
+    const list = z.array(item)
+    const schema = z.object({ items: list, saved: list, first: item, second: item })
+    const cart = { items: [soap], saved: [], first: kelp, second: salt }
+    const twice = (one) => ({ ...one, count: 2 })
+    const tea = { name: 'tea', count: 1, price: 3 }
+    const changes = [
+      (old) => ({ ...old, items: [tea, twice(old.items[0])] }),
+      (old) => ({ ...old, items: [tea], saved: [twice(old.items[0])] }),
+      (old) => ({ ...old, first: twice(old.second), second: twice(old.first) }),
+    ]
+    for (const change of changes) {
+      expect(await update(schema, cart, change)).toEqual(schema.parse(change(cart)))
+    }
+  })
+
+  it('takes a new element as input while the one with its converted price stays', async () => {
+    const tv = { name: 'tv', count: 1, price: 500 }
+    const added = await update(z.array(item), [soap], (old) => [tv, { ...old[0], count: 2 }])
+    expect(added).toEqual([tv, { ...soap, count: 2 }].map(inCents))
+  })
+
+  it('keeps the prices of many edited elements that have no name', async () => {
+    const schema = z.array(item.omit({ name: true }))
+    const first = Array.from({ length: 300 }, (_, at) => ({ count: 1, price: 1 + (at % 7) }))
+    const edit = (old) => old.map((one) => ({ ...one, count: 2 })).reverse()
+    expect(await update(schema, first, edit)).toEqual(edit(first).map(inCents))
+  })
+
+  it('edits an object whose key the schema has spelled anew', async () => {
+    const schema = z.record(z.string().toLowerCase(), item)
+    const edit = (old) => ({ ann: { ...old.ann, count: 2 } })
+    for (const first of [{ Ann: soap }, { Bob: kelp, Ann: soap }]) {
+      expect(await update(schema, first, edit)).toEqual({ ann: inCents({ ...soap, count: 2 }) })
+    }
+  })
+
   it('finds the stored element behind a sort, a filter and a rank', async () => {
     const schema = z.array(item).transform((all) =>
       all
@@ -233,9 +270,15 @@ describe('an update under a schema', () => {
     await expect(updated({ schema }, versions, add, sum)).rejects.toThrow('convert "fee" again')
   })
 
-  it('keeps every price when a list is copied, edited, shortened and reordered', async () => {
+  it('keeps every price when a list is copied, edited, extended, shortened and reordered', async () => {
     const edits = fc.array(
-      fc.record({ price: fc.nat(9), count: fc.nat(2), stays: fc.boolean(), place: fc.nat(9) }),
+      fc.record({
+        price: fc.nat(9),
+        count: fc.nat(2),
+        stays: fc.boolean(),
+        place: fc.nat(9),
+        isNew: fc.boolean(),
+      }),
       { maxLength: 40 },
     )
     await fc.assert(
@@ -245,7 +288,9 @@ describe('an update under a schema', () => {
           [...rows.entries()]
             .filter(([, { stays }]) => stays)
             .sort(([, one], [, other]) => one.place - other.place)
-            .map(([at, { count }]) => ({ ...list[at], count }))
+            .map(([at, { count, isNew, price }]) =>
+              isNew ? { name: `new${at}`, count, price: price + 10 } : { ...list[at], count },
+            )
         expect(await update(z.array(item), first, edit)).toEqual(edit(first).map(inCents))
       }),
       { seed: 1 },

@@ -11,12 +11,20 @@ export interface Origin {
   readonly output: Shape
 }
 
+interface RenamedMember extends Origin {
+  readonly inputKey: unknown
+}
+
+type Entry = [key: unknown, value: unknown]
+
 /** Assumptions that hold for most schemas. The caller tests each result by reading it back. */
 interface Guess {
   /** The schema leaves each element of a list in its place. */
   readonly keepsOrder: boolean
   /** An object that was moved to another member is converted there in the same way. */
   readonly followsMoves: boolean
+  /** An object that is only in the output is one of those that are only in the input, under another key. */
+  readonly followsRenames: boolean
   /** A default is a valid input that means the same, so it can be stored. */
   readonly storesDefaults: boolean
   /** Members that the schema strips are still needed, by a newer schema or as the source of renamed ones. */
@@ -29,13 +37,19 @@ export function* inputForms(
   origins: readonly Origin[],
   keepsStripped: boolean,
 ): Generator<unknown> {
-  const usual = { keepsOrder: true, followsMoves: true, storesDefaults: true, keepsStripped }
+  const usual = {
+    keepsOrder: true,
+    followsMoves: true,
+    followsRenames: true,
+    storesDefaults: true,
+    keepsStripped,
+  }
   // Only an assumption that a result depends on is worth reversing.
   const guesses: Guess[] = [usual]
   const tried = new Set([JSON.stringify(usual)])
   for (const guess of guesses) {
     const restorer = new Restorer(origins, guess)
-    yield restorer.restore(changed, origins)
+    yield restorer.restoreAll(changed, origins)
     for (const name of restorer.assumed) {
       const other = { ...guess, [name]: !guess[name] }
       if (!tried.has(JSON.stringify(other))) guesses.push(other)
@@ -60,40 +74,69 @@ class Restorer {
   readonly #guess: Guess
   /** The origin of each object that the schema gave, to recognise it in another place. */
   readonly #byObject = new Map<unknown, Origin>()
+  /** The outputs that the changed value still has. */
+  readonly #kept = new Set<Shape>()
+  /** Objects without a converted member of what was in their place. They are new, or edited copies from another place. */
+  readonly #strays: Shape[] = []
 
   constructor(origins: readonly Origin[], guess: Guess) {
     this.#guess = guess
     for (const origin of origins) this.#remember(origin)
   }
 
+  restoreAll(changed: Shape, origins: readonly Origin[]): unknown {
+    const restored = this.#restore(changed, origins)
+    const gone = [...this.#byObject.values()].filter(({ output }) => !this.#kept.has(output))
+    const sources = pairWithOrigins(this.#strays, gone)
+    let hasMoves = false
+    for (const [at, stray] of this.#strays.entries()) {
+      const origin = sources[at]
+      if (origin === undefined || !hasConvertedMember(stray, origin)) continue
+      this.#byObject.set(stray.value, origin)
+      hasMoves = true
+    }
+    return hasMoves ? this.#restore(changed, origins) : restored
+  }
+
   /** @param origins what was stored in this place. */
-  restore(changed: Shape, origins: readonly Origin[]): unknown {
+  #restore(changed: Shape, origins: readonly Origin[]): unknown {
     const own = this.#byObject.get(changed.value)
     const hasMoved = own !== undefined && !origins.some(({ output }) => output === own.output)
     const from = hasMoved && this.#assume('followsMoves') ? [own] : origins
     const alike = from.filter(({ input, output }) => isAlike(changed, input, output))
+    const matching = alike.filter((origin) => hasConvertedMember(changed, origin))
+    for (const { output } of matching) this.#kept.add(output)
+    if (isKeyed(changed) && matching.length === 0) this.#strays.push(changed)
     // Before the test for equality, because defaults and stripped members are decided there.
     if (isKeyed(changed) && alike.length > 0) return this.#restoreMembers(changed, alike)
     const untouched = from.find(({ output }) => output.id === changed.id)
-    if (untouched !== undefined) return untouched.input.value
+    if (untouched !== undefined) {
+      this.#keepAll(untouched.output)
+      return untouched.input.value
+    }
     if (isSequence(changed)) return this.#restoreElements(changed, alike)
     return isKeyed(changed) ? this.#restoreMembers(changed, []) : changed.value
   }
 
   #restoreMembers(changed: Shape, origins: readonly Origin[]): unknown {
+    const renamed = new Map(origins.flatMap((origin) => this.#renamedMembers(origin)))
+    const renamedKeys = new Set(Array.from(renamed.values(), ({ inputKey }) => inputKey))
     const stripped = origins.flatMap((origin) =>
-      strippedKeys(origin).map((key): [unknown, unknown] => [
-        key,
-        origin.input.members.get(key)?.value,
-      ]),
+      strippedKeys(origin).map((key): Entry => [key, origin.input.members.get(key)?.value]),
     )
-    const entries = stripped.length > 0 && this.#assume('keepsStripped') ? [...stripped] : []
+    const unknown = stripped.filter(([key]) => !renamedKeys.has(key))
+    const entries = unknown.length > 0 && this.#assume('keepsStripped') ? unknown : []
     for (const [key, member] of changed.members) {
+      const source = renamed.get(key)
+      if (source !== undefined) {
+        entries.push([source.inputKey, this.#restore(member, [source])])
+        continue
+      }
       const stored = originsOfMember(origins, key)
       const isAddedBySchema =
         stored.length === 0 &&
         origins.some(({ output }) => output.members.get(key)?.id === member.id)
-      if (!isAddedBySchema) entries.push([key, this.restore(member, stored)])
+      if (!isAddedBySchema) entries.push([key, this.#restore(member, stored)])
       // Beside stripped members it may be a renamed one, which would become a stale copy.
       else if (stripped.length === 0 && this.#assume('storesDefaults'))
         entries.push([key, member.value])
@@ -102,17 +145,30 @@ class Restorer {
   }
 
   #restoreElements(changed: Shape, origins: readonly Origin[]): unknown {
-    const stored = origins.flatMap((origin) => this.#originsOfElements(origin))
     const elements = [...changed.members.values()]
-    const sources = pairElements(
-      elements,
-      stored.map(({ output }) => output),
-    )
-    const entries = elements.map((element, at): [unknown, unknown] => {
-      const origin = stored[sources[at] ?? -1]
-      return [at, this.restore(element, origin ? [origin] : [])]
+    const stored = origins.flatMap((origin) => this.#originsOfElements(origin))
+    const sources = pairWithOrigins(elements, stored)
+    const entries = elements.map((element, at): Entry => {
+      const origin = sources[at]
+      return [at, this.#restore(element, origin ? [origin] : [])]
     })
     return rebuild(changed, entries)
+  }
+
+  /** By their key in the output. */
+  #renamedMembers({ input, output }: Origin): [unknown, RenamedMember][] {
+    const objectsOnlyIn = (one: Shape, other: Shape) =>
+      [...one.members].filter(([key, { kind }]) => kind !== 'leaf' && !other.members.has(key))
+    const inputs = objectsOnlyIn(input, output)
+    const outputs = objectsOnlyIn(output, input)
+    if (inputs.length === 0 || outputs.length === 0 || !this.#assume('followsRenames')) return []
+    const isOnlyChoice = inputs.length === 1 && outputs.length === 1
+    const shapesOf = (members: [unknown, Shape][]) => members.map(([, shape]) => shape)
+    const sources = isOnlyChoice ? [0] : pairElements(shapesOf(outputs), shapesOf(inputs))
+    return outputs.flatMap(([key, member], at): [unknown, RenamedMember][] => {
+      const source = inputs[sources[at] ?? -1]
+      return source ? [[key, { inputKey: source[0], input: source[1], output: member }]] : []
+    })
   }
 
   #originsOfElements({ input, output }: Origin): Origin[] {
@@ -139,17 +195,41 @@ class Restorer {
     for (const member of members) this.#remember(member)
   }
 
+  #keepAll(output: Shape): void {
+    this.#kept.add(output)
+    for (const member of output.members.values()) this.#keepAll(member)
+  }
+
   #assume(name: keyof Guess): boolean {
     this.assumed.add(name)
     return this.#guess[name]
   }
 }
 
+function isConverted({ input, output }: Origin, key: unknown): boolean {
+  const member = output.members.get(key)
+  return member !== undefined && input.members.has(key) && input.members.get(key)?.id !== member.id
+}
+
+const hasConvertedMember = (changed: Shape, origin: Origin): boolean =>
+  [...changed.members].some(
+    ([key, { id }]) => origin.output.members.get(key)?.id === id && isConverted(origin, key),
+  )
+
+function pairWithOrigins(
+  shapes: readonly Shape[],
+  origins: readonly Origin[],
+): (Origin | undefined)[] {
+  const outputs = origins.map(({ output }) => output)
+  const pairs = pairElements(shapes, outputs, (at, key) => isConverted(origins[at] as Origin, key))
+  return pairs.map((at) => origins[at ?? -1])
+}
+
 /** Whether the members of the three correspond. */
 const isAlike = (...shapes: Shape[]): boolean => shapes.every(isKeyed) || shapes.every(isSequence)
 
 /** Keeps the object itself if it has these members, so that an instance keeps its class. */
-function rebuild(changed: Shape, entries: readonly [unknown, unknown][]): unknown {
+function rebuild(changed: Shape, entries: readonly Entry[]): unknown {
   const isUnchanged =
     entries.length === changed.members.size &&
     entries.every(([key, member]) => {
