@@ -8,7 +8,8 @@
 
 import { isHoldfastError, type Outcome } from './errors.ts'
 import { withoutQuotedValues } from './foreign-values.ts'
-import { isSecretName, redact } from './redact.ts'
+import { redact } from './redact.ts'
+import { schemaErrorMessage } from './schema-errors.ts'
 import { shorten } from './shorten.ts'
 
 /** A thrown value as JSON. */
@@ -45,7 +46,11 @@ const membersMax = 5
 /** The limit for the whole tree of causes and members. */
 const errorsMax = 16
 const fieldsMax = 12
-const fieldDepthMax = 3
+/** Any other field of a thrown object may hold the application's data. */
+const shownFields = new Set(['name', 'message', 'code', 'status', 'statusCode'])
+
+/** The key of the text that stands for a value which was described in another thread. */
+export const describedAs: unique symbol = Symbol.for('holdfast.describedAs')
 
 /** Describes a thrown value with its code, stack and chain of causes. Never throws. */
 export function describeError(thrown: unknown): ErrorDescription {
@@ -83,22 +88,22 @@ export function errorFields(thrown: unknown): ErrorFields {
 }
 
 function describeTree(thrown: unknown, seen: Set<unknown>, depth: number): ErrorDescription {
-  if (!isObject(thrown))
-    return { message: sanitize(formatValue(thrown, 0, true), messageLengthMax) }
+  if (!isObject(thrown)) return { message: sanitize(formatValue(thrown), messageLengthMax) }
   seen.add(thrown)
   const next = (value: unknown): ErrorDescription[] =>
     value === undefined || seen.has(value) || depth >= causesMax || seen.size >= errorsMax
       ? []
       : [describeTree(value, seen, depth + 1)]
 
-  const [name, message, stack, code] = ['name', 'message', 'stack', 'code'].map((key) =>
+  const [name, stack, code, inner] = ['name', 'stack', 'code', 'cause'].map((key) =>
     readField(thrown, key),
   )
   // Not `instanceof Error`: errors also come from other realms, such as Jest's.
   const isError = typeof stack === 'string' || tryGet(() => thrown instanceof Error) === true
-  const text = isError ? formatValue(message ?? '', 0, true) : formatValue(thrown, 0, false)
+  const text = isError ? messageOf(thrown, inner) : formatValue(thrown)
   const frames = typeof stack === 'string' ? parseFrames(stack) : ''
-  const [cause] = next(readField(thrown, 'cause'))
+  // In a payload, a text named `cause` is data.
+  const [cause] = isError || isObject(inner) ? next(inner) : []
   const errors = isError ? firstItems(readField(thrown, 'errors'), membersMax).flatMap(next) : []
   const hasCode = typeof code === 'string' || typeof code === 'number'
   return {
@@ -169,23 +174,43 @@ export function formatErrorReport(description: ErrorDescription): string {
   }
 }
 
-/** Any value as short text. Fields that are named like a secret are hidden. */
-function formatValue(value: unknown, depth: number, isBare: boolean): string {
-  if (typeof value === 'string') return isBare ? value : JSON.stringify(value.slice(0, 2_000))
+function messageOf(error: object, cause: unknown): string {
+  const message =
+    tryGet(() => schemaErrorMessage(error)) ?? formatValue(readField(error, 'message') ?? '')
+  if (!isObject(cause)) return message
+  // A wrapper often repeats the message of its cause.
+  const shown = tryGet(() => schemaErrorMessage(cause))
+  if (shown === undefined) return message
+  const quoted = readField(cause, 'message')
+  return typeof quoted === 'string' && quoted !== '' ? message.split(quoted).join(shown) : message
+}
+
+/** A primitive as it is. Of an object, its type, its keys and the values of `shownFields`. */
+function formatValue(value: unknown): string {
   if (typeof value === 'function') return '[function]'
   if (!isObject(value)) return String(value)
-  if (depth >= fieldDepthMax) return '…'
-  if (tryGet(() => Array.isArray(value))) {
-    const items = firstItems(value, fieldsMax).map((item) => formatValue(item, depth + 1, false))
-    return `[${items.join(', ')}]`
-  }
-  const keys = tryGet(() => (ArrayBuffer.isView(value) ? [] : Object.keys(value))) ?? []
-  const fields = keys.slice(0, fieldsMax).map((key) => {
-    return `${key}: ${isSecretName(key) ? '***' : formatValue(readField(value, key), depth + 1, false)}`
-  })
-  if (fields.length > 0) return `{ ${fields.join(', ')} }`
-  const text = tryGet(() => (ArrayBuffer.isView(value) ? '[bytes]' : String(value)))
-  return text === undefined || text === '[object Object]' ? '{}' : text
+  const described = readField(value, describedAs)
+  if (typeof described === 'string') return described
+  const type = tryGet(() => String(Object.getPrototypeOf(value).constructor.name)) ?? 'Object'
+  const length = tryGet(() => (Array.isArray(value) ? Number(value.length) : undefined))
+  if (length !== undefined) return `${type}(${length})`
+  const fields = keysOf(value).map((key) => `${key}: ${formatField(value, key) ?? '…'}`)
+  const text = fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`
+  return type === 'Object' ? text : `${type} ${text}`
+}
+
+/** Includes the shown fields that are getters of a class, such as `status` of a `Response`. */
+function keysOf(value: object): string[] {
+  const isIndexed = tryGet(() => ArrayBuffer.isView(value) || value instanceof String)
+  const own = tryGet(() => (isIndexed ? [] : Object.keys(value).slice(0, fieldsMax))) ?? []
+  const shown = [...shownFields].filter((key) => formatField(value, key) !== undefined)
+  return [...new Set([...own, ...shown])]
+}
+
+function formatField(holder: object, key: string): string | undefined {
+  const value = shownFields.has(key) ? readField(holder, key) : undefined
+  if (typeof value === 'number') return String(value)
+  return typeof value === 'string' ? JSON.stringify(value.slice(0, 2_000)) : undefined
 }
 
 function firstItems(value: unknown, lengthMax: number): readonly unknown[] {
@@ -196,8 +221,8 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }
 
-function readField(value: object, key: string): unknown {
-  return tryGet(() => (value as Record<string, unknown>)[key])
+function readField(value: object, key: string | symbol): unknown {
+  return tryGet(() => Reflect.get(value, key))
 }
 
 /** Returns `undefined` if a getter or a proxy throws. */

@@ -12,6 +12,10 @@ const quotations: readonly (readonly [pattern: RegExp, replacement: string])[] =
   ],
   [/(Cannot convert) .{1,200}? to a BigInt/g, '$1 *** to a BigInt'],
   [/(Received type \w{1,10}) \(.{0,200}\)/g, '$1'],
+  [/(Cannot create property '.{0,200}?' on \w{1,10}) '.*/gs, '$1 ***'],
+  [/(Cannot assign to read only property '.{0,200}?' of string) '.*/gs, '$1 ***'],
+  [/(Cannot use 'in' operator to search for '.{0,200}?' in) .*/gs, '$1 ***'],
+  [/(Iterator value) .{1,4000} is not an entry object/gs, '$1 *** is not an entry object'],
   // Postgres
   [/(invalid input (?:syntax|value) for [\w ."]{1,100}: )".*/gs, '$1***'],
   [/((?:malformed \w{1,10} literal|value out of range): )".*/gs, '$1***'],
@@ -29,7 +33,7 @@ const quotations: readonly (readonly [pattern: RegExp, replacement: string])[] =
   [/(\nparams:) .*/gs, '$1 ***'],
 ]
 
-const suspicious = /["'(]|BigInt|params:/
+const suspicious = /["'(]|BigInt|params:|Iterator value/
 
 /** Removes the values that well-known messages of engines and libraries quote. */
 export function withoutQuotedValues(message: string): string {

@@ -4,7 +4,7 @@
  * Libraries quote the value in their messages, and so can the application's own. A message is therefore shown only if it has
  * no part of the value. Otherwise the description is built from the fields of the issue that come from the schema.
  */
-import { describeError, errorMessage } from '../errors/describe-error.ts'
+import { describeError } from '../errors/describe-error.ts'
 import { shownType } from '../options/arguments.ts'
 import { hasPieceOf, hasWord, textsOf, type ValueTexts } from './quotation.ts'
 
@@ -131,16 +131,26 @@ const listOf = (values: unknown): string => [values].flat().map(literal).join(',
  * What a schema threw, if it has no part of the value. Otherwise an error with only its name, code and stack frames.
  */
 export function withoutValue(thrown: unknown, value: unknown): unknown {
-  const whole = textsOf(value)
-  const { joined, isPartial } = textsOf(thrown)
-  const message = errorMessage(thrown)
-  const isQuoted =
-    isPartial ||
-    whole.isPartial ||
-    hasPieceOf(joined, whole, pieceLength.member) ||
-    whole.short.some((word) => hasWord(message, word))
-  if (!isQuoted) return thrown
+  if (!mayQuote(thrown, value)) return thrown
   const { name = 'Error', code, stack = '' } = describeError(thrown)
   const copy = new Error(`${name}, whose text is not shown because it may quote the value`)
   return Object.assign(copy, { name, stack: `${copy.message}\n${stack}` }, code && { code })
+}
+
+function mayQuote(thrown: unknown, value: unknown): boolean {
+  try {
+    const whole = textsOf(value)
+    const { joined, short, isPartial } = textsOf(thrown)
+    // Not its description, which hides values that printing it would show.
+    const message = typeof thrown === 'string' ? thrown : Object(thrown).message
+    const text = [message, ...short].join(' ')
+    return (
+      isPartial ||
+      whole.isPartial ||
+      hasPieceOf(joined, whole, pieceLength.member) ||
+      whole.short.some((word) => hasWord(text, word))
+    )
+  } catch {
+    return true // a getter or a proxy threw, so it cannot be searched
+  }
 }

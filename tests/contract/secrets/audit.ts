@@ -20,7 +20,11 @@ export const schema = v.object({ card: v.string(), cents: v.optional(v.number())
 export const mismatch = { card: secret, cents: secret }
 
 export function fail(): never {
-  throw new Error('the ledger is closed')
+  const mismatched = new v.ValiError(v.safeParse(schema, mismatch).issues)
+  const thrown = [{ status: 402, request: data }, [secret], mismatched]
+  const error = new AggregateError(thrown, 'the ledger is closed', { cause: data })
+  // Printing an error shows all that the application has put there, so only descriptions may reach an output.
+  throw Object.assign(error, { body: JSON.stringify(data), [inspect.custom]: () => error.stack })
 }
 
 export interface Audit {

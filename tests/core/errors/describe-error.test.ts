@@ -43,10 +43,27 @@ it('keeps the code, and does not repeat a cause that the message quotes', () => 
   })
 })
 
-it('shows the fields of a thrown object, without its secrets', () => {
-  const thrown = { status: 402, body: { reason: 'declined' }, headers: { authorization: 'abc' } }
-  expect(errorText(thrown)).toBe(
-    '{ status: 402, body: { reason: "declined" }, headers: { authorization: *** } }',
+class Order {
+  card = 'plover'
+}
+
+it.each([
+  [{ status: 402, body: { card: 'plover' }, pin: 1234 }, '{ status: 402, body: …, pin: … }'],
+  [
+    { message: 'declined', code: 'card', name: ['plover'] },
+    '{ message: "declined", code: "card", name: … }',
+  ],
+  [{ cause: 'plover' }, '{ cause: … }'],
+  [new Order(), 'Order { card: … }'],
+  [['plover'], 'Array(1)'],
+  [new URL('http://shop.example/plover'), 'URL {}'],
+  [new Response('plover', { status: 502 }), 'Response { status: 502 }'],
+  [Object('plover'), 'String {}'],
+  ['no such card', 'no such card'],
+])('shows only the type, keys and listed fields of %o', (thrown, text) => {
+  expect(errorText(thrown)).toBe(text)
+  expect(errorText(new Error('failed', { cause: thrown }))).toBe(
+    `Error: failed; caused by: ${text}`,
   )
 })
 

@@ -159,7 +159,7 @@ describe.each(Object.entries(kinds))('%s', (_, make) => {
     [() => ({ status: 402, message: 'expired' }), /status: 402.*expired/],
     [
       () => Object.assign(new Error('no'), { code: 'card-declined', status: 402, token: 'abc' }),
-      /status: 402, token: \*\*\*, code: "card-declined"/,
+      /status: 402, token: …, code: "card-declined"/,
     ],
     [() => new SchemaMismatchError('inner'), /inner\n.*schema-mismatch.*\n +at .*payloads\.test/],
     [() => refuse('sold out'), /^sold out$/],

@@ -3,7 +3,11 @@
  * `Uint8Array`, refuses a `URL`, and drops the name, code and fields of an error.
  */
 import { boundedDetails } from '../../../errors/bounded-details.ts'
-import { describeError, type ErrorDescription } from '../../../errors/describe-error.ts'
+import {
+  describedAs,
+  describeError,
+  type ErrorDescription,
+} from '../../../errors/describe-error.ts'
 import {
   CancelledError,
   ClosedError,
@@ -170,7 +174,10 @@ export function unpackError(packed: PackedError): unknown {
   if (object !== undefined) return unpackValue(object)
   // The thrown value was not an `Error`.
   if (name === undefined)
-    return restoreProperties(Object.create({ toString: () => message }), description)
+    return restoreProperties(
+      Object.create({ [describedAs]: message, toString: () => message }),
+      description,
+    )
   if (outcome === undefined)
     return Object.assign(restoreProperties(new Error(message), description), fields)
   const error = new HoldfastError(code, outcome, message, { details })
