@@ -2,8 +2,8 @@
 import type { AddressInfo } from 'node:net'
 import * as nest from '@nestjs/common'
 import { APP_FILTER, NestFactory } from '@nestjs/core'
-import { sessions } from 'holdfast/data'
-import { queue } from 'holdfast/messaging'
+import { sealedCookie, sessions, store } from 'holdfast/data'
+import { queue, verifyWebhook } from 'holdfast/messaging'
 import { HoldfastModule } from 'holdfast/nestjs'
 import { parseWith } from 'holdfast/ports'
 import { limiter, tokenBucket } from 'holdfast/resilience'
@@ -11,6 +11,7 @@ import { client, procedure, serve, service } from 'holdfast/services'
 import { idempotency } from 'holdfast/transactions'
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
+import { signedHeaders } from '../../src/features/messaging/webhook/signature.ts'
 import { front, sendRequest } from '../features/services/gateway/fixture.ts'
 import { type Call, decorate, frameworks, type Login } from './frameworks.ts'
 
@@ -71,6 +72,55 @@ it.each(Object.entries(frameworks))('%s blames the caller only for its input', a
       if (expected === 400) expect(body).toContain('1000 levels deep')
     }
   }
+
+  async function problemOf(next: typeof handler, sent: object = {}, query = '') {
+    handler = next
+    const headers = { 'content-type': 'application/json' }
+    return JSON.parse((await sendRequest(url + query, JSON.stringify(sent), { headers })).body)
+  }
+
+  const secrets = [`whsec_${'A'.repeat(32)}`]
+  const signed = (text: string) => signedHeaders(secrets, 'a', Date.now(), text)
+  const nested = '['.repeat(1_002) + ']'.repeat(1_002)
+  for (const [status, headers, body] of [
+    [400, {}, '{}'],
+    [401, signed('[]'), '{}'],
+    [413, { ...signed('{}'), 'content-length': '20000000' }, '{}'],
+    [400, signed(nested), nested],
+  ] as const) {
+    const request = new Request(url, { method: 'POST', headers, body })
+    const problem = await problemOf(() => verifyWebhook(request, { secrets }))
+    expect(problem).toMatchObject({ status, code: 'invalid-argument', outcome: 'invalid' })
+  }
+  const misconfigured = () => verifyWebhook(new Request(url), { secrets: ['short'] })
+  expect((await problemOf(misconfigured)).status).toBe(500)
+
+  const notes = store(node, 'notes')
+  const sealed = sessions(node, 'sealed', { idleMs: 600_000, store: sealedCookie({ secrets }) })
+  // The handler may have written before the call that failed.
+  const tooLarge = {
+    status: 400,
+    outcome: 'unknown',
+    detail: expect.stringMatching(/(at most|1 to) \d+/),
+  }
+  for (const [length, write] of [
+    [90_000, ({ session }, text) => session.create({ user: text, cart: [] })],
+    [5_000, (_, text) => sealed.create({ text })],
+    [20_000, (_, text) => notes.set(text, 1)],
+    [2_000, (_, text) => orders.send({ cents: 1 }, { id: text })],
+  ]) {
+    const text = 'x'.repeat(length)
+    expect(await problemOf((call) => write(call, call.body.text), { text })).toMatchObject(tooLarge)
+    expect((await problemOf((call) => write(call, text))).status).toBe(500)
+  }
+  const key = 'k'.repeat(2_000)
+  expect(
+    await problemOf(() => orders.send({ cents: 1 }, { id: key }), {}, `?key=${key}`),
+  ).toMatchObject(tooLarge)
+  expect(
+    (await problemOf(() => orders.send({ cents: 1 }, { id: key }), { text: 'x'.repeat(9_000) }))
+      .status,
+  ).toBe(500)
 })
 
 it("in NestJS, the application's own filter gets an error with a status first", async () => {

@@ -1,42 +1,53 @@
 /**
  * Problem documents for what handlers throw. The outcome of an error is that of one call, and the handler may have written
- * something before it: only a refusal, or an error of our own middleware before the handler, says that nothing happened.
+ * something before it: only a refusal, a rejected request or an error of our own middleware says that nothing happened.
  */
 
 import { isDeepStrictEqual } from 'node:util'
 import { isApplicationError } from '../../core/errors/application-errors.ts'
 import { isHoldfastError, isRefusal } from '../../core/errors/errors.ts'
+import { rejectionStatusOf } from '../../core/errors/rejected-request.ts'
 import { isNestingError, isTooDeep } from '../../core/values/nesting.ts'
 import { mismatchOf } from '../../core/values/schema.ts'
 import { type Problem, problem, problemOf } from '../../features/services/http/problem.ts'
 import { type ExchangeState, jsonReply, type Reply, safeMethods } from './exchange.ts'
+import { isOversizedInput } from './oversized-input.ts'
 
 interface FailedRequest {
   readonly method?: string | undefined
+  readonly url?: string | undefined
   /** As the framework has parsed it. */
   readonly body?: unknown
 }
 
 export function errorReply(error: unknown, state: ExchangeState, request: FailedRequest): Reply {
-  const { method = '', body } = request
+  const { method = '' } = request
   const { signal } = state
   if (signal?.aborted && readField(error, 'cause') === signal.reason) {
     return jsonReply(problem(504, 'deadline-exceeded', 'unknown'))
   }
   const status = httpStatusOf(error)
   if (status !== undefined && !isHoldfastError(error)) return jsonReply(httpProblem(error, status))
-  const inner = callProblem(error, state, body)
-  const coversRequest = isRefusal(error) ? state.isRetry !== true : error === state.middlewareError
+  const inner = callProblem(error, state, request)
+  const isVerdict = isRefusal(error) || rejectionStatusOf(error) !== undefined
+  const coversRequest = isVerdict ? state.isRetry !== true : error === state.middlewareError
   const result = coversRequest ? inner : withUnknownOutcome(inner, method)
   const { code, outcome, detail } = result.body
   return jsonReply(status === undefined ? result : problem(status, code, outcome, detail))
 }
 
-function callProblem(error: unknown, { middlewareError }: ExchangeState, body: unknown): Problem {
+function callProblem(
+  error: unknown,
+  { middlewareError }: ExchangeState,
+  { body, url }: FailedRequest,
+): Problem {
   if (!isHoldfastError(error)) return problemOf(error)
   const { code, outcome, message } = error
   if (code.startsWith('session-')) return problem(401, code, outcome, message)
+  const rejection = rejectionStatusOf(error)
+  if (rejection !== undefined) return problem(rejection, code, outcome, message)
   if (isNestingError(error) && isTooDeep(body)) return problemOf(error)
+  if (isOversizedInput(error, body, url)) return problem(400, code, outcome, message)
   // The handler chose the arguments of its own calls. Only an error that it constructs is a verdict on the request.
   const isBug =
     code === 'invalid-argument' && error !== middlewareError && !isApplicationError(error)

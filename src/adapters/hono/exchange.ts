@@ -18,6 +18,7 @@ import {
   runStep,
   type Step,
 } from '../core/exchange.ts'
+import { isSizeError } from '../core/oversized-input.ts'
 import { errorReply } from '../core/problems.ts'
 import { setHonoCookie } from './cookies.ts'
 
@@ -39,16 +40,20 @@ export async function replaceError(context: Context): Promise<void> {
   if (context.error === undefined || context.res.status !== 500) return
   // An `HTTPException` has brought its own response.
   if ('getResponse' in context.error) return
-  const request = { method: context.req.method, body: await readParsedBody(context) }
+  const { method, url } = context.req
+  const request = { method, url, body: await readParsedBody(context) }
   replaceResponse(context, errorReply(context.error, states.get(context) ?? {}, request))
 }
 
 /** Reads the body only if the error may be about it and the handler has already read it. */
 async function readParsedBody({ req, error }: Context): Promise<unknown> {
   if (!isHoldfastError(error) || !req.raw.bodyUsed) return
-  if (error.code !== 'schema-mismatch' && !isNestingError(error)) return
-  // A body that is not JSON cannot be the value, and the handler's error is answered in any case.
-  return req.json().catch(() => undefined)
+  if (error.code !== 'schema-mismatch' && !isNestingError(error) && !isSizeError(error)) return
+  // The handler's error is answered even if the body cannot be read again.
+  return req
+    .json()
+    .catch(() => req.text())
+    .catch(() => undefined)
 }
 
 /** Each server puts the connection into `env` in its own way: Node's, Deno's and Bun's. */

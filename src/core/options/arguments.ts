@@ -168,7 +168,7 @@ export function requireText(subject: string, value: string, lengthMax: number): 
   if (typeof value !== 'string') throw invalidArgument(subject, value, 'a string', { lengthMax })
   if (value.length > lengthMax || value.trim() === '') {
     const expected = `1 to ${lengthMax} characters, not only white space`
-    throw invalidArgument(subject, value, expected, { lengthMax })
+    throw invalidArgument(subject, value, expected, { length: value.length, lengthMax })
   }
   requireWellFormed(subject, value)
 }
@@ -190,7 +190,8 @@ export function toStoredReason(reason: string, lengthMax: number = 500): string 
 export function requireLength(subject: string, value: string, lengthMax: number): void {
   if (typeof value !== 'string') throw invalidArgument(subject, value, 'a string', { lengthMax })
   if (value.length <= lengthMax) return
-  throw invalidArgument(subject, value, `at most ${lengthMax} characters`, { lengthMax })
+  const sizes = { length: value.length, lengthMax }
+  throw invalidArgument(subject, value, `at most ${lengthMax} characters`, sizes)
 }
 
 /**

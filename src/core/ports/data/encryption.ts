@@ -50,6 +50,7 @@ export function requireEncryptable(subject: string, text: string, bytesMax: numb
   if (length <= bytesMax) return
   throw new InvalidArgumentError(
     `${subject} has ${length} bytes; expected at most ${bytesMax}, because it is encrypted`,
+    { details: { bytes: length, bytesMax } },
   )
 }
 

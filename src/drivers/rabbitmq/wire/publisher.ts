@@ -191,6 +191,7 @@ export function publisher(
     if (content.length <= size.bytesMax || clock.monotonicMs() > size.untilMs) return
     throw new InvalidArgumentError(
       `the message has ${content.length} bytes; expected at most ${size.bytesMax}, the max_message_size of RabbitMQ`,
+      { details: { bytes: content.length, bytesMax: size.bytesMax } },
     )
   }
 

@@ -117,5 +117,7 @@ function requireValue(value: string, retainMs: number, bytesMax: number): void {
   if (value.length * 3 <= bytesMax) return
   const { length } = new TextEncoder().encode(value)
   if (length <= bytesMax) return
-  throw new InvalidArgumentError(`value has ${length} bytes; expected at most ${bytesMax}`)
+  throw new InvalidArgumentError(`value has ${length} bytes; expected at most ${bytesMax}`, {
+    details: { bytes: length, bytesMax },
+  })
 }

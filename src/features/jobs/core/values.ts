@@ -199,6 +199,7 @@ export function encodeAccepted(
   if (text.length <= lengthMax) return text
   throw new InvalidArgumentError(
     `${subject} has ${text.length} characters when encoded; expected at most ${lengthMax}. Store large data elsewhere and pass a reference`,
+    { details: { length: text.length, lengthMax } },
   )
 }
 

@@ -5,7 +5,8 @@
 
 import { Webhook as Signer } from 'standardwebhooks'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
-import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { type HoldfastError, InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { rejectRequest } from '../../../core/errors/rejected-request.ts'
 import { requireList, requireObject } from '../../../core/options/arguments.ts'
 import { readBody, requestChunks } from '../../../core/runtime/http/bounded-body.ts'
 import { requireJsonDepth } from '../../../core/values/nesting.ts'
@@ -22,11 +23,11 @@ export interface ReceivedWebhook {
 /** A `Request`, or the part of it that is needed. */
 export interface WebhookRequest {
   readonly headers: Pick<Headers, 'get'>
-  /** If it is an unread stream, it is read in place of `text`, and only up to the limit. */
+  /** The raw bytes, or an unread stream of them, which is read only up to the limit. */
   readonly body?: unknown
   readonly bodyUsed?: boolean
-  /** The raw body. A server that parses bodies must keep the original text. */
-  text(): Promise<string>
+  /** Used if `body` is neither. It matches the signature only for UTF-8, with any byte order mark kept. */
+  text?(): Promise<string>
 }
 
 const secretsMax = 10
@@ -75,7 +76,7 @@ export function signedHeaders(
  *
  * Retries, and replays within five minutes, pass too, so deduplicate by `id`.
  * @throws {InvalidArgumentError} none of the secrets signed it, its timestamp is off by more than five minutes, or its
- * body is over 16 MiB or nested too deeply. Answer 400 or 401.
+ * body is over 16 MiB or nested too deeply. `problems()` answers 400, 401 or 413.
  *
  * @example
  * declare const request: Request
@@ -85,11 +86,7 @@ export async function verifyWebhook(
   request: WebhookRequest,
   options: { readonly secrets: readonly string[] },
 ): Promise<ReceivedWebhook> {
-  if (typeof request?.headers?.get !== 'function' || typeof request.text !== 'function') {
-    throw new InvalidArgumentError(
-      'request is not a Request; expected an object with headers.get() and text()',
-    )
-  }
+  if (typeof request?.headers?.get !== 'function') throw notRequestError()
   requireObject('options', options, ['secrets'])
   const { secrets } = options
   requireSecrets('secrets', secrets)
@@ -97,51 +94,65 @@ export async function verifyWebhook(
     headerNames.map((name) => [name, request.headers.get(name) ?? '']),
   )
   const missing = headerNames.find((name) => headers[name] === '')
-  if (missing !== undefined)
-    throw new InvalidArgumentError(`the webhook failed verification: it has no header ${missing}`)
-  const text = await readText(request)
-  requireSignature(secrets, text, headers)
+  if (missing !== undefined) {
+    const message = `the webhook failed verification: it has no header ${missing}`
+    throw rejectRequest(400, new InvalidArgumentError(message))
+  }
+  const bytes = await readBytes(request)
+  if (bytes === 'too-large' || bytes.length > bodyBytesMax) {
+    const message = `the webhook was not verified: its body is over ${bodyBytesMax} bytes`
+    throw rejectRequest(413, new InvalidArgumentError(message))
+  }
+  requireSignature(secrets, bytes, headers)
   const sentAt = new Date(Number(headers['webhook-timestamp']) * 1_000)
-  return { id: headers['webhook-id'] ?? '', sentAt, body: parseBody(text) }
+  return { id: headers['webhook-id'] ?? '', sentAt, body: parseBody(decode(bytes)) }
 }
 
-async function readText(request: WebhookRequest): Promise<string> {
-  const contentLength = request.headers.get('content-length')
-  if (Number(contentLength) > bodyBytesMax) throw tooLargeError()
-  if (request.bodyUsed || !isUnreadStream(request.body)) {
-    // The server has read it, within its own limit.
-    const text = await request.text()
-    if (text.length > bodyBytesMax) throw tooLargeError()
-    return text
-  }
-  const bytes = await readBody(requestChunks(request.body), bodyBytesMax)
-  if (bytes === 'too-large') throw tooLargeError()
-  return new TextDecoder().decode(bytes)
+async function readBytes(request: WebhookRequest): Promise<Uint8Array | 'too-large'> {
+  const { body, bodyUsed, headers } = request
+  if (Number(headers.get('content-length')) > bodyBytesMax) return 'too-large'
+  if (!bodyUsed && isUnreadStream(body)) return readBody(requestChunks(body), bodyBytesMax)
+  // The server has read it, within its own limit.
+  if (ArrayBuffer.isView(body)) return new Uint8Array(body.buffer, body.byteOffset, body.byteLength)
+  if (typeof request.text === 'function') return new TextEncoder().encode(await request.text())
+  // A body parser leaves it unset for a request without a body.
+  if ('body' in request && body === undefined) return new Uint8Array()
+  throw notRequestError()
 }
 
 const isUnreadStream = (body: unknown): body is ReadableStream<Uint8Array> =>
   typeof Object(body).getReader === 'function' && !Object(body).locked
 
-const tooLargeError = (): InvalidArgumentError =>
-  new InvalidArgumentError(`the webhook was not verified: its body is over ${bodyBytesMax} bytes`)
+const notRequestError = (): InvalidArgumentError =>
+  new InvalidArgumentError(
+    'request is not a Request; expected an object with headers.get(), and text() or the raw bytes as body',
+  )
 
 function requireSignature(
   secrets: readonly string[],
-  text: string,
+  bytes: Uint8Array,
   headers: Record<string, string>,
 ): void {
   let failure: unknown
   for (const secret of secrets) {
     try {
-      new Signer(secret).verify(text, headers, { jsonParse: false })
+      new Signer(secret).verify(bytes, headers, { jsonParse: false })
       return
     } catch (error) {
       failure = error
     }
   }
-  throw new InvalidArgumentError(`the webhook failed verification: ${errorMessage(failure)}`, {
-    cause: failure,
-  })
+  const message = `the webhook failed verification: ${errorMessage(failure)}`
+  throw rejectRequest(401, new InvalidArgumentError(message, { cause: failure }))
+}
+
+/** Latin-1 has a character for each byte, so nothing of a body in another encoding is lost. */
+function decode(bytes: Uint8Array): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+  } catch {
+    return new TextDecoder('latin1').decode(bytes)
+  }
 }
 
 function parseBody(text: string): unknown {
@@ -152,7 +163,11 @@ function parseBody(text: string): unknown {
   } catch {
     return text // the signature covers any body, such as a form
   }
-  // The payload is one level down, in `data`.
-  requireJsonDepth('the body of the webhook', body, text, 1)
+  try {
+    // The payload is one level down, in `data`.
+    requireJsonDepth('the body of the webhook', body, text, 1)
+  } catch (error) {
+    throw rejectRequest(400, error as HoldfastError)
+  }
   return body
 }

@@ -199,5 +199,6 @@ function requireTokenLength(token: string): string {
   if (token.length <= tokenLengthMax) return token
   throw new InvalidArgumentError(
     `the session's token is ${token.length} characters long; expected at most ${tokenLengthMax}: store less data, or use central()`,
+    { details: { length: token.length, lengthMax: tokenLengthMax } },
   )
 }

@@ -183,6 +183,7 @@ export class Round {
     if (bytes > stateBytesMax) {
       throw new InvalidArgumentError(
         `the inputs, items and results of the transaction need ${bytes} bytes; at most ${stateBytesMax} are kept`,
+        { details: { bytes, bytesMax: stateBytesMax } },
       )
     }
     this.#bytes = bytes

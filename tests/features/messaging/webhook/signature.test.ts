@@ -88,3 +88,14 @@ it('accepts a payload of 1,000 levels, and no more', async () => {
   expect((await verify(1_000)).id).toBe('a')
   await expect(verify(1_001)).rejects.toThrow('nested more than 1000 levels')
 })
+
+it.each([
+  ['UTF-8 with a byte order mark', Buffer.from('\ufeff"café"')],
+  ['Latin-1', Buffer.from('"café"', 'latin1')],
+])('verifies the raw bytes of a body in %s', async (_, bytes) => {
+  const signature = new Signer(secret).sign('a', new Date(nowMs), bytes)
+  const headers = new Headers(signedHeaders(secrets, 'a', nowMs, ''))
+  headers.set('webhook-signature', signature)
+  for (const received of [request(headers, bytes), { headers, body: bytes }])
+    expect((await verifyWebhook(received, { secrets })).body).toBe('café')
+})

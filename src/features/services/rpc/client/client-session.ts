@@ -170,11 +170,13 @@ export function clientSession(
     if (bytes > peerMessageBytesMax) {
       return new InvalidArgumentError(
         `the request takes ${bytes} bytes; the server accepts ${peerMessageBytesMax}. Send it as a stream, or raise messageBytesMax`,
+        { details: { bytes, bytesMax: peerMessageBytesMax } },
       )
     }
     if (bytes > options.sendBytesMax) {
       return new InvalidArgumentError(
         `the request takes ${bytes} bytes; sendBytesMax is ${options.sendBytesMax}. Send it as a stream, or raise that limit`,
+        { details: { bytes, bytesMax: options.sendBytesMax } },
       )
     }
     if (calls.size >= options.callsMax) {
