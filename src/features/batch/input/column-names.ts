@@ -3,6 +3,7 @@
  * filters on it would succeed with an empty result.
  */
 import { SchemaMismatchError } from '../../../core/errors/errors.ts'
+import { editDistance } from '../../../core/errors/suggestion.ts'
 import { Ambiguity } from './bad-record.ts'
 
 /** Equal for `Unit Price`, `unit_price` and `unitPrice`. */
@@ -12,6 +13,18 @@ export const normalizeName = (name: string): string =>
     .toLowerCase()
     .replace(/[\s_-]/g, '')
 
+/** Finds a name so close to the wanted one that it tells nothing else, even if it is a cell of a record. */
+export function findNearSpelling(wanted: string, names: readonly string[]): string | undefined {
+  const target = normalizeName(wanted)
+  const editsMax = Math.min(2, Math.floor(target.length / 3))
+  return names.find((name) => {
+    const candidate = normalizeName(name)
+    if (Math.abs(candidate.length - target.length) > editsMax) return false
+    return editDistance(target, candidate) <= editsMax
+  })
+}
+
+/** @param names from a schema. The first row of a CSV file may be a record, and must not be shown. */
 export function missingColumnError(path: string, name: string, names: readonly string[]): Error {
   const available = `"${names.slice(0, 30).join('", "')}"`.slice(0, 500)
   return new SchemaMismatchError(`${path} has no column "${name}"; it has ${available}`)

@@ -203,6 +203,11 @@ describe('no guess drops or relabels a row', () => {
     ['a number above numbers', `Lyon,3,east\n${amounts}`, 2],
     ['a second header', `Place,Stock,Area\ncity,count,side\n${amounts}`, 3],
     ['a row of units', `city,weight,side\n,kg,\n${amounts}`, 3],
+    ['notes as wide as the table', 'List,Stock\nBy,Bo\n\ncity,n\nLyon,3\n', 3],
+    ['Chinese notes', '报表,库存\n年份,2026\n,\n城市,数量\n北京,3\n', 3],
+    ['notes above words', 'List,Rivers\nBy,Bo\n\nCity,River\nLyon,Rhone\n', 3],
+    ['notes without an empty line', 'List,Stock\nBy,Bo\ncity,n\nLyon,3\nNice,5\n', 4],
+    ['a title with a comma', 'Rivers, by city\ncity,river\nLyon,Rhone\n', 2],
     ['years above years', 'Lyon,1990,2001\nNice,1985,2020\n', 1],
   ])('asks for headerLine: %s', async (_name, text, records) => {
     await expect(read(csv('a', { skipMax: 9 }), text)).rejects.toThrow(/^a:[12] .*headerLine/)
@@ -217,6 +222,10 @@ describe('no guess drops or relabels a row', () => {
     ['some unnamed columns', `city,,side\n${words}`, 'city', 3],
     ['a padded title above words', `Cities of France,,\n,,\ncity,river,side\n${words}`, 'city', 3],
     ['dated notes above two columns', 'Exported,2026-03-01\n\ncity,n\nLyon,3\nNice,5\n', 'city', 2],
+    ['notes with colons', '报表：,库存\nBy:,Bo\n\ncity,n\nLyon,3\n', 'city', 1],
+    ['a header again after an empty line', 'City,N\nLyon,3\n\nCity,N\nNice,5\n', 'City', 2],
+    ['an empty line among words', 'city,river\nLyon,Rhone\n\nNice,Var\nPau,Gave\n', 'city', 3],
+    ['doubled line ends', 'City,N\n\nLyon,3\n\nNice,many\n\nPau,5\n', 'City', 3],
     ['numbers beside an empty corner', ',36,38\nred,1,2\n', '', 1],
     ['the numbered columns of pandas', '0,1\n5,6\n', '0', 1],
   ])('reads %s', async (_name, text, column, records) => {
@@ -230,6 +239,13 @@ describe('no guess drops or relabels a row', () => {
     ['a year beside the sum', 'brand,year,pumps\nAral,2020,4\nEsso,2020,2\nTotal,2020,6\n'],
     ['text beside the sum', 'brand,land,pumps\nAral,DE,4\nEsso,US,2\nTotal,FR,6\n'],
     ['a sum of subtotals', 'brand,pumps\nAral,4\nEsso,2\nSubtotal,6\nTotal,6\n'],
+    ['a rank that is also the sum', 'x,n\nAral,1\nEsso,2\nTotal,3\n'],
+    ['a sum beside what may be a name', 'x,n\nAral,4\nEsso,2\nTotal Energies,6\n'],
+    ['a formula', 'x,n\nAral,4\nEsso,2\nTotal pumps,=SUM(B2:B3)\n'],
+    ['more than many rows together', `x,n\n${'Aral,4\n'.repeat(9)}Total pumps,90\n`],
+    ['a longer label below subtotals', 'x,n\na,4\nb,2\nEast total,6\nc,3\nTotal pumps,9\n'],
+    ['yearly totals', 'x,n\nTotal 2024,4\nTotal 2025,2\nTotal 2026,6\n'],
+    ['a label after a row number', '序号,x,n\n1,a,4\n2,b,2\n3,合计,6\n'],
     ['a gap and no number', 'brand,land,note\nAral,DE,a\nEsso,US,b\nTotal,,c\n'],
     ['a gap in a large file', `brand,land,pumps\n${'Aral,DE,4\n'.repeat(9_000)}Total,,5\n`],
   ])('asks for totalRow: %s', async (_name, text) => {
@@ -237,7 +253,10 @@ describe('no guess drops or relabels a row', () => {
   })
 
   it.each([
-    ['keeps a rank that is a sum', 'x,place\nAral,1\nEsso,2\nTotal,3\n', 'Total'],
+    ['keeps a rank', 'x,place\nAral,1\nEsso,2\nEni,3\nTotal,4\n', 'Total'],
+    ['keeps a rank beside a small number', 'x,place,n\nAral,1,9\nEsso,2,7\nTotal,3,5\n', 'Total'],
+    ['skips a total below a company', 'x,n\nTotal Energies,4\nEsso,2\nTotal,6\n', 'Esso'],
+    ['skips a longer label with a gap', 'x,y,n\na,DE,4\nb,US,2\n本月合计,,6\n', 'b'],
     [
       'skips sums beside a mean',
       'x,n,price,share\na,1,2.00,25%\nb,3,3.00,75%\nTotal,4,2.50,100%\n',
@@ -245,6 +264,61 @@ describe('no guess drops or relabels a row', () => {
     ],
     ['skips the total of a large file', `x,y,n\n${'a,DE,4\n'.repeat(12_000)}Total,,48000\n`, 'a'],
   ])('%s', async (_name, text, last) => expect((await cellsOf(text, {})).at(-1)).toBe(last))
+
+  const endingIn = (label: string, amount: number) => `x,n\na,14\nb,21\n${label},${amount}\n`
+
+  it.each([
+    '合计：',
+    '总计：',
+    '合 计',
+    '合\u3000计',
+    '【合计】',
+    '合计（元）',
+    '2026年合计',
+    '小计',
+    'TOTAL (USD)',
+    'Total 2025',
+    'Ｔｏｔａｌ',
+    ' Grand  Total : ',
+    '**Total**',
+  ])('leaves out the total %j', async (label) => {
+    for (const splitBytes of [5, 1_000])
+      expect(await cellsOf(endingIn(label, 35), { splitBytes })).toEqual(['a', 'b'])
+    expect(await cellsOf(endingIn(label, 20), { totalRow: 'skip' })).toEqual(['a', 'b'])
+  })
+
+  it.each(['Total sales', 'Sales total', '合计金额', '本月合计'])(
+    'lets totalRow decide about a sum labelled %j',
+    async (label) => {
+      const text = endingIn(label, 35)
+      await expect(cellsOf(text, {})).rejects.toThrow('totalRow')
+      expect(await cellsOf(text, { totalRow: 'skip' })).toEqual(['a', 'b'])
+      expect(await cellsOf(text, { totalRow: 'keep' })).toEqual(['a', 'b', label])
+    },
+  )
+
+  it.each<[string, number]>([
+    ['Total Energies', 9],
+    ['Total Energies', 30],
+    ['Total Energies', 80],
+    ['Summer', 35],
+  ])('keeps the record %s,%d', async (label, amount) => {
+    for (const options of [{}, { totalRow: 'skip' }] as const)
+      expect(await cellsOf(endingIn(label, amount), options)).toEqual(['a', 'b', label])
+  })
+})
+
+it('shows no cell in the error for a missing column, except a near spelling', async () => {
+  const text = 'email@shop.test,opensesame\nbo@shop.test,x\n'
+  const error = await read(csv('a', { columns: ['email'] }), text).catch((thrown) => thrown)
+  expect(error.message).toMatch(/no column "email".* 2 columns.*headerLine.*option header/)
+  expect(error.message).not.toMatch(/shop|sesame/)
+  await expect(read(csv('a', { columns: ['price'] }), 'sku,Prices\na,1\n')).rejects.toThrow(
+    'did you mean "Prices"?',
+  )
+  await expect(read(csv('a', { header: ['a', 'b'], columns: ['email'] }), text)).rejects.toThrow(
+    'the option header has no column "email"',
+  )
 })
 
 describe('typed columns', () => {
@@ -315,9 +389,7 @@ describe('typed columns', () => {
     expect(
       await rowsOf(csv('a', { columns: ['unitPrice'], types: { unitPrice: 'number' } }), text),
     ).toEqual([{ unitPrice: 2 }])
-    await expect(read(csv('a', { columns: ['cents'] }), text)).rejects.toThrow(
-      'no column "cents"; it has "SKU"',
-    )
+    await expect(read(csv('a', { columns: ['cents'] }), text)).rejects.toThrow('no column "cents"')
     await expect(read(csv('a'), text, { convert: (row) => row.sku })).rejects.toThrow(
       'the header spells "SKU"',
     )

@@ -3,7 +3,7 @@
  */
 import { SchemaMismatchError } from '../../../../core/errors/errors.ts'
 import { BadRecord } from '../bad-record.ts'
-import { missingColumnError, normalizeName } from '../column-names.ts'
+import { findNearSpelling, normalizeName } from '../column-names.ts'
 import { createRowBuilder } from '../row-builder.ts'
 import type { Split } from '../splits.ts'
 import { type CellParser, createCellParser } from '../types/column-types.ts'
@@ -23,7 +23,7 @@ export function createRecordBuilder(split: Split, layout: Layout): RecordBuilder
   const isUnused = (index: number) => !rows.some((cells) => cells[index]?.trim())
   while (width > 1 && header[width - 1]?.trim() === '' && isUnused(width - 1)) width -= 1
   const widthMax = Math.max(header.length, Math.min(...rows.slice(0, 100).map((row) => row.length)))
-  const names = applyDeclaredNames(split, uniqueNames(header.slice(0, width)))
+  const names = applyDeclaredNames(split, uniqueNames(header.slice(0, width)), headerLine)
   const kept = [...names.keys()].filter((index) => columns?.includes(`${names[index]}`) ?? true)
   const build = createRowBuilder(kept.map((index) => `${names[index]}`))
   const parsers = createParsers(split, layout, names)
@@ -83,10 +83,8 @@ function uniqueNames(header: readonly string[]): string[] {
 }
 
 /** A column takes the spelling that `types` or `columns` has for it. @throws {SchemaMismatchError} one is not there. */
-function applyDeclaredNames(
-  { input, file, partition = {} }: Split,
-  header: readonly string[],
-): string[] {
+function applyDeclaredNames(split: Split, header: readonly string[], headerLine: number): string[] {
+  const { input, file, partition = {} } = split
   const names = [...header]
   const declared = new Set([...Object.keys(input.types ?? {}), ...(input.columns ?? [])])
   for (const name of declared) {
@@ -101,9 +99,29 @@ function applyDeclaredNames(
     }
     const index = names.indexOf(matches[0] as string)
     if (index >= 0) names[index] = name
-    else if (!Object.hasOwn(partition, name)) throw missingColumnError(file.path, name, header)
+    else if (!Object.hasOwn(partition, name))
+      throw missingNameError(split, name, header, headerLine)
   }
   return names
+}
+
+/** The line taken for the header may be a record, so the error does not list its cells. */
+function missingNameError(
+  { input, file }: Split,
+  name: string,
+  header: readonly string[],
+  headerLine: number,
+): Error {
+  const near = findNearSpelling(name, header)
+  const suggestion = near === undefined ? '.' : `; did you mean "${near}"?`
+  if (input.header)
+    return new SchemaMismatchError(
+      `${file.path}: the option header has no column "${name}"${suggestion}`,
+    )
+  const count = header.length === 1 ? '1 column' : `${header.length} columns`
+  return new SchemaMismatchError(
+    `${file.path} has no column "${name}" in line ${headerLine}, which has ${count}${suggestion} If the header is another line, set headerLine; if the file has none, name the columns in the option header`,
+  )
 }
 
 function createParsers(

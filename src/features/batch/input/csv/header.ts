@@ -23,6 +23,8 @@ export interface HeaderChoice {
 }
 
 const titleRowsMax = 50
+/** How many rows of words can be notes, if only their place suggests it. */
+const noteRowsMax = 10
 /** How many rows below a possible header are compared with it. */
 const comparedRowsMax = 20
 
@@ -38,7 +40,12 @@ const isPhrase = ({ cells }: SampleRow): boolean =>
 const isIdentifier = ({ cells }: SampleRow): boolean => /^[a-z_]\w*$/.test(cells[0] ?? '')
 /** `Exported by:,Ann` or `Exported,2026-03-01`. */
 const isNote = ({ cells }: SampleRow): boolean =>
-  /:$/.test(cells[0] ?? '') || isDate(cells[1] ?? '')
+  /[:：]$/.test(cells[0] ?? '') || isDate(cells[1] ?? '')
+const isPadded = ({ cells }: SampleRow): boolean => cells[1]?.startsWith(' ') === true
+const canBeNames = ({ cells }: SampleRow): boolean =>
+  cells.length > 1 && !cells.some((cell) => isMissing(cell) || /[\d@]/.test(cell))
+const repeats = (row: SampleRow, header: SampleRow): boolean =>
+  row.cells.every((cell, at) => cell.trim() === header.cells[at]?.trim())
 
 export const isComment = ({ cells }: SampleRow): boolean => /^(#|\/\/) /.test(cells[0] ?? '')
 
@@ -110,7 +117,7 @@ export function findHeader(rows: readonly SampleRow[]): HeaderChoice {
   const table = rows.filter(({ cells }) => cells.length === width)
   const filled = modeOf(table.map((row) => row.filled))
   const isRemark = isComment(first) && first.cells.length !== width
-  if (!isRemark && first.filled >= filled && isWords(first)) return { index: 0 }
+  if (!isRemark && first.filled >= filled && isWords(first)) return judgeFirstRowOfWords(rows)
 
   const isFull = (row: SampleRow) =>
     row.cells.length === width && row.filled >= filled - (row.cells[0] === '' ? 1 : 0)
@@ -119,11 +126,40 @@ export function findHeader(rows: readonly SampleRow[]): HeaderChoice {
   return index < 0 ? { index: 0 } : judgeFirstFullRow(rows, index)
 }
 
+/** A full first row of words is the header, unless it can be a note such as `Report,Sales` above another header. */
+function judgeFirstRowOfWords(rows: readonly SampleRow[]): HeaderChoice {
+  // Between the rows of a file with doubled line ends, an empty line means nothing.
+  const isDoubled = rows.slice(1).every(({ isSetOff }) => isSetOff)
+  const choice = isDoubled ? { index: 0 } : findBelowNotes(rows)
+  const first = rows[0] as SampleRow
+  if (choice.index > 0 || choice.rival !== undefined || isIdentifier(first)) return choice
+  const rival = rows
+    .slice(0, noteRowsMax)
+    .find((row, at) => at > 0 && canBeNames(row) && !repeats(row, first) && beginsTable(rows, at))
+  return rival === undefined ? choice : { index: 0, rival }
+}
+
+/** Whether the form of the file changes at this row, as it does between notes and a table. */
+function beginsTable(rows: readonly SampleRow[], index: number): boolean {
+  const above = rows.slice(0, index)
+  const [row, ...below] = rows.slice(index) as [SampleRow, ...SampleRow[]]
+  if (below.length === 0) return false
+  // `Customers, by city` has the spaces of a sentence, and the table has none.
+  if (above.every(isPadded) && ![row, ...below].some(isPadded)) return true
+  // A note is a name and a value.
+  if (above.some(({ filled }) => filled > 2)) return false
+  if (row.isSetOff && !below.some(({ isSetOff }) => isSetOff)) return true
+  return index > 1 && below.length > 1 && above.every(isWords) && namesColumns(row, below)
+}
+
 /** Notes can be as full as the rows of a table of two columns. The header then follows an empty line. */
 function findBelowNotes(rows: readonly SampleRow[]): HeaderChoice {
+  const first = rows[0] as SampleRow
   const index = rows
     .slice(0, titleRowsMax)
-    .findIndex((row, at) => at > 0 && row.isSetOff && namesColumns(row, rows.slice(at + 1)))
+    .findIndex(
+      (row, at) => row.isSetOff && !repeats(row, first) && namesColumns(row, rows.slice(at + 1)),
+    )
   const rival = rows[index]
   if (rival === undefined) return { index: 0 }
   const notes = rows.slice(0, index).filter((row) => row.filled > 1)
@@ -189,10 +225,9 @@ function looksLikeHeader(
   below: readonly SampleRow[],
   missing: readonly string[],
 ): boolean {
-  const isRepeated = row.cells.every((cell, at) => cell.trim() === header.cells[at]?.trim())
   const isRecord = row.cells.some((cell) => /\d/.test(cell) || missing.includes(cell.trim()))
   const isComparable = below.length > 1 && row.cells.length > 1
-  return isComparable && !isRepeated && !isRecord && namesColumns(row, below)
+  return isComparable && !repeats(row, header) && !isRecord && namesColumns(row, below)
 }
 
 /** Whether the header has a date above dates, or a number above numbers. A date or a year can name a column of amounts. */

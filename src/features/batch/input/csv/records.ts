@@ -13,7 +13,8 @@ import { createRecordBuilder, type RecordBuilder } from './columns.ts'
 import { Cursor, escapeHint } from './cursor.ts'
 import { detectLayout, filledCount, type Layout } from './layout.ts'
 import { closesAfter, findRecordBoundary, positionAfter } from './split-boundaries.ts'
-import { classifyLastRow, hasTotalLabel } from './total-row.ts'
+import { findTotalLabel, type TotalLabel } from './total-label.ts'
+import { classifyLastRow, type Verdict } from './total-row.ts'
 
 const batchLines = 1_024
 const unclosed = new BadRecord(
@@ -26,10 +27,12 @@ const malformed = new BadRecord(
 /** A row with a label such as `Total`. It is held back until it is known whether another record follows. */
 class LabelledRow {
   readonly cells: readonly string[]
+  readonly label: TotalLabel
   readonly record: unknown
 
-  constructor(cells: readonly string[], record: unknown) {
+  constructor(cells: readonly string[], label: TotalLabel, record: unknown) {
     this.cells = cells
+    this.label = label
     this.record = record
   }
 }
@@ -58,9 +61,11 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
     createRecordBuilder(split, layout),
     start === 0 ? layout.headerEnd : 0,
   )
-  const totals = createTotalRowFilter(input.totalRow, (cells) =>
-    classifyLastRow(cells, layout, sample.isWhole),
-  )
+  const totals = createTotalRowFilter(({ cells, label }) => {
+    const verdict = classifyLastRow(cells, label, layout, sample.isWhole)
+    // The option is about totals, so it does not drop a company with ordinary numbers.
+    return label.mayBeName && verdict === 'keep' ? verdict : (input.totalRow ?? verdict)
+  })
 
   for await (const block of file.blocks(start, end)) {
     for (const batch of typeof block === 'string'
@@ -119,13 +124,32 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
   /** That text is parsed again only after its length has doubled. */
   let parseAtLength = 0
   let isBelowLabel = false
+  /** For each entry of the current batch, where its row begins in the text, or -1. */
+  const rowStarts = new Int32Array(batchLines)
 
-  function toEntry(fields: readonly string[], count: number): unknown {
-    const record = buildRecord(fields, count)
-    if (isBelowLabel && filledCount(fields.slice(0, count)) <= 1)
+  /** Only the last rows of a batch can end the file. They are parsed again, so that no other row pays for labels. */
+  function markLastRows(batch: Batch, { text, position }: Cursor): void {
+    const lastRows: { index: number; cells: string[] }[] = []
+    let end = position
+    for (let index = Math.min(batch.length, batchLines) - 1; index >= 0; index--) {
+      const start = rowStarts[index] as number
+      if (start < 0) continue
+      const cursor = new Cursor(text.slice(start, end), layout)
+      cursor.next()
+      const cells = cursor.fields.slice(0, cursor.count)
+      lastRows.push({ index, cells })
+      if (isRecord(batch[index]) && filledCount(cells) > 1) break
+      end = start
+    }
+    for (const { index, cells } of lastRows.reverse()) batch[index] = toEntry(batch[index], cells)
+  }
+
+  function toEntry(record: unknown, cells: readonly string[]): unknown {
+    if (isBelowLabel && filledCount(cells) <= 1)
       return isRecord(record) ? new Footnote(record) : record
-    isBelowLabel = hasTotalLabel(fields, count)
-    return isBelowLabel ? new LabelledRow(fields.slice(0, count), record) : record
+    const label = findTotalLabel(cells)
+    isBelowLabel = label !== undefined
+    return label ? new LabelledRow(cells, label, record) : record
   }
 
   /** Fills the batch until the text ends, the batch is full, or a line with bad quotes is rejected, which is slow. */
@@ -139,7 +163,8 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
       const from = cursor.position
       const status = cursor.next()
       if (status === 'record' && (cursor.lines === 1 || cursor.position - from <= lineBytesMax)) {
-        batch.push(toEntry(fields, cursor.count))
+        rowStarts[batch.length] = from
+        batch.push(buildRecord(fields, cursor.count))
         for (let line = 1; line < cursor.lines; line++) batch.push(undefined)
       } else if (status === 'record') {
         batch.push(
@@ -162,7 +187,9 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
     const cursor = new Cursor(open, layout)
     for (let state = 'more'; state === 'more' && cursor.position < open.length; ) {
       const batch: Batch = []
+      rowStarts.fill(-1)
       state = fill(cursor, batch, isLast)
+      if (layout.header.length > 1) markLastRows(batch, cursor)
       yield batch
     }
     open = open.slice(cursor.position)
@@ -183,10 +210,7 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
   }
 }
 
-function createTotalRowFilter(
-  option: 'skip' | 'keep' | undefined,
-  classify: (cells: readonly string[]) => 'skip' | 'keep' | 'unclear',
-) {
+function createTotalRowFilter(classify: (row: LabelledRow) => Verdict) {
   /** A labelled row, and the lines without a record after it. */
   let waiting: Batch = []
   const isWrapped = (entry: unknown) => entry instanceof LabelledRow || entry instanceof Footnote
@@ -205,7 +229,7 @@ function createTotalRowFilter(
     end(isLastRow: boolean): Batch {
       const [row, ...rest] = waiting
       if (!(row instanceof LabelledRow) || !isLastRow) return asRecords(waiting)
-      const verdict = option ?? classify(row.cells)
+      const verdict = classify(row)
       const reason = "the last row may be a row of totals; set totalRow: 'skip' or 'keep'"
       if (verdict === 'unclear') return [new Ambiguity(reason)]
       return [verdict === 'keep' ? row.record : undefined, ...asRecords(rest)]
