@@ -27,8 +27,8 @@ const names = optionNames<HybridClockOptions>(
 
 export interface HybridClock {
   /**
-   * Returns a timestamp that sorts as a string: `2026-01-31T12:00:00.000Z-0000`. After a quick restart it waits for up
-   * to three seconds.
+   * Returns a timestamp that sorts as a string: `2026-01-31T12:00:00.000Z-0000`. After a quick restart it waits for about
+   * three seconds, and after the wall clock was set back, until that has caught up.
    * @throws `unavailable`: the upper bound cannot be stored, or the wall clock went back by more than five seconds.
    */
   now(): Promise<string>
@@ -93,6 +93,8 @@ function createClock(
   /** The earliest time that may be given out next. */
   let next = { ms: 0, count: 0 }
   let boundMs = 0
+  /** The latest wall time that was issued. After a step back it is no other machine's time, so peers could refuse it. */
+  let ownMs = 0
   /** Monotonic time before which nothing is issued. It is set when the stored bound is first read. */
   let readyAtMs: number | undefined
   const task = `the reservation of the hybrid clock "${name}"`
@@ -111,7 +113,7 @@ function createClock(
     if (readyAtMs === undefined) {
       advancePast(storedMs, 0)
       // Waits out the last reservation. Starting ahead by it would use up the skew that peers accept.
-      readyAtMs = clock.monotonicMs() + Math.min(storedMs - wallMs(), reserveMs)
+      readyAtMs = clock.monotonicMs() + Math.min(storedMs - wallMs(), reserveMs + waitMaxMs)
     }
     const raisedMs = Math.max(targetMs, storedMs)
     const write = { space, key, value: String(raisedMs), expiresInMs: retainMs }
@@ -139,10 +141,11 @@ function createClock(
       for (;;) {
         requireOpen()
         const ms = Math.max(calledMs, next.ms)
-        const waitMs = ms - wallMs() - skewMaxMs
+        const nowMs = wallMs()
+        const waitMs = Math.max(ms - skewMaxMs, ownMs, calledMs) - nowMs
         if (waitMs > waitMaxMs) {
           throw new UnavailableError(
-            `the clock of this machine is ${waitMs + skewMaxMs} ms behind the hybrid clock "${name}", which never goes back. Correct the clock; if it is right now and was ahead before, wait that long or give the process a new name`,
+            `the clock of this machine is ${ms - nowMs} ms behind the hybrid clock "${name}", which never goes back. Correct the clock; if it is right now and was ahead before, wait that long or give the process a new name`,
           )
         }
         const pauseMs = Math.max(
@@ -158,6 +161,7 @@ function createClock(
           }
           const count = ms === next.ms ? next.count : 0
           advancePast(ms, count)
+          ownMs = Math.max(ownMs, calledMs)
           return `${new Date(ms).toISOString()}-${String(count).padStart(4, '0')}`
         }
       }

@@ -140,3 +140,28 @@ it('VC-2: the JSON of a dotted version identifies and restores it', () => {
   for (const json of [null, {}, { clock: 'a:1', seen: 'a:2' }, { clock: 'a:3,b:3', seen: '' }])
     expect(() => dottedVersion(json as never)).toThrow('expected the parsed JSON')
 })
+
+it.each([300, 1_000])(
+  'VC-5: a peer within the skew accepts hybrid times after a step back of %i ms, also across a restart',
+  (stepMs) =>
+    inVirtualTime(async (world, runtime) => {
+      let aheadMs = 0
+      const nodeAt = (offsetMs: () => number) =>
+        world.node({
+          ...runtime,
+          clock: { ...runtime.clock, wallMs: () => runtime.clock.wallMs() + offsetMs() },
+        })
+      const [first, second, other] = [nodeAt(() => aheadMs), nodeAt(() => aheadMs), nodeAt(() => -400)]
+      const peer = hybridClock(other, 'orders')
+      for (const next of [first, second]) {
+        aheadMs = stepMs
+        const before = await hybridClock(first, 'orders').now()
+        aheadMs = 0
+        if (next !== first) await first.stop()
+        const after = await hybridClock(next, 'orders').now()
+        expect(after > before).toBe(true)
+        expect(() => peer.receive(after)).not.toThrow()
+      }
+      await Promise.all([second.stop(), other.stop()])
+    }),
+)
