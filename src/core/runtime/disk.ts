@@ -30,6 +30,8 @@ export interface Disk {
   stat(path: string): Promise<FileStatus | undefined>
   /** The path at the end of a chain of symbolic links, which need not exist. @returns `undefined` if `path` is no link. */
   linkTarget?(path: string): Promise<string | undefined>
+  /** Whether a process is known to have the file with this `FileStatus.id` open for writing, even if it is deleted. */
+  hasWriter?(id: string): Promise<boolean>
   /**
    * Creates the folder if necessary, and makes the caller its only owner until `release` or the end of the process. A paused
    * process keeps the lock. The folder may gain the empty files `lock` and `lock.db`. Without this method nothing is locked.

@@ -154,12 +154,15 @@ async function nextBatch(
   const isFollowed = !isDeleted && file?.role === 'followed' && !tail.isCompressed
   const mayClose = reader !== undefined && !isFollowed
   if (!mayClose && (file === undefined || file.revision === finished)) return undefined
-  const { clock } = node.runtime
+  const { clock, disk } = node.runtime
   if (clock.monotonicMs() < (tail.retryAtMs ?? 0)) return undefined
   const source = patterns.sourceOf(tail.name)
-  const read = await tracker.withReader(tail, file, (open) =>
-    readBatch(tail, open, { clock, zone, retainMs, source, flush }),
-  )
+  const read = await tracker.withReader(tail, file, async (open) => {
+    const result = await readBatch(tail, open, { clock, zone, retainMs, source, flush })
+    // A quiet program may write again, and only an open file can be read after its deletion.
+    const isKept = result === 'closed' && !open.isCompressed && (await disk.hasWriter?.(open.id))
+    return isKept ? 'end' : result
+  })
   if (typeof read !== 'string') {
     tail.isDrained &&= read === undefined
     return read

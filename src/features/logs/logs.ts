@@ -17,11 +17,10 @@ import {
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import type { HoldfastNode, Page, Part, Running, Waiting } from '../../core/ports/node.ts'
 import { createLifecycle } from '../../core/runtime/lifecycle/lifecycle.ts'
-import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
-import { settledWithin, sleep } from '../../core/runtime/sleep.ts'
+import { settledWithin } from '../../core/runtime/sleep.ts'
 import { loadTimeZone, type TimeZone } from '../../core/runtime/text/time-zone.ts'
-import { dayMs, hourMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
-import { type ChunkStore, chunkStore, waitForStore } from './chunk-store.ts'
+import { dayMs, isLineId, minuteMs, type StoredLine } from './chunk.ts'
+import { chunkStore, waitForStore } from './chunk-store.ts'
 import { createCollector, type LogStats } from './collector.ts'
 import { type LogSource, parseSources, refuse } from './files/sources.ts'
 import { findCommand } from './find-command.ts'
@@ -31,6 +30,7 @@ import { countLines, findLines, type LineQuery, type LogLine } from './line-sear
 import { clockSkewMaxMs } from './line-times.ts'
 import { otlpExporter } from './otlp/exporter.ts'
 import { type OtlpTarget, requireOtlpTarget } from './otlp/target.ts'
+import { expireLines } from './retention.ts'
 
 export interface LogsOptions {
   /**
@@ -182,32 +182,6 @@ async function* toLogLines(groups: AsyncIterable<StoredLine[]>, limit = Number.P
       const at = new Date(isData ? orderMs : atMs)
       yield { id, at, level, text, raw, trace, process, machine, file, position }
       if (--left === 0) return
-    }
-  }
-}
-
-async function expireLines(
-  { runtime, observer }: HoldfastNode,
-  { name, retainMs }: Definition,
-  store: ChunkStore,
-  signal: AbortSignal,
-): Promise<void> {
-  const expiry = trackOutage(
-    { runtime, observer },
-    {
-      task: `retention of logs "${name}"`,
-      fields: { name },
-      failedEvent: 'logRetentionFailed',
-      signal,
-    },
-  )
-  for (let delayMs = minuteMs; !signal.aborted; delayMs = Math.min(retainMs, hourMs)) {
-    try {
-      await sleep(runtime.timers, delayMs, { signal, background: true })
-      await store.expire(Math.floor(runtime.clock.wallMs()) - retainMs - 1, signal)
-      expiry.recovered()
-    } catch (error) {
-      expiry.failed(error)
     }
   }
 }

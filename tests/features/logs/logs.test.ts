@@ -183,6 +183,22 @@ describe('searching', () => {
       { retainMs: 120_000, everyMs: 60_000 },
     ),
   )
+
+  it(
+    'a collector with a shorter retainMs deletes no lines of the others',
+    withLogs(
+      async ({ app, write, pass, another, stored }) => {
+        await write('kept\n')
+        await app.flush()
+        await using other = another()
+        const options = { files: ['/other.txt'], machine: 'other', everyMs: 60_000 }
+        await logs(other, 'app', { ...options, retainMs: 60_000 }).flush()
+        await pass(190_000)
+        expect(await stored()).toEqual(['kept'])
+      },
+      { everyMs: 60_000 },
+    ),
+  )
 })
 
 it(

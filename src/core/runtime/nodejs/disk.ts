@@ -22,6 +22,7 @@ import {
 } from '../../errors/errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../disk.ts'
 import { fileMode, folderMode } from '../disk.ts'
+import { writerFinder } from './file-writers.ts'
 import { restrictDefaultFolder } from './private-files.ts'
 
 const readLengthMax = 2 ** 30
@@ -77,6 +78,7 @@ export function nodeDisk(): Disk {
       }
     },
     linkTarget,
+    hasWriter: writerFinder(),
     gunzip,
     async lock(folder) {
       await withDiskErrors(`make ${folder}`, makeFolder(folder))

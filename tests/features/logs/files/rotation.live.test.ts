@@ -1,5 +1,6 @@
 /** Which real file continues which, and what is reported when none does. */
 import fs from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import { afterAll, beforeEach, expect, it } from 'vitest'
 import type { Logs } from '../../../../src/api/observability.ts'
@@ -164,3 +165,27 @@ it('never opens a SQLite file, whose locks this process would lose', async () =>
   await collect('*').finally(() => Object.assign(disk, { open }))
   expect(new Set(opened)).toEqual(new Set([at('app.log')]))
 })
+
+it.runIf(process.platform === 'linux')(
+  'LG-2: follows a deleted file until its writer closes it, however long that is quiet',
+  async () => {
+    write('a.log', 'one\n')
+    const writer = fs.openSync(at('a.log'), 'a')
+    const app = start('*.log')
+    await app.flush()
+    fs.rmSync(at('a.log'))
+    const flushAfterQuiet = async () => {
+      await app.flush()
+      await delay(5_100)
+      await app.flush()
+    }
+    await flushAfterQuiet()
+    fs.writeSync(writer, 'two\n')
+    expect(await stored(app)).toEqual(['one', 'two'])
+    fs.closeSync(writer)
+    await flushAfterQuiet()
+    expect(app.stats().files).toBe(0)
+    expect(warned()).toEqual([])
+    await app.stop()
+  },
+)
