@@ -146,12 +146,12 @@ function requireSignature(
   throw rejectRequest(401, new InvalidArgumentError(message, { cause: failure }))
 }
 
-/** Latin-1 has a character for each byte, so nothing of a body in another encoding is lost. */
 function decode(bytes: Uint8Array): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
-  } catch {
-    return new TextDecoder('latin1').decode(bytes)
+  } catch (cause) {
+    const message = 'the body of the webhook is not UTF-8'
+    throw rejectRequest(400, new InvalidArgumentError(message, { cause }))
   }
 }
 

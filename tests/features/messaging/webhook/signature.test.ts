@@ -89,13 +89,19 @@ it('accepts a payload of 1,000 levels, and no more', async () => {
   await expect(verify(1_001)).rejects.toThrow('nested more than 1000 levels')
 })
 
-it.each([
-  ['UTF-8 with a byte order mark', Buffer.from('\ufeff"café"')],
-  ['Latin-1', Buffer.from('"café"', 'latin1')],
-])('verifies the raw bytes of a body in %s', async (_, bytes) => {
-  const signature = new Signer(secret).sign('a', new Date(nowMs), bytes)
+/** A `Request` and the bare bytes, both with a valid signature. */
+function signedRequests(bytes) {
   const headers = new Headers(signedHeaders(secrets, 'a', nowMs, ''))
-  headers.set('webhook-signature', signature)
-  for (const received of [request(headers, bytes), { headers, body: bytes }])
+  headers.set('webhook-signature', new Signer(secret).sign('a', new Date(nowMs), bytes))
+  return [request(headers, bytes), { headers, body: bytes }]
+}
+
+it('verifies the raw bytes of a body with a byte order mark', async () => {
+  for (const received of signedRequests(Buffer.from('\ufeff"café"')))
     expect((await verifyWebhook(received, { secrets })).body).toBe('café')
+})
+
+it('refuses a signed body that is not UTF-8', async () => {
+  for (const received of signedRequests(Buffer.from('"café"', 'latin1')))
+    await expect(verifyWebhook(received, { secrets })).rejects.toThrow('is not UTF-8')
 })
