@@ -151,7 +151,11 @@ it.each([300, 1_000])(
           ...runtime,
           clock: { ...runtime.clock, wallMs: () => runtime.clock.wallMs() + offsetMs() },
         })
-      const [first, second, other] = [nodeAt(() => aheadMs), nodeAt(() => aheadMs), nodeAt(() => -400)]
+      const [first, second, other] = [
+        nodeAt(() => aheadMs),
+        nodeAt(() => aheadMs),
+        nodeAt(() => -400),
+      ]
       const peer = hybridClock(other, 'orders')
       for (const next of [first, second]) {
         aheadMs = stepMs
