@@ -65,7 +65,7 @@ describe.each(Object.entries(runners))('%s', (_, runner) => {
         insert(tx)
         return refusal
       }
-      expect(await run(work)).toBe(refusal)
+      expect(await run(work)).toStrictEqual(refusal)
       expect(count()).toBe(0)
     }),
   )

@@ -1,11 +1,11 @@
 /**
  * Problem documents for what handlers throw. The outcome of an error is that of one call, and the handler may have written
- * something before it: only a refusal, a rejected request or an error of our own middleware says that nothing happened.
+ * something before it: only its own refusal, a rejected request or an error of our own middleware says that nothing happened.
  */
 
 import { isDeepStrictEqual } from 'node:util'
 import { isApplicationError } from '../../core/errors/application-errors.ts'
-import { isHoldfastError, isRefusal } from '../../core/errors/errors.ts'
+import { isHoldfastError, isOwnRefusal } from '../../core/errors/errors.ts'
 import { rejectionStatusOf } from '../../core/errors/rejected-request.ts'
 import { isNestingError, isTooDeep } from '../../core/values/nesting.ts'
 import { mismatchOf } from '../../core/values/schema.ts'
@@ -29,7 +29,7 @@ export function errorReply(error: unknown, state: ExchangeState, request: Failed
   const status = httpStatusOf(error)
   if (status !== undefined && !isHoldfastError(error)) return jsonReply(httpProblem(error, status))
   const inner = callProblem(error, state, request)
-  const isVerdict = isRefusal(error) || rejectionStatusOf(error) !== undefined
+  const isVerdict = isOwnRefusal(error) || rejectionStatusOf(error) !== undefined
   const coversRequest = isVerdict ? state.isRetry !== true : error === state.middlewareError
   const result = coversRequest ? inner : withUnknownOutcome(inner, method)
   const { code, outcome, detail } = result.body

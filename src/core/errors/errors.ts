@@ -184,7 +184,7 @@ export class Refusal extends HoldfastError {
 
 /**
  * Creates a refusal: the application's answer "no", which is not retried. Return or throw it, and only before your
- * function has had an effect.
+ * function has had an effect. A refusal that merely escapes from another call says nothing about your function.
  * @example
  * if (order.cents > 100_000) throw refuse('over the limit', { limitCents: 100_000 })
  */
@@ -195,6 +195,21 @@ export function refuse(reason: string, details: Readonly<Record<string, unknown>
 /** Tests whether a value is a refusal, also one from another process or another copy of the package. */
 export function isRefusal(value: unknown): value is Refusal {
   return isHoldfastError(value) && value.code === 'refused'
+}
+
+/** Set on a refusal that a call has thrown to its caller, or that a participant has made. */
+export const refusalOrigin: unique symbol = Symbol.for('holdfast.refusalOrigin')
+
+export function originOf(refusal: Refusal): 'call' | 'participant' | undefined {
+  return (refusal as { [refusalOrigin]?: 'call' | 'participant' })[refusalOrigin]
+}
+
+/**
+ * Whether what a user's function threw proves that the function had no effect. The refusal of a call inside it proves that
+ * only of the call. Pass the function's result through `throwIfRefusal` first: a refusal that it returns is its own.
+ */
+export function isOwnRefusal(thrown: unknown): boolean {
+  return isRefusal(thrown) && thrown.outcome === 'not-applied' && originOf(thrown) !== 'call'
 }
 
 // ── unknown: it may have happened ──────────────────────────────────────────────────────────────────

@@ -5,22 +5,46 @@
 import {
   type HoldfastError,
   isHoldfastError,
+  isOwnRefusal,
   isRefusal,
   type Outcome,
   OutcomeUnknownError,
+  originOf,
   outcomeOf,
+  type Refusal,
+  refusalOrigin,
 } from './errors.ts'
 
 const inner: unique symbol = Symbol.for('holdfast.innerOutcome')
 
-/** Returns the error to rethrow when a user's function threw `error`. Its outcome becomes `unknown`, unless it is a refusal. */
+/** Returns the error to rethrow when a user's function threw `error`. Its outcome becomes `unknown`, unless it is the function's own refusal. */
 export function escapedError(error: unknown): unknown {
-  return isRefusal(error) ? error : withUnknownOutcome(error)
+  return isOwnRefusal(error) ? markCrossed(error) : withUnknownOutcome(error)
 }
 
-/** The result of a user's function. A refusal that it returns is thrown, so that both forms mean the same. */
+/**
+ * Returns the error that a call throws to its caller, so that a refusal does not count as the caller's own. It is a copy,
+ * because a program may throw one refusal many times.
+ */
+export function markCrossed<Thrown>(error: Thrown): Thrown {
+  if (!isRefusal(error) || originOf(error) !== undefined) return error
+  return copyError(error, { [refusalOrigin]: { value: 'call' } })
+}
+
+/** A participant's refusal stays that of its step, although it leaves through the call that runs the transaction. */
+export function markAsParticipants(refusal: Refusal): Refusal {
+  return copyError(refusal, { [refusalOrigin]: { value: 'participant' } })
+}
+
+/** A function that returns the refusal of another call makes it its own. */
+export function adoptRefusal(refusal: Refusal): Refusal {
+  if (originOf(refusal) !== 'call') return refusal
+  return copyError(refusal, { [refusalOrigin]: { value: undefined } })
+}
+
+/** The result of a user's function. A refusal that it returns is thrown, as the function's own. */
 export function throwIfRefusal<Result>(result: Result): Result {
-  if (isRefusal(result)) throw result
+  if (isRefusal(result)) throw adoptRefusal(result)
   return result
 }
 
@@ -40,10 +64,7 @@ export function withUnknownOutcome<Thrown>(
   details?: HoldfastError['details'],
 ): Thrown {
   if (!isHoldfastError(error) || (error.outcome === 'unknown' && !details)) return error
-  const copy: HoldfastError = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
-  return Object.defineProperties(copy, {
-    ...Object.getOwnPropertyDescriptors(error),
-    stack: { value: error.stack, writable: true, configurable: true },
+  return copyError(error, {
     outcome: { value: 'unknown', enumerable: true, writable: true, configurable: true },
     details: {
       value: details ? { ...error.details, ...details } : error.details,
@@ -52,7 +73,16 @@ export function withUnknownOutcome<Thrown>(
       configurable: true,
     },
     [inner]: { value: innerOutcomeOf(error) },
-  }) as Thrown
+  })
+}
+
+function copyError<Thrown extends Error>(error: Thrown, changes: PropertyDescriptorMap): Thrown {
+  const copy: Thrown = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error))
+  return Object.defineProperties(copy, {
+    ...Object.getOwnPropertyDescriptors(error),
+    stack: { value: error.stack, writable: true, configurable: true },
+    ...changes,
+  })
 }
 
 /**

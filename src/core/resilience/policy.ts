@@ -5,7 +5,12 @@
 import { isApplicationError } from '../errors/application-errors.ts'
 import { errorFields } from '../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError, isRefusal } from '../errors/errors.ts'
-import { escapedError, innerOutcomeOf, withUnknownOutcome } from '../errors/inner-outcome.ts'
+import {
+  escapedError,
+  innerOutcomeOf,
+  markCrossed,
+  withUnknownOutcome,
+} from '../errors/inner-outcome.ts'
 import type { Observer } from '../observability/observer.ts'
 import {
   requireBoolean,
@@ -191,7 +196,7 @@ function policyPart(
     if (fallback !== undefined) requireFunction('fallback', fallback)
     requireBoolean('singleCall', singleCall)
     if (lifecycle.stopping.aborted) throw new ClosedError(`${subject} was stopped`)
-    const wrapped = singleCall ? work : withEscapedErrors(work)
+    const wrapped = withErrorHandler(work, singleCall ? throwCrossed : throwEscaped)
     const limits = options[callLimits]
     const caller =
       signal === undefined && limits === undefined
@@ -212,19 +217,24 @@ function policyPart(
   }
 }
 
-/** Wraps the work so that the outcome of its errors describes the whole function, and not one inner call. */
-function withEscapedErrors<Result>(
+function withErrorHandler<Result>(
   work: (attempt: Attempt) => Promise<Result>,
+  onError: (error: unknown) => never,
 ): (attempt: Attempt) => Promise<Result> {
   return (attempt) => {
     try {
-      return Promise.resolve(work(attempt)).then(undefined, throwEscaped)
+      return Promise.resolve(work(attempt)).then(undefined, onError)
     } catch (error) {
-      return throwEscaped(error)
+      return onError(error)
     }
   }
 }
 
+function throwCrossed(error: unknown): never {
+  throw markCrossed(error)
+}
+
+/** The outcome of the error describes the whole function, and not one inner call. */
 function throwEscaped(error: unknown): never {
   throw isApplicationError(error) ? error : escapedError(error)
 }

@@ -11,7 +11,7 @@ import {
   isRefusal,
   OutcomeUnknownError,
 } from '../errors/errors.ts'
-import { innerOutcomeOf, withUnknownOutcome } from '../errors/inner-outcome.ts'
+import { innerOutcomeOf, markCrossed, withUnknownOutcome } from '../errors/inner-outcome.ts'
 import { retryAfterMsOf } from '../errors/retry-after.ts'
 import { type Observer, silentObserver } from '../observability/observer.ts'
 import {
@@ -260,5 +260,5 @@ function finalError(
   }
   const details = { ...last.details, ...options.details }
   const error = new HoldfastError(last.code, outcome, message, { ...options, details })
-  return isUnknown ? withUnknownOutcome(error) : error
+  return isUnknown ? withUnknownOutcome(error) : markCrossed(error)
 }

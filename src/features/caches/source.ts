@@ -3,7 +3,7 @@
  */
 
 import { InvalidArgumentError, isRefusal, outcomeOf } from '../../core/errors/errors.ts'
-import { escapedError, throwIfRefusal } from '../../core/errors/inner-outcome.ts'
+import { escapedError, markCrossed, throwIfRefusal } from '../../core/errors/inner-outcome.ts'
 import { shownType } from '../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { timeoutExecutor } from '../../core/resilience/timeout.ts'
@@ -62,7 +62,7 @@ export function createSource<Value>(
       ({ signal }) => calls.run(() => limitCall(node.runtime, limit, () => saveAndDrop(signal))),
       { signal: limit.signal },
     )
-    if (isRefusal(result)) throw result
+    if (isRefusal(result)) throw markCrossed(result)
   }
   const writeThrough =
     (saveCopy: (key: string, value: Value) => Promise<void>) =>

@@ -3,7 +3,7 @@
  */
 
 import { isRefusal } from '../../../core/errors/errors.ts'
-import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import { markCrossed, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { requireInteger } from '../../../core/options/arguments.ts'
 import { isAborted } from '../../../core/resilience/attempt-scope.ts'
 import type { ExecuteOptions } from '../../../core/resilience/executor.ts'
@@ -58,9 +58,13 @@ export function createSourceCalls<Value>(
       const signal = () => (stopped.aborted ? stopped : attempt.signal)
       function begin(): Promise<Result> {
         counters.forUpdate().loads += 1
-        return observer.span('cache load', { attributes: { cache: name } }, async () =>
-          throwIfRefusal(await work(signal)),
-        )
+        return observer.span('cache load', { attributes: { cache: name } }, async () => {
+          try {
+            return throwIfRefusal(await work(signal))
+          } catch (error) {
+            throw markCrossed(error)
+          }
+        })
       }
       const slot = {
         keys,
@@ -124,7 +128,10 @@ export function createSourceCalls<Value>(
   })
   async function loadInBatch(request: LoadRequest): Promise<unknown> {
     const values = await batches.add(request.key, request)
-    return values ? throwIfRefusal(values.get(request.key)) : loadOne(request)
+    if (!values) return loadOne(request)
+    const value = values.get(request.key)
+    if (isRefusal(value)) throw markCrossed(value)
+    return value
   }
   return {
     expect: batches.expect,

@@ -10,6 +10,7 @@ import {
   OutcomeUnknownError,
   refuse,
 } from '../../../core/errors/errors.ts'
+import { markCrossed } from '../../../core/errors/inner-outcome.ts'
 import { drainMsOf, requireInteger } from '../../../core/options/arguments.ts'
 import type { HoldfastNode, Part, Running, StopOptions } from '../../../core/ports/node.ts'
 import { lazyModule } from '../../../core/runtime/lazy-module.ts'
@@ -151,7 +152,7 @@ function capture(work: () => unknown): () => unknown {
 
 function unwrapResult(subject: string, result: CommandResult): unknown {
   if (result[0] === 'done') return result[1]
-  if (result[0] === 'refused') throw refuse(result[1], result[2])
+  if (result[0] === 'refused') throw markCrossed(refuse(result[1], result[2]))
   if (result[0] === 'reused')
     throw new KeyReusedError(`${subject} has already run this id with another command`)
   if (result[0] === 'forgotten') {

@@ -9,13 +9,14 @@ import { errorFields, errorText } from '../../../core/errors/describe-error.ts'
 import {
   DeadlineExceededError,
   InvalidArgumentError,
-  isRefusal,
+  isOwnRefusal,
   OutcomeUnknownError,
 } from '../../../core/errors/errors.ts'
 import { checkResponse } from '../../../core/errors/http-response.ts'
 import {
   afterPossibleEffect,
   escapedError,
+  markCrossed,
   throwIfRefusal,
 } from '../../../core/errors/inner-outcome.ts'
 import { shownValue } from '../../../core/options/arguments.ts'
@@ -115,11 +116,11 @@ async function send(
       finished.abort()
     }
   } catch (error) {
-    if (!isRefusal(error)) throw escapedError(error)
+    if (!isOwnRefusal(error)) throw escapedError(error)
     const decided = await stored.decide(key, 'rolled-back').catch((cause: unknown) => {
       observer.event('halfMessageDelayed', { name, id, ...errorFields(cause) })
     })
-    if (decided?.outcome !== 'committed') throw error
+    if (decided?.outcome !== 'committed') throw markCrossed(error)
     observer.event('halfMessageContradicted', { name, id, decided: 'commit', work: 'refused' })
     throw afterPossibleEffect(error)
   }

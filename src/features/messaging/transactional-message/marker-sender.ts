@@ -3,7 +3,11 @@
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { DeadlineExceededError, InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { afterPossibleEffect, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import {
+  afterPossibleEffect,
+  markCrossed,
+  throwIfRefusal,
+} from '../../../core/errors/inner-outcome.ts'
 import type { Joined, Transaction, TransactionPart } from '../../../core/ports/transaction.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
@@ -133,7 +137,9 @@ export async function createMarkerSender(
     } catch (error) {
       const outcome = await concludeUnlessOpen(half, state)
       hasEnded = true
-      throw outcome === 'rolled-back' || !mayCommit ? error : afterPossibleEffect(error)
+      throw outcome === 'rolled-back' || !mayCommit
+        ? markCrossed(error)
+        : afterPossibleEffect(error)
     }
     const outcome = await concludeUnlessOpen(half, state)
     hasEnded = true

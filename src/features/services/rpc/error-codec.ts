@@ -2,17 +2,22 @@
  * Encodes and decodes errors that cross the wire: bounded, without a stack, and honest about the
  * outcome. What a procedure throws says nothing about its effects: it may have done half of its work before an inner call
  * failed. So `not-applied` is sent as `outcome-unknown`, and `invalid` keeps its code with the outcome `unknown`. Only
- * `refuse()` says that nothing happened.
+ * the procedure's own `refuse()` says that nothing happened.
  */
 
 import { boundedDetails } from '../../../core/errors/bounded-details.ts'
 import {
   type HoldfastError,
   isHoldfastError,
+  isOwnRefusal,
   type Outcome,
   Refusal,
 } from '../../../core/errors/errors.ts'
-import { innerOutcomeOf, withUnknownOutcome } from '../../../core/errors/inner-outcome.ts'
+import {
+  innerOutcomeOf,
+  markCrossed,
+  withUnknownOutcome,
+} from '../../../core/errors/inner-outcome.ts'
 import { shorten } from '../../../core/errors/shorten.ts'
 import { rebuildError } from './rpc-error.ts'
 
@@ -36,7 +41,7 @@ function describe(error: unknown, isOutcomeTrusted: boolean): Record<string, unk
     message: shorten(error.message, messageLengthMax),
     ...boundedDetails(error, detailsLengthMax),
   }
-  if (error.code === 'refused' && error.outcome === 'unknown') {
+  if (error.code === 'refused' && !isOwnRefusal(error)) {
     return { code: 'refused', outcome: 'unknown', inner: 'not-applied', ...content }
   }
   // On the wire, `application` marks a refusal.
@@ -58,7 +63,8 @@ export function decodeError(bytes: Uint8Array): HoldfastError {
   const message = typeof fields.message === 'string' ? fields.message : 'the call failed'
   const outcome = isOutcome(fields.outcome) ? fields.outcome : 'unknown'
   const details = isRecord(fields.details) ? fields.details : {}
-  if (fields.application === true && outcome !== 'unknown') return new Refusal(message, { details })
+  if (fields.application === true && outcome !== 'unknown')
+    return markCrossed(new Refusal(message, { details }))
   if (outcome === 'unknown' && isOutcome(fields.inner)) {
     return withUnknownOutcome(rebuildError(code, fields.inner, message, { details }))
   }

@@ -1,6 +1,7 @@
 /**
  * The errors of RPC. They are sent as code, outcome, message and details. Stack traces stay on the server.
  */
+
 import {
   CancelledError,
   CapabilityMissingError,
@@ -22,6 +23,7 @@ import {
   StoreBusyError,
   UnavailableError,
 } from '../../../core/errors/errors.ts'
+import { markCrossed } from '../../../core/errors/inner-outcome.ts'
 
 /** The peer sent bytes that are not this protocol. The connection is closed. */
 export class RpcProtocolError extends OutcomeUnknownError {}
@@ -73,5 +75,5 @@ export function rebuildError(
   }
   const CodeClass = classes.get(code)
   const error = CodeClass && new CodeClass(message, options)
-  return error?.outcome === outcome ? error : new byOutcome[outcome](message, options)
+  return error?.outcome === outcome ? markCrossed(error) : new byOutcome[outcome](message, options)
 }

@@ -14,7 +14,11 @@ import {
   KeyReusedError,
   refuse,
 } from '../../../core/errors/errors.ts'
-import { innerOutcomeOf, withUnknownOutcome } from '../../../core/errors/inner-outcome.ts'
+import {
+  innerOutcomeOf,
+  markCrossed,
+  withUnknownOutcome,
+} from '../../../core/errors/inner-outcome.ts'
 import { shorten } from '../../../core/errors/shorten.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 
@@ -41,7 +45,7 @@ export type StoredResponse =
       readonly kind: 'error'
       readonly code: string
       readonly message: string
-      /** Set on a refusal if an earlier attempt may have taken effect. */
+      /** Set on a refusal if the work may have taken effect. */
       readonly isInDoubt?: true
       /** Set on a refusal. */
       readonly details?: Readonly<Record<string, unknown>>
@@ -160,5 +164,5 @@ export function decodeResponse<Response>(stored: StoredResponse, values: Seriali
     throw withUnknownOutcome(new HoldfastError(stored.code, 'invalid', stored.message))
   }
   const refusal = refuse(stored.message, stored.details)
-  throw stored.isInDoubt ? withUnknownOutcome(refusal) : refusal
+  throw stored.isInDoubt ? withUnknownOutcome(refusal) : markCrossed(refusal)
 }

@@ -6,11 +6,16 @@
 import {
   type HoldfastError,
   isHoldfastError,
+  isOwnRefusal,
   isRefusal,
   OutcomeUnknownError,
   type Refusal,
 } from '../../../core/errors/errors.ts'
-import { withUnknownOutcome } from '../../../core/errors/inner-outcome.ts'
+import {
+  markCrossed,
+  throwIfRefusal,
+  withUnknownOutcome,
+} from '../../../core/errors/inner-outcome.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import { encodeError, encodeResponse, isStorableError, type StoredResponse } from './key-record.ts'
@@ -57,15 +62,14 @@ async function executeOrReplay<Response>(
   if (earlier !== undefined) return { status: 'replayed', response: earlier }
   let result: AttemptResult
   try {
-    const response = await work(attempt)
-    if (isRefusal(response)) throw response
+    const response = throwIfRefusal(await work(attempt))
     result = { status: 'executed', response: encodeResponse(key, response, values) }
   } catch (thrown) {
     if (attempt.committed !== undefined) return { status: 'replayed', response: attempt.committed }
     if (!isStorableError(thrown)) throw thrown
     // A refusal proves only that its own attempt had no effect.
-    const isCertain = isRefusal(thrown) && (!isRetry || refusalIsFinal === true)
-    const error = (isCertain ? thrown : withUnknownOutcome(thrown)) as HoldfastError
+    const isCertain = refusalIsFinal ? isRefusal(thrown) : isOwnRefusal(thrown) && !isRetry
+    const error = isCertain ? markCrossed(thrown) : withUnknownOutcome(thrown)
     result = { status: 'executed', response: encodeError(error), error }
   }
   const winner = attempt.committed ?? (await kept?.settle(key, attempt, result.response))

@@ -13,7 +13,7 @@ import {
   isHoldfastError,
   type Refusal,
 } from '../../../core/errors/errors.ts'
-import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import { markCrossed, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import {
   requireFunction,
   requireInteger,
@@ -179,7 +179,7 @@ function createTransactionRunner<Tx>(
       )
     } catch (error) {
       const isCancelled = isHoldfastError(error) && error.code === 'cancelled'
-      if (!isCancelled || !signal.aborted || caller?.aborted) throw error
+      if (!isCancelled || !signal.aborted || caller?.aborted) throw markCrossed(error)
       stopped.throwIfAborted()
       throw new DeadlineExceededError(
         'not-applied',

@@ -4,7 +4,7 @@
 
 import { isRefusal, type Refusal, refuse } from '../../../core/errors/errors.ts'
 import { checkResponse } from '../../../core/errors/http-response.ts'
-import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import { markAsParticipants, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
 import type { Marker } from './marker-table.ts'
 import type { Steps } from './savepoints.ts'
@@ -58,9 +58,9 @@ function replayResult(
   { state, result }: Marker,
   onRepeat: MarkerOps['onRepeat'],
 ): unknown {
-  if (state === 'undone') throw refuse(`"${id}" was undone before it came`)
+  if (state === 'undone') throw markAsParticipants(refuse(`"${id}" was undone before it came`))
   const value: unknown = JSON.parse(String(result))
-  if (state === 'refused') return refuse(String(value ?? `"${id}" was refused`))
+  if (state === 'refused') return markAsParticipants(refuse(String(value ?? `"${id}" was refused`)))
   onRepeat?.(id)
   return value
 }

@@ -4,7 +4,8 @@
 
 import { isTransactionGone } from '../../../core/errors/client-error.ts'
 import { endedByWorkError } from '../../../core/errors/ended-transaction.ts'
-import { isRefusal } from '../../../core/errors/errors.ts'
+import { isOwnRefusal, isRefusal } from '../../../core/errors/errors.ts'
+import { markAsParticipants } from '../../../core/errors/inner-outcome.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import type { Savepoint, StatementRunner } from '../../../core/sql/join/runner.ts'
 import { openSavepoint } from '../../../core/sql/join/savepoint.ts'
@@ -30,10 +31,10 @@ export function* inSavepoint(runner: StatementRunner, work: () => unknown): Step
     } catch (error) {
       if (isRefusal(error)) yield* close(savepoint, error)
       else yield savepoint.abandon?.()
-      throw error
+      throw isRefusal(error) && isOwnRefusal(error) ? markAsParticipants(error) : error
     }
     yield* close(savepoint, result)
-    return result
+    return isRefusal(result) ? markAsParticipants(result) : result
   } finally {
     numbers.free.push(number)
   }

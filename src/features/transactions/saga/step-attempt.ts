@@ -7,11 +7,12 @@ import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   DeadlineExceededError,
   InvalidArgumentError,
+  isOwnRefusal,
   isRefusal,
   type Refusal,
 } from '../../../core/errors/errors.ts'
 import { checkResponse } from '../../../core/errors/http-response.ts'
-import { innerOutcomeOf } from '../../../core/errors/inner-outcome.ts'
+import { adoptRefusal, innerOutcomeOf } from '../../../core/errors/inner-outcome.ts'
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
@@ -55,7 +56,7 @@ export async function attemptStep(
   try {
     const returned = work(limit)
     const value = checkResponse(isPromise(returned) ? await limit.race(returned) : returned)
-    return isRefusal(value) ? refusalResult(value) : successResult(value, options)
+    return isRefusal(value) ? refusalResult(adoptRefusal(value)) : successResult(value, options)
   } catch (error) {
     if (limit.isInterrupted) return { kind: 'cut' }
     if (isRefusal(error)) return refusalResult(error)
@@ -71,11 +72,11 @@ export function discardResult(returned: unknown): Refusal | undefined {
   return isRefusal(returned) ? returned : undefined
 }
 
-function refusalResult({ message, outcome }: Refusal): StepResult {
+function refusalResult(refusal: Refusal): StepResult {
   return {
     kind: 'refused',
-    reason: shorten(message, refusalLengthMax),
-    isInDoubt: outcome === 'unknown',
+    reason: shorten(refusal.message, refusalLengthMax),
+    isInDoubt: !isOwnRefusal(refusal),
   }
 }
 

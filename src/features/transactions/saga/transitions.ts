@@ -26,7 +26,7 @@ export type Move =
 
 export type StepResult =
   | { readonly kind: 'done'; readonly result: unknown }
-  /** `isInDoubt`: the refusal itself has the outcome `unknown`. `isFinal`: as the option `refusalIsFinal` of a pivot. */
+  /** `isInDoubt`: the refusal is not the step's own, or has the outcome `unknown`. `isFinal`: as the option `refusalIsFinal` of a pivot. */
   | {
       readonly kind: 'refused'
       readonly reason: string
@@ -282,7 +282,10 @@ export function recordRunResult(
     if (kind === 'retriable') return park(state, name, `refused: ${stepResult.reason}`, nowMs)
     const isFinal = planned.refusalIsFinal || stepResult.isFinal
     if (kind === 'pivot' && state.steps[index]?.doubt && !isFinal) {
-      const reason = `refused: ${stepResult.reason}; but an earlier attempt may have taken effect`
+      const why = stepResult.isInDoubt
+        ? 'the refusal is that of a call in the step, which may have had other effects; if it has none, return the refusal or set refusalIsFinal'
+        : 'an earlier attempt may have taken effect'
+      const reason = `refused: ${stepResult.reason}; but ${why}`
       return park(state, name, reason, nowMs)
     }
     return startRollback(state, { kind: 'refused', step: name, reason: stepResult.reason })

@@ -9,6 +9,7 @@ import {
   LimitExceededError,
   OutcomeUnknownError,
 } from '../../../core/errors/errors.ts'
+import { markCrossed, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { requireInteger, requireText } from '../../../core/options/arguments.ts'
 import { canonicalJson } from '../../../core/values/canonical-json.ts'
 import type { AsJson, IfConcrete } from '../../../core/values/codec.ts'
@@ -77,9 +78,11 @@ export async function runStoreAttempt<Value, Result>(
     })
   })
   await Promise.race([durable, left])
-  const result = await working
-  if (isRefusal(result)) throw result
-  return result
+  try {
+    return throwIfRefusal(await working)
+  } catch (error) {
+    throw markCrossed(error)
+  }
 }
 
 function createWorkspace<Value>(

@@ -2,8 +2,10 @@
  * `ask`: stores a request in a run's journal, and waits for the entry with its reply. The callers that wait for one run share one
  * reader of that journal.
  */
+
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import { HoldfastError, isHoldfastError, outcomeOf } from '../../../../core/errors/errors.ts'
+import { markCrossed } from '../../../../core/errors/inner-outcome.ts'
 import {
   hasEnded,
   type JournalEntry,
@@ -106,7 +108,7 @@ export function createRequestSender(client: JobClient): SendRequest {
     }
     const { value, error } = reply
     if (error === undefined) return value
-    if (error.outcome !== 'unknown' || error.isLateRefusal) throw restoreError(error)
+    if (error.outcome !== 'unknown' || error.isLateRefusal) throw markCrossed(restoreError(error))
     throw new HoldfastError('no-reply', 'unknown', error.message, { details: { id, requestId } })
   }
 }

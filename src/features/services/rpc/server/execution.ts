@@ -5,7 +5,12 @@
 
 import { isApplicationError } from '../../../../core/errors/application-errors.ts'
 import { errorFields } from '../../../../core/errors/describe-error.ts'
-import { CancelledError, isRefusal, OutcomeUnknownError } from '../../../../core/errors/errors.ts'
+import {
+  CancelledError,
+  isOwnRefusal,
+  isRefusal,
+  OutcomeUnknownError,
+} from '../../../../core/errors/errors.ts'
 import { escapedError, throwIfRefusal } from '../../../../core/errors/inner-outcome.ts'
 import type { Observer } from '../../../../core/observability/observer.ts'
 import { rpcAttributes } from '../../../../core/observability/tracing/conventions.ts'
@@ -108,7 +113,8 @@ function runInSpan(
   return context.observer.span(target.route, options, async () => {
     try {
       const view = new CallView(call, context.nowMs)
-      if (target.interceptors.length === 0) return await handle(context, call, target, input, view)
+      if (target.interceptors.length === 0)
+        return throwIfRefusal(await handle(context, call, target, input, view))
       const fullCall = { ...view, signal: view.signal, service, procedure, input }
       return await runInterceptors(context, call, target, fullCall)
     } catch (error) {
@@ -127,7 +133,7 @@ async function runInterceptors(
 ): Promise<unknown> {
   let innermostError: unknown
   try {
-    return await intercept<RpcCall>(target.interceptors, fullCall, async (last) => {
+    const result = await intercept<RpcCall>(target.interceptors, fullCall, async (last) => {
       try {
         return throwIfRefusal(await handle(context, call, target, last.input, last))
       } catch (error) {
@@ -135,8 +141,10 @@ async function runInterceptors(
         throw error
       }
     })
+    return throwIfRefusal(result)
   } catch (error) {
-    const isTrusted = call.hasStarted || error === innermostError || isApplicationError(error)
+    const isConstructed = isApplicationError(error) || isOwnRefusal(error)
+    const isTrusted = call.hasStarted || error === innermostError || isConstructed
     throw isTrusted ? error : escapedError(error)
   }
 }
