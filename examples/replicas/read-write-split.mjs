@@ -4,14 +4,13 @@ import { readWriteSplit } from 'holdfast/data'
 import { primary, replica, rowsOf, stop } from './servers.mjs'
 
 const node = holdfast({ namespace: 'examples' })
-const options = { primary, replicas: [replica], lagMaxMs: 1_000 }
-const catalogue = readWriteSplit(node, 'catalogue', options)
+const catalogue = readWriteSplit(node, 'catalogue', { primary, replicas: [replica] })
 
 const addProduct = (tx) => tx.query("INSERT INTO products VALUES ('Kelp soap')")
 const listProducts = (tx) => tx.query('SELECT name FROM products').then(rowsOf)
 
-const { position } = await catalogue.write(addProduct) // text: keep it in the user's session
-const [product] = await catalogue.read(listProducts, { atLeast: position })
+await catalogue.write(addProduct)
+const [product] = await catalogue.read(listProducts)
 console.log(product.name)
 await node.stop()
 await stop()

@@ -78,7 +78,7 @@ onReplicas.push(
   )([
     'position-is-ignored',
     'read-write-split/reads',
-    'if (\n        atLeast &&',
+    'if (atLeast &&',
     'if (false && ',
     'a user does not see their own write',
   ]),

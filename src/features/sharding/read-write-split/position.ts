@@ -17,6 +17,15 @@ export function includes(position: Position, other: Position): boolean {
   return true
 }
 
+/** The earliest position that includes both. */
+export function latest(one?: Position, other?: Position): Position | undefined {
+  if (one === undefined || other === undefined) return one ?? other
+  const merged = new Map(one)
+  for (const [counter, value] of other)
+    if ((merged.get(counter) ?? 0n) < value) merged.set(counter, value)
+  return merged
+}
+
 /** Returns text such as `v1.timeline-1.lsn-24156800`, which needs no escaping in a cookie or URL. This format must not change. */
 export function formatPosition(position: Position): string {
   return ['v1', ...[...position].map((counter) => counter.join('-'))].join('.')

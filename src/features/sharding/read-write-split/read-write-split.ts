@@ -1,8 +1,8 @@
 /**
  * Read-write splitting sends writes to the primary, and reads to replicas that are not too far behind.
  *
- * A read with `atLeast` includes the write that returned that position, in any process. The function of a read can run more
- * than once, and reads without `atLeast` are not monotonic.
+ * A read includes the earlier writes of its process, and with `atLeast` the write that returned that position in any process.
+ * The function of a read can run more than once, and reads are not monotonic.
  */
 
 import {
@@ -70,12 +70,16 @@ export interface ReadWriteSplit<Tx> extends Running {
     options?: Waiting,
   ): Promise<{ readonly result: Result; readonly position: string }>
   /**
+   * Sees the earlier writes of this process, unless `readYourWrites` is `false`, and the write whose position is `atLeast`.
    * Runs again elsewhere if its replica fails, and on the primary if it writes or locks.
    * @throws {LimitExceededError} no replica can answer, and `primaryReadsMax` is reached.
    */
   read<Result>(
     work: (tx: Tx) => Result | Promise<Result>,
-    options?: { readonly atLeast?: string | undefined } & Waiting,
+    options?: {
+      readonly atLeast?: string | undefined
+      readonly readYourWrites?: boolean
+    } & Waiting,
   ): Promise<Result>
   /** Includes all that was written or read so far. As `atLeast` of the next read, it makes reads monotonic. */
   position(): Promise<string>
@@ -109,19 +113,19 @@ const splitNames = optionNames<ReadWriteSplitOptions<unknown>>(
 )
 
 const readNames = optionNames<NonNullable<Parameters<ReadWriteSplit<unknown>['read']>[1]>>(
-  { atLeast: true, signal: true },
+  { atLeast: true, readYourWrites: true, signal: true },
   { position: 'atLeast' },
 )
 
 /**
  * Routes writes to the primary and reads to replicas, with read-your-writes consistency.
  *
- * A read with `atLeast` includes the write that returned this position, in any process.
+ * A read sees the earlier writes of its process. With `atLeast`, it also sees a write of another process.
  *
  * @example
  * const catalogue = readWriteSplit(node, 'catalogue', { primary: postgres(pool), replicas: [postgres('postgres://replica/shop')] })
- * const { position } = await catalogue.write((tx) => tx.query("INSERT INTO products VALUES ('Kelp soap')"))
- * await catalogue.read((tx) => tx.query('SELECT name FROM products'), { atLeast: position })
+ * await catalogue.write((tx) => tx.query("INSERT INTO products VALUES ('Kelp soap')"))
+ * await catalogue.read((tx) => tx.query('SELECT name FROM products'))
  */
 export function readWriteSplit<Tx>(
   node: HoldfastNode,
@@ -174,7 +178,6 @@ function createSplitPart<Tx>(
     `no replica of "${name}" can answer, and primaryReadsMax`,
     primaryReadsMax,
   )
-  const route = createReadRouter(node, pool, settings, fallbacks)
   const subject = `the read-write split "${name}"`
   const callSubject = `a call of ${subject}`
   const calls = createDrainingCalls(node, subject, () => {
@@ -197,6 +200,7 @@ function createSplitPart<Tx>(
     fallbacks,
     readPosition: () => calls.run(undefined, readPosition).catch(() => primaryOnly),
   })
+  const route = createReadRouter(node, pool, settings, fallbacks, reads)
 
   const split: ReadWriteSplit<Tx> & Part = {
     start: () => pool.open(),
@@ -212,13 +216,23 @@ function createSplitPart<Tx>(
       requireOptions('options', options)
       checkSignalOption(node, callSubject, options)
       return calls.run(options?.signal, async (signal) => {
-        const result = await primary.transaction(work, { signal }).finally(reads.noteWrite)
+        let hasBegun = false
+        const begin: typeof work = (tx) => {
+          hasBegun = true
+          return work(tx)
+        }
+        // A write that could not reach the primary must not keep reads from the replicas.
+        const result = await primary.transaction(begin, { signal }).finally(() => {
+          if (hasBegun) reads.noteWrite()
+        })
         const limit = {
           subject: callSubject,
           signal: options?.signal,
           outcome: 'not-applied',
         } as const
-        const reached = await limitCall(runtime, limit, readPosition).catch(() => primaryOnly)
+        const reached = await limitCall(runtime, limit, () => reads.refresh(readPosition)).catch(
+          () => primaryOnly,
+        )
         return { result, position: formatPosition(reached) }
       })
     },
@@ -227,7 +241,11 @@ function createSplitPart<Tx>(
       requireOptions('options', options)
       checkOptionNames(node, callSubject, options, readNames)
       const atLeast = options?.atLeast === undefined ? undefined : parsePosition(options.atLeast)
-      return calls.run(options?.signal, (signal) => route({ work, atLeast, signal }))
+      const { readYourWrites = true } = options ?? {}
+      requireBoolean('readYourWrites', readYourWrites)
+      return calls.run(options?.signal, (signal) =>
+        route({ work, atLeast, readYourWrites, signal }),
+      )
     },
     ...calls.running,
   }

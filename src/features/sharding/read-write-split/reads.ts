@@ -7,16 +7,17 @@ import { UnavailableError } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import type { InFlight } from '../../../core/sql/sql-server/in-flight.ts'
-import { includes, type Position, parsePositionRow } from './position.ts'
+import { includes, latest, type Position, primaryOnly } from './position.ts'
 import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
+import { type ReplicaReads, replicasTriedMax } from './replica-reads.ts'
 
 export interface Read<Tx, Result> {
   work(tx: Tx): Result | Promise<Result>
   readonly atLeast: Position | undefined
+  readonly readYourWrites: boolean
   readonly signal: AbortSignal
 }
 
-export const replicasTriedMax = 2
 /** At a higher level the snapshot would be older than the check of the position. */
 const readOptions = { readOnly: true, isolation: 'read committed' } as const
 
@@ -25,19 +26,16 @@ export function createReadRouter<Tx>(
   pool: ReplicaPool<Tx>,
   { name, primary, queries }: PoolSettings<Tx>,
   onPrimary: InFlight,
+  { required, hasReached, noteWrite }: ReplicaReads,
 ): <Result>(read: Read<Tx, Result>) => Promise<Result> {
   /** Returns `undefined` if the replica is behind or has failed. */
-  async function readOnReplica<Result>({ database, reads }: Replica<Tx>, read: Read<Tx, Result>) {
+  async function readOnReplica<Result>(replica: Replica<Tx>, read: Read<Tx, Result>) {
+    const { database, reads } = replica
     const { work, atLeast } = read
     let isUserError = false
     async function checkAndRun(tx: Tx) {
-      // Check on this connection, because a restarted replica can be behind its last health check.
-      if (
-        atLeast &&
-        !includes(parsePositionRow(await queries.rows(tx, queries.replayed)), atLeast)
-      ) {
+      if (atLeast && !(await hasReached(replica, tx, atLeast)))
         throw new UnavailableError('the replica is behind')
-      }
       try {
         return { result: await work(tx) }
       } catch (error) {
@@ -56,10 +54,15 @@ export function createReadRouter<Tx>(
     }
   }
 
-  async function readOnly<Result>(read: Read<Tx, Result>): Promise<Result> {
-    const limit = { subject: 'a read', signal: read.signal, outcome: 'not-applied' } as const
-    await limitCall(runtime, limit, () => pool.open())
-    for (const tried: Replica<Tx>[] = []; tried.length < replicasTriedMax; ) {
+  async function readOnly<Result>(given: Read<Tx, Result>): Promise<Result> {
+    const limit = { subject: 'a read', signal: given.signal, outcome: 'not-applied' } as const
+    const written = await limitCall(runtime, limit, async () => {
+      await pool.open()
+      return given.readYourWrites ? required() : undefined
+    })
+    const read = { ...given, atLeast: latest(given.atLeast, written) }
+    const needsPrimary = read.atLeast !== undefined && includes(read.atLeast, primaryOnly)
+    for (const tried: Replica<Tx>[] = []; !needsPrimary && tried.length < replicasTriedMax; ) {
       const replica = pool.pick(read.atLeast, tried)
       if (replica === undefined) break
       tried.push(replica)
@@ -77,7 +80,7 @@ export function createReadRouter<Tx>(
   return (read) =>
     readOnly(read).catch((error: unknown) => {
       if (!isRefusedWrite(error)) throw error
-      return primary.transaction(read.work, { signal: read.signal })
+      return primary.transaction(read.work, { signal: read.signal }).finally(noteWrite)
     })
 }
 

@@ -12,7 +12,6 @@ import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import type { InFlight } from '../../../core/sql/sql-server/in-flight.ts'
 import { includes, type Position, parsePositionRow, primaryOnly } from './position.ts'
-import { replicasTriedMax } from './reads.ts'
 import type { PoolSettings, Replica, ReplicaPool } from './replica-pool.ts'
 
 export interface ReplicaRead<Result> {
@@ -33,6 +32,12 @@ export interface ReplicaReads {
   readonly connect: Database<unknown>['session']
   /** Call it after a write may have committed, and before its caller continues. */
   noteWrite(): void
+  /** Gets the primary's position, and spares the next read that query. */
+  refresh(readPosition: () => Promise<Position>): Promise<Position>
+  /** A position that includes the writes of this process, if there were any. */
+  required(): Promise<Position | undefined>
+  /** Whether the replica of this connection has the position. It waits a moment for it. */
+  hasReached(replica: Replica<unknown>, tx: unknown, position: Position): Promise<boolean>
   /** Later reads include this position. */
   advanceTo(position: Position): void
   read<Result>(read: ReplicaRead<Result>): Promise<Result>
@@ -44,6 +49,7 @@ export const replicaReadsOf: WeakMap<object, ReplicaReads> = processWide(
   () => new WeakMap(),
 )
 
+export const replicasTriedMax = 2
 /** The waits for a replica that lacks a recent write. Without them, steady writes would keep all reads on the primary. */
 const catchUpMs = [0, 1, 3]
 /** The position is read this soon even without a read, so that replicas can answer if the primary then fails. */
@@ -56,7 +62,7 @@ export function createReplicaReads(
   { fallbacks, readPosition }: { fallbacks: InFlight; readPosition(): Promise<Position> },
 ): ReplicaReads {
   const { runtime, observer } = node
-  const { required, ...writes } = trackWrites(node, readPosition)
+  const writes = trackWrites(node, readPosition)
   const reached = new WeakMap<object, Position>()
 
   /** A restarted replica can be behind its last health check, so each connection is checked once for a position. */
@@ -94,7 +100,7 @@ export function createReplicaReads(
 
   async function read<Result>(read: ReplicaRead<Result>): Promise<Result> {
     await pool.open()
-    const position = read.allowsStale ? undefined : await required()
+    const position = read.allowsStale ? undefined : await writes.required()
     const tried: Replica<unknown>[] = []
     while (position !== primaryOnly && tried.length < replicasTriedMax) {
       const replica = pool.pick(position, tried)
@@ -118,7 +124,7 @@ export function createReplicaReads(
     })
   }
 
-  return { primary, replicas, ...primaryConnections(node, primary), ...writes, read }
+  return { primary, replicas, ...primaryConnections(node, primary), ...writes, hasReached, read }
 }
 
 function primaryConnections({ runtime }: HoldfastNode, primary: Database<unknown>) {
@@ -143,21 +149,22 @@ function trackWrites({ runtime }: HoldfastNode, readPosition: () => Promise<Posi
   let position: Position | undefined
   /** Counts writes. `position` includes the first `covered` of them. */
   let [writes, covered] = [0, 0]
-  let reading: Promise<boolean> | undefined
+  let reading: Promise<Position> | undefined
   let isScheduled = false
 
-  async function refresh(): Promise<boolean> {
+  async function refresh(read: typeof readPosition): Promise<Position> {
     const count = writes
-    const current = await readPosition()
-    reading = undefined
-    if (current !== primaryOnly) [position, covered] = [current, count]
-    return current !== primaryOnly
+    const current = await read()
+    if (current !== primaryOnly && count > covered) [position, covered] = [current, count]
+    return current
   }
 
   async function required(): Promise<Position | undefined> {
     for (const count = writes; covered < count; ) {
-      reading ??= refresh()
-      if (!(await reading)) return primaryOnly
+      reading ??= refresh(readPosition).finally(() => {
+        reading = undefined
+      })
+      if ((await reading) === primaryOnly && covered < count) return primaryOnly
     }
     return position
   }
@@ -179,5 +186,5 @@ function trackWrites({ runtime }: HoldfastNode, readPosition: () => Promise<Posi
     if (position === undefined || !includes(position, other)) noteWrite()
   }
 
-  return { required, noteWrite, advanceTo }
+  return { refresh, required, noteWrite, advanceTo }
 }

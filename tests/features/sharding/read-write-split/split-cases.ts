@@ -40,6 +40,11 @@ export async function expectSplitting<Tx extends { query(text: string): Promise<
   expect(await patient.read(look, { atLeast: position })).toEqual([onPrimary, 2])
   expect(await patient.read(look, { atLeast: await patient.position() })).toEqual([onPrimary, 2])
 
+  // A process sees its own writes without a position.
+  await patient.write((tx) => tx.query('UPDATE orders SET id = id + 10'))
+  expect(await patient.read(look)).toEqual([onPrimary, 2])
+  expect(await patient.read(look, { readYourWrites: false })).toEqual([onReplica, 0])
+
   // RW-3
   await reads(strict).toEqual([onPrimary, 2])
   await eventually(() => guarded.read(look).catch(({ code }) => code)).toBe('limit-exceeded')
@@ -49,10 +54,13 @@ export async function expectSplitting<Tx extends { query(text: string): Promise<
     2,
   ])
 
+  await reads(patient).toEqual([onReplica, 2])
+
   // RW-1
   const after = (text: string) => patient.read((tx) => tx.query(text).then(() => look(tx)))
   expect(await after('SELECT id FROM orders FOR UPDATE')).toEqual([onPrimary, 2])
   expect(await after('INSERT INTO orders VALUES (3)')).toEqual([onPrimary, 3])
+  expect((await patient.read(look))[1]).toBe(3)
   await expect(after('SELECT missing FROM orders')).rejects.toThrow('missing')
 
   await expectPoolSplitting(pair)
@@ -75,5 +83,5 @@ export async function expectSplitting<Tx extends { query(text: string): Promise<
 
   await servers[0].kill()
   await expect(strict.write(insert(4))).rejects.toMatchObject({ code: 'unavailable' })
-  await reads(patient).toEqual([onReplica, 3])
+  for (const one of [patient, strict]) await reads(one).toEqual([onReplica, 3])
 }
