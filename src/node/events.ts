@@ -3,12 +3,12 @@
  */
 
 import { errorFields } from '../core/errors/describe-error.ts'
-import { closestWord } from '../core/errors/suggestion.ts'
+import { InvalidArgumentError } from '../core/errors/errors.ts'
+import { mistypedWord } from '../core/errors/suggestion.ts'
 import { describeEvent } from '../core/observability/event-catalogue.ts'
 import type { Observer } from '../core/observability/observer.ts'
 import { requireFunction, requireText } from '../core/options/arguments.ts'
 import { emittedEvents } from '../core/options/emitted-events.ts'
-import { type MisuseContext, reportMisuse } from '../core/options/misuse.ts'
 import { guardedCall } from '../core/runtime/lifecycle/guarded-call.ts'
 
 export interface NodeEvents<EventMap> {
@@ -18,10 +18,7 @@ export interface NodeEvents<EventMap> {
   markStale(): void
 }
 
-export function createNodeEvents<EventMap>(
-  observer: Observer,
-  strict?: boolean,
-): NodeEvents<EventMap> {
+export function createNodeEvents<EventMap>(observer: Observer): NodeEvents<EventMap> {
   const listeners = new Map<keyof EventMap, Set<(event: never) => void>>()
   /** Holdfast's own listeners, which neither replace others nor are replaced. */
   const permanent = new WeakSet<object>()
@@ -33,7 +30,7 @@ export function createNodeEvents<EventMap>(
     on(name, listener, lifetime?: 'permanent') {
       requireText('name of the event', name as string, 200)
       requireFunction(`listener of ${String(name)}`, listener)
-      checkEventName({ observer, strict }, name as string)
+      checkEventName(observer, name as string)
       const registered = listeners.get(name) ?? new Set()
       listeners.set(name, registered)
       // The wrapper lets the same listener be added twice and removed separately.
@@ -61,19 +58,23 @@ export function createNodeEvents<EventMap>(
 const jobEventPattern =
   /^(started|completed|attemptFailed|failed|active|stalled|progress|error|(job|workflow)[A-Z:]\w*)$/
 
-/** Applications emit events of their own, so only a name that resembles one of ours is a likely mistake. */
-function checkEventName({ observer, strict }: MisuseContext, name: string): void {
+/**
+ * Applications emit events of their own, so a name is refused only if it is one of ours that never comes, or a slip away from one.
+ * @throws {InvalidArgumentError}
+ */
+function checkEventName(observer: Observer, name: string): void {
   if (Object.hasOwn(emittedEvents, name)) return
-  const suggestion = closestWord(name, Object.keys(emittedEvents))
-  const isLogged = describeEvent(name) !== undefined
-  const isMistake = isLogged || suggestion !== undefined
-  if (!isMistake && !jobEventPattern.test(name)) return
-  const advice = isLogged
-    ? 'it goes only to observers, so pass one in holdfast({ observe })'
-    : suggestion === undefined
-      ? 'for the events of a job, call on() of that job'
-      : `did you mean "${suggestion}"?`
-  const message = `Holdfast does not emit "${name}" to node.on(); ${advice}`
-  const misuse = { event: 'listenerUnused', key: name, message, fields: { name } }
-  reportMisuse({ observer, strict: strict === true && isMistake }, misuse)
+  const problem = `Holdfast does not emit "${name}" to node.on()`
+  if (describeEvent(name) !== undefined) {
+    throw new InvalidArgumentError(
+      `${problem}; it goes only to observers, so pass one in holdfast({ observe })`,
+    )
+  }
+  const suggestion = mistypedWord(name, Object.keys(emittedEvents))
+  if (suggestion !== undefined) {
+    throw new InvalidArgumentError(`${problem}; did you mean "${suggestion}"?`)
+  }
+  if (!jobEventPattern.test(name)) return
+  const message = `${problem}; for the events of a job, call on() of that job`
+  observer.event('listenerUnused', { name, message })
 }

@@ -72,7 +72,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
     { ...options, production },
     tasks.runtime,
   )
-  const events = createNodeEvents<Events>(observer, strict)
+  const events = createNodeEvents<Events>(observer)
   const parts = createParts(options, runtime, observer, ports)
   const alive = createKeepAlive(runtime)
   const pools = createPoolHolds(runtime.timers)

@@ -57,9 +57,8 @@ export interface HoldfastOptions extends PortDrivers {
    */
   readonly observe?: readonly Partial<Observer>[]
   /**
-   * Makes likely mistakes errors instead of warnings: an unknown option, a value that JSON would damage, or a fallback
-   * to the local file beside a shared engine.
-   * @defaultValue false
+   * Whether an unknown option is an error. With `false` it is ignored, with a warning.
+   * @defaultValue true
    */
   readonly strict?: boolean
   /**
@@ -135,7 +134,7 @@ const names = optionNames<HoldfastOptions>(
   },
 )
 
-/** Ignoring one of these with a warning would leave the stored data behind, or change how long work is held and kept. */
+/** Refused even with `strict: false`: ignoring one would leave the stored data behind, or change how long work is held and kept. */
 const removedOptions: Readonly<Record<string, string>> = {
   path: 'otherwise: sqlite(path)',
   work: 'queues',
@@ -149,7 +148,7 @@ export const stopNames: OptionNames = optionNames<StopOptions>(
   { timeout: 'drainMs', timeoutMs: 'drainMs', force: 'drainMs', graceful: 'drainMs' },
 )
 
-/** @throws {InvalidArgumentError} an option is unknown, and `strict` is set. */
+/** @throws {InvalidArgumentError} an option is unknown. */
 export function checkNames(context: MisuseContext, options: HoldfastOptions): void {
   checkOptionNames(context, 'holdfast()', options, names)
 }

@@ -1,21 +1,19 @@
 /**
- * Unknown options of middleware. Where it has no node to report to, they become warnings of the process.
+ * Unknown options of middleware, which may have no node.
  */
-import process from 'node:process'
 import type { MisuseContext } from '../../core/options/misuse.ts'
-import { checkOptionNames, type OptionNames } from '../../core/options/option-names.ts'
-
-const processWarnings: MisuseContext = {
-  observer: {
-    event: (_, fields) => process.emitWarning(`${fields?.message}`, { type: 'HoldfastWarning' }),
-  },
-}
+import {
+  checkOptionNames,
+  type OptionNames,
+  requireKnownOptions,
+} from '../../core/options/option-names.ts'
 
 export function checkMiddlewareOptions(
   subject: string,
   options: object | undefined,
   names: OptionNames,
-  context: MisuseContext = processWarnings,
+  context?: MisuseContext,
 ): void {
-  checkOptionNames(context, subject, options, names)
+  if (context === undefined) requireKnownOptions(subject, options, names)
+  else checkOptionNames(context, subject, options, names)
 }

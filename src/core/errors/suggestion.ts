@@ -14,6 +14,14 @@ export function closestWord(input: string, candidates: readonly string[]): strin
   return ranked[0]?.word
 }
 
+/** Like `closestWord`, for names that users may also invent: only a slip of one letter counts, or of two in a long word. */
+export function mistypedWord(input: string, candidates: readonly string[]): string | undefined {
+  const word = closestWord(input, candidates)
+  if (word === undefined) return undefined
+  const distance = editDistance(input.toLowerCase(), word.toLowerCase())
+  return distance <= (word.length < 14 ? 1 : 2) ? word : undefined
+}
+
 export function editDistance(source: string, target: string): number {
   let beforeLast: readonly number[] = []
   let last: readonly number[] = Array.from({ length: target.length + 1 }, (_, index) => index)

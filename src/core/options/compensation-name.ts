@@ -1,6 +1,5 @@
 /**
- * Unknown options only warn, but a compensation under a wrong name is refused: a rollback would report success with nothing
- * undone.
+ * A compensation under a wrong name is refused even with `strict: false`: a rollback would report success with nothing undone.
  */
 
 import { InvalidArgumentError } from '../errors/errors.ts'

@@ -2,6 +2,7 @@
  * Unknown options. JavaScript callers get no compiler error for `{ delay: 5000 }`, so every function that takes options
  * compares their names with a list that the compiler keeps complete.
  */
+import { InvalidArgumentError } from '../errors/errors.ts'
 import { closestWord } from '../errors/suggestion.ts'
 import { type Misuse, type MisuseContext, reportMisuse } from './misuse.ts'
 
@@ -24,12 +25,12 @@ export function optionNames<Options>(
 }
 
 /**
- * Warns once of each option that is not in `names`. Allocates nothing if all are known.
+ * Refuses an option that is not in `names`, or warns of it once under `strict: false`. Allocates nothing if all are known.
  * @param subject whose options they are: `send() of queue "orders"`.
- * @throws {InvalidArgumentError} the node is strict.
+ * @throws {InvalidArgumentError}
  */
 export function checkOptionNames(
-  context: MisuseContext,
+  { observer, strict = true }: MisuseContext,
   subject: string,
   options: object | undefined,
   names: OptionNames,
@@ -37,24 +38,26 @@ export function checkOptionNames(
   if (typeof options !== 'object') return
   for (const name in options) {
     if (!names.known.has(name) && isSet(options, name)) {
-      reportMisuse(context, unknownOption(subject, name, names))
+      reportMisuse({ observer, strict }, unknownOption(subject, name, names))
     }
   }
 }
 
 /**
- * Lists the unknown options of a value that is created without a node, such as a policy. Pass each to `reportMisuse` once
- * there is a node.
+ * Refuses an unknown option whatever `strict` says: of a function without a node, or where ignoring it would do harm.
+ * @throws {InvalidArgumentError}
  */
-export function unknownOptions(
+export function requireKnownOptions(
   subject: string,
   options: object | undefined,
   names: OptionNames,
-): readonly Misuse[] {
-  if (typeof options !== 'object' || options === null) return []
-  return Object.keys(options)
-    .filter((name) => !names.known.has(name) && isSet(options, name))
-    .map((name) => unknownOption(subject, name, names))
+): void {
+  if (typeof options !== 'object') return
+  for (const name in options) {
+    if (names.known.has(name) || !isSet(options, name)) continue
+    const { message, fields } = unknownOption(subject, name, names)
+    throw new InvalidArgumentError(message, { details: fields })
+  }
 }
 
 function isSet(options: object, name: string): boolean {

@@ -64,7 +64,7 @@ export interface HoldfastNode extends Running {
   readonly namespace: string
   /** The release that this process runs, if it has named one. */
   readonly release?: string | undefined
-  /** Whether unknown options and values that JSON would damage are errors instead of warnings. */
+  /** `false` if unknown options are ignored with a warning, and not refused. */
   readonly strict?: boolean | undefined
   /** Whether a second definition or `consume` of a name replaces the first. */
   readonly singleton?: boolean | undefined

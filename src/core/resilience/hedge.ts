@@ -6,8 +6,7 @@
 import { CancelledError, outcomeOf } from '../errors/errors.ts'
 import { afterPossibleEffect } from '../errors/inner-outcome.ts'
 import { requireInteger, requireNumber, requireObject } from '../options/arguments.ts'
-import { deferUnknownOptions } from '../options/deferred-warnings.ts'
-import { optionNames } from '../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../options/option-names.ts'
 import type { Timer } from '../runtime/clock.ts'
 import { AttemptScope, isAborted, repeatsOf } from './attempt-scope.ts'
 import type { Attempt, ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
@@ -34,8 +33,8 @@ export function hedge(options: HedgeOptions): Rule {
   requireObject('options of hedge', options, ['delayMs'])
   requireInteger('delayMs', options.delayMs, 1, 86_400_000)
   if (options.budgetShare !== undefined) requireNumber('budgetShare', options.budgetShare, 0, 1)
-  const rule = { rule: 'hedge', options, executor: createExecutor }
-  return deferUnknownOptions('hedge()', options, names, rule)
+  requireKnownOptions('hedge()', options, names)
+  return { rule: 'hedge', options, executor: createExecutor }
 }
 
 function createExecutor(context: RuleContext, options: HedgeOptions): Executor {

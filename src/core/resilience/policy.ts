@@ -21,7 +21,6 @@ import {
   requireText,
   shownValue,
 } from '../options/arguments.ts'
-import { reportDeferredOptions } from '../options/deferred-warnings.ts'
 import { optionNames } from '../options/option-names.ts'
 import { checkCallOptions } from '../options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../ports/node.ts'
@@ -109,7 +108,6 @@ export function policy(
       `rule ${index + 1} of the policy "${name}" is ${shownValue(rule)}; expected one like timeout({ … })`,
     )
   }
-  reportDeferredOptions(node, ...rules)
   return node.part('policy', name, { rules }, () => policyPart(node, name, rules))
 }
 

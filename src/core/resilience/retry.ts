@@ -20,12 +20,11 @@ import {
   requireNumber,
   requireOptions,
 } from '../options/arguments.ts'
-import { deferUnknownOptions } from '../options/deferred-warnings.ts'
-import { optionNames } from '../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../options/option-names.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { sleep } from '../runtime/sleep.ts'
 import { AttemptScope, isAborted, repeatsOf } from './attempt-scope.ts'
-import { type Backoff, checkJitter, nextPauseMs, requireBackoff } from './backoff.ts'
+import { type Backoff, nextPauseMs, requireBackoff } from './backoff.ts'
 import type { ExecuteOptions, Executor, Rule, RuleContext } from './executor.ts'
 import { discard, isFailedResponse, responseError } from './responses.ts'
 import { type RetryBudget, retryBudget } from './retry-budget.ts'
@@ -88,8 +87,8 @@ export function retry(options: RetryOptions): Rule {
   requireInteger('attemptsMax', attemptsMax, 1, 100)
   requireNumber('budgetShare', budgetShare, 0, 1)
   requireBoolean('idempotent', idempotent)
-  const rule = { rule: 'retry', options, executor: createExecutor }
-  return deferUnknownOptions('retry()', options, names, rule)
+  requireKnownOptions('retry()', options, names)
+  return { rule: 'retry', options, executor: createExecutor }
 }
 
 const defaultBackoff = { baseMs: 50, capMs: 1_000, jitter: 'full' } as const
@@ -137,7 +136,6 @@ export function retryExecutor(
   requireInteger('attemptMinMs', attemptMinMs, 0, 86_400_000)
   requireInteger('retryAfterMaxMs', retryAfterMaxMs, 0, 86_400_000)
   requireBackoff(backoff)
-  checkJitter({ observer }, 'backoff of a retry', backoff)
 
   /** Returns the delay before the next attempt, or the reason to stop. The budget is checked last, because that takes a token. */
   function decide(

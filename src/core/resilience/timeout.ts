@@ -5,8 +5,7 @@
 
 import { CancelledError, DeadlineExceededError } from '../errors/errors.ts'
 import { requireInteger } from '../options/arguments.ts'
-import { deferUnknownOptions } from '../options/deferred-warnings.ts'
-import { optionNames } from '../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../options/option-names.ts'
 import type { Clock } from '../runtime/clock.ts'
 import { createDeadlines, type Deadline, type Deadlines } from '../runtime/lifecycle/deadlines.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -28,8 +27,8 @@ export interface TimeoutOptions {
  */
 export function timeout(options: TimeoutOptions): Rule {
   requireInteger('timeoutMs', options?.timeoutMs, 1, 86_400_000)
-  const rule = { rule: 'timeout', options, executor: createExecutor }
-  return deferUnknownOptions('timeout()', options, names, rule)
+  requireKnownOptions('timeout()', options, names)
+  return { rule: 'timeout', options, executor: createExecutor }
 }
 
 function createExecutor({ runtime }: RuleContext, options: TimeoutOptions): Executor {

@@ -43,7 +43,7 @@ import { extendScript, readScript, releaseScript, voteScript } from './redlock-s
 import { isVoteDecided, quorumOf, type Tally, vote } from './redlock-votes.ts'
 import { createClientSource } from './server/client-source.ts'
 import { requireRecentClient } from './server/client-versions.ts'
-import { checkIndependence, checkRestartDelay, reportWarmingUp } from './server/redlock-checks.ts'
+import { checkIndependence, reportWarmingUp, requireRestartDelay } from './server/redlock-checks.ts'
 
 const capabilities: LeaseCapabilities = {
   fencing: 'none',
@@ -198,7 +198,7 @@ export function redlockLeases(
 
     async acquire(request) {
       requireRequest(request, capabilities)
-      if (context) checkRestartDelay(context, restartDelayMs, request.ttlMs)
+      requireRestartDelay(restartDelayMs, request.ttlMs)
       const sentMs = clock.monotonicMs()
       return toResult(request, sentMs, await requestVotes(request))
     },

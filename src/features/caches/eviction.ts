@@ -3,8 +3,7 @@
 import { LRUCache } from 'lru-cache'
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import type { BoundedMap, MapLimits } from './eviction/bounded-map.ts'
 import { LirsMap } from './eviction/lirs.ts'
 
@@ -73,7 +72,8 @@ function createEviction(
     ...(outageMs !== undefined && { outageMs }),
   }
   requireEviction(eviction, policy)
-  return deferUnknownOptions(`${eviction}()`, options, evictionNames, policy)
+  requireKnownOptions(`${eviction}()`, options, evictionNames)
+  return policy
 }
 
 /** @throws {InvalidArgumentError} */

@@ -10,7 +10,6 @@ import {
   requireObject,
   requireOneOf,
 } from '../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../core/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import type { Waiting } from '../../core/ports/node.ts'
@@ -203,7 +202,6 @@ export function resolveSettings<Value>(
   const subject = `the cache "${name}"`
   requireObject(`options of ${subject}`, options, ['freshMs'])
   checkOptionNames(node, subject, options, cacheNames)
-  reportDeferredOptions(node, options.near)
   requireVersioned(subject, options)
   const { freshMs, near, load, loadAll, save, saveEveryMs } = options
   requireInteger(`freshMs of ${subject}`, freshMs, 1, retainMaxMs)

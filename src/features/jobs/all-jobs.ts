@@ -4,7 +4,7 @@
 
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { requireNode, requireOneOf, requireOptions } from '../../core/options/arguments.ts'
-import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import type { JobKind, JobName } from '../../core/ports/jobs/job-store.ts'
 import type { StoredJob } from '../../core/ports/jobs/stored-job.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
@@ -71,8 +71,8 @@ export function allJobs(node: HoldfastNode): AllJobs {
   function check(method: string, filter: AllJobsFilter, known = filterNames) {
     const subject = `${method}() of allJobs`
     requireOptions(`options of ${subject}`, filter)
-    // Strict, because a misspelled condition would select every job.
-    checkOptionNames({ observer: node.observer, strict: true }, subject, filter, known)
+    // Even with `strict: false`, because a misspelled condition would select every job.
+    requireKnownOptions(subject, filter, known)
     const { name = [], kind } = filter
     for (const one of [name].flat()) requireJobName(`name of ${subject}`, one)
     if (kind !== undefined) requireOneOf(`kind of ${subject}`, kind, ['job', 'workflow'])

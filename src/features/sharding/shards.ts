@@ -16,7 +16,6 @@ import {
   requireOptions,
   shownValue,
 } from '../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { checkSignalOption } from '../../core/options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../core/ports/node.ts'
@@ -232,7 +231,6 @@ export function shards<Tx>(
   const subject = `of the shards "${name}"`
   requireObject(`options ${subject}`, options, ['databases', 'placement', 'tables'])
   checkOptionNames(node, `the shards "${name}"`, options, shardsNames)
-  reportDeferredOptions(node, options.placement)
   const {
     databases,
     moverDatabases,

@@ -13,7 +13,6 @@ import {
   requireObject,
   requireText,
 } from '../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import type { HoldfastNode, Part, Running } from '../../core/ports/node.ts'
 import { type LeaseHolder, leaseHolder } from '../../core/primitives/lease/lease-holder.ts'
@@ -197,7 +196,6 @@ export function aggregation<Event, Value, Result>(
   for (const [option, callback] of Object.entries({ where, at, key, value }))
     requireSynchronous(`${option} of ${subject}`, callback)
   const accumulator = getAccumulator(`summary of ${subject}`, options.summary)
-  reportDeferredOptions(node, options.window, options.summary, ...Object.values(options.summary))
   const window = validateWindow(`window of ${subject}`, options.window)
   requireInteger(`lateMaxMs of ${subject}`, lateMaxMs, 0, durationMsMax)
   requireNumber(`quietMs of ${subject}`, quietMs, 0, Infinity)

@@ -4,8 +4,7 @@
 
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 
 export type Window = FixedWindow | { readonly window: 'session'; readonly gapMs: number }
 
@@ -39,12 +38,8 @@ const sessionNames = optionNames<{ gapMs: number }>({ gapMs: true })
 /** Fixed windows that do not overlap: each event is in exactly one. */
 export function tumbling(options: TumblingOptions): Window {
   requireObject('options of tumbling', options, ['sizeMs'])
-  return deferUnknownOptions(
-    'tumbling()',
-    options,
-    tumblingNames,
-    createFixedWindow('tumbling', options, options.sizeMs),
-  )
+  requireKnownOptions('tumbling()', options, tumblingNames)
+  return createFixedWindow('tumbling', options, options.sizeMs)
 }
 
 /**
@@ -53,20 +48,16 @@ export function tumbling(options: TumblingOptions): Window {
  */
 export function sliding(options: TumblingOptions & { readonly everyMs: number }): Window {
   requireObject('options of sliding', options, ['sizeMs', 'everyMs'])
-  return deferUnknownOptions(
-    'sliding()',
-    options,
-    slidingNames,
-    createFixedWindow('sliding', options, options.everyMs),
-  )
+  requireKnownOptions('sliding()', options, slidingNames)
+  return createFixedWindow('sliding', options, options.everyMs)
 }
 
 /** A window for each burst of a key's events. It ends `gapMs` after the last of them. */
 export function sessionWindow(options: { readonly gapMs: number }): Window {
   requireObject('options of sessionWindow', options, ['gapMs'])
   requireInteger('gapMs of sessionWindow', options.gapMs, 1, durationMsMax)
-  const window: Window = { window: 'session', gapMs: options.gapMs }
-  return deferUnknownOptions('sessionWindow()', options, sessionNames, window)
+  requireKnownOptions('sessionWindow()', options, sessionNames)
+  return { window: 'session', gapMs: options.gapMs }
 }
 
 function createFixedWindow(
@@ -82,9 +73,9 @@ function createFixedWindow(
 
 /** @throws {InvalidArgumentError} */
 export function validateWindow(subject: string, window: Window): Window {
-  if (window?.window === 'session') return sessionWindow(window)
-  if (window?.window === 'tumbling') return tumbling(window)
-  if (window?.window === 'sliding') return sliding(window)
+  if (window?.window === 'session') return sessionWindow({ gapMs: window.gapMs })
+  if (window?.window === 'tumbling') return createFixedWindow('tumbling', window, window.sizeMs)
+  if (window?.window === 'sliding') return createFixedWindow('sliding', window, window.everyMs)
   throw new InvalidArgumentError(
     `${subject} is ${shownValue(window)}; expected tumbling(), sliding() or sessionWindow()`,
   )

@@ -37,7 +37,7 @@ function singletonsOf({ runtime }: HoldfastOptions): Map<string, ProcessNode> {
 
 /** What two evaluations of one module agree on. Observers, clients and functions are new objects each time. */
 function comparable(options: HoldfastOptions): object {
-  const { namespace, process, release, listen, advertise, secrets, strict = false } = options
+  const { namespace, process, release, listen, advertise, secrets, strict = true } = options
   const drivers = [...ports, 'otherwise' as const].map((port) => {
     const driver: Driver<never> | undefined = options[port]
     return [port, driver && JSON.stringify([driver.name, driver.schema, driver.location?.()])]

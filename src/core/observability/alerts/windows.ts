@@ -3,7 +3,8 @@
  * has 60 slots, so its memory is constant and its length is right to a sixtieth.
  */
 
-import { closestWord } from '../../errors/suggestion.ts'
+import { InvalidArgumentError } from '../../errors/errors.ts'
+import { mistypedWord } from '../../errors/suggestion.ts'
 import {
   requireFunction,
   requireInteger,
@@ -13,7 +14,6 @@ import {
   requireText,
 } from '../../options/arguments.ts'
 import { emittedEvents } from '../../options/emitted-events.ts'
-import { reportMisuse } from '../../options/misuse.ts'
 import type { Events, HoldfastNode } from '../../ports/node.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { eventSections } from '../event-catalogue.ts'
@@ -85,15 +85,15 @@ export function eventCount(
     node.publications.onEvent(event, count)
     return () => events.sum(slots)
   }
-  Reflect.apply(node.on, node, [event, count, 'permanent'])
-  // Applications emit events of their own, so only a name that resembles one of ours is a likely mistake.
   const suggestion = Object.hasOwn(emittedEvents, event)
     ? undefined
-    : closestWord(event, eventNames)
+    : mistypedWord(event, eventNames)
   if (suggestion !== undefined) {
-    const message = `Holdfast has no event "${event}" for eventCount(); did you mean "${suggestion}"?`
-    reportMisuse(node, { event: 'listenerUnused', key: event, message, fields: { name: event } })
+    throw new InvalidArgumentError(
+      `Holdfast has no event "${event}" for eventCount(); did you mean "${suggestion}"?`,
+    )
   }
+  Reflect.apply(node.on, node, [event, count, 'permanent'])
   return () => events.sum(slots)
 }
 

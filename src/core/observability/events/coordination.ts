@@ -35,7 +35,6 @@ export const leases: Section = {
   redlockServerShared: warn(
     'clients {first} and {second} of redlock() lead to the same Redis server, whose failure then costs both votes; use independent servers',
   ),
-  redlockDelayTooShort: warn('{message}'),
   redlockWarmingUp: warn('{message}'),
   leaderElected: info('{name}: this process is now the leader[, token {token}]'),
   leaderResigned: info('{name}: this process is no longer the leader[, token {token}]'),

@@ -30,7 +30,6 @@ export const services: Section = {
   processNameShared: warn(
     '{service}: another process has registered under the name {name} too, so this one is now listed as {instance}; give each replica its own process name',
   ),
-  endpointsMaxIgnored: warn('{message}'),
   instanceDeregistered: info('{service}: {instance} is no longer registered'),
   endpointsChanged: debug('{service}: {count} endpoints'),
   endpointsProtected: warn(

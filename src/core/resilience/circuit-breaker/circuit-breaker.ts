@@ -5,8 +5,7 @@
 
 import { HoldfastError } from '../../errors/errors.ts'
 import { requireInteger, requireNumber, requireObject } from '../../options/arguments.ts'
-import { deferUnknownOptions } from '../../options/deferred-warnings.ts'
-import { optionNames } from '../../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { AttemptScope } from '../attempt-scope.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
@@ -89,8 +88,8 @@ export function circuitBreaker(options: CircuitBreakerOptions): Rule {
   if (slowMs !== undefined) requireInteger('slowMs', slowMs, 1, 86_400_000)
   if (slowShareMax !== undefined) requireNumber('slowShareMax', slowShareMax, 0, 1)
   if (probes !== undefined) requireInteger('probes', probes, 1, 1_000)
-  const rule = { rule: 'circuitBreaker', options, executor: createExecutor }
-  return deferUnknownOptions('circuitBreaker()', options, names, rule)
+  requireKnownOptions('circuitBreaker()', options, names)
+  return { rule: 'circuitBreaker', options, executor: createExecutor }
 }
 
 /** What dynamic rules need of a circuit breaker. */

@@ -4,8 +4,7 @@
  */
 
 import { requireInteger, requireOptions } from '../../options/arguments.ts'
-import { deferUnknownOptions } from '../../options/deferred-warnings.ts'
-import { optionNames } from '../../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { Slots } from './slots.ts'
@@ -44,8 +43,8 @@ export function adaptiveLimit(options: AdaptiveLimitOptions = {}): Rule {
   requireInteger('concurrencyMax', concurrencyMax, 1, 100_000)
   requireInteger('concurrencyMin', concurrencyMin, 1, concurrencyMax)
   requireInteger('waitMs', waitMs, 0, 86_400_000)
-  const rule = { rule: 'adaptiveLimit', options, executor: createExecutor }
-  return deferUnknownOptions('adaptiveLimit()', options, names, rule)
+  requireKnownOptions('adaptiveLimit()', options, names)
+  return { rule: 'adaptiveLimit', options, executor: createExecutor }
 }
 
 function createExecutor(context: RuleContext, options: AdaptiveLimitOptions): Executor {

@@ -3,8 +3,7 @@
  */
 
 import { requireInteger, requireObject } from '../../options/arguments.ts'
-import { deferUnknownOptions } from '../../options/deferred-warnings.ts'
-import { optionNames } from '../../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import { withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
 import { Slots } from './slots.ts'
@@ -34,8 +33,8 @@ export function bulkhead(options: BulkheadOptions): Rule {
   requireObject('options of bulkhead', options, ['concurrency'])
   requireInteger('concurrency', options.concurrency, 1, 100_000)
   if (options.waitMs !== undefined) requireInteger('waitMs', options.waitMs, 0, 86_400_000)
-  const rule = { rule: 'bulkhead', options, executor: createExecutor }
-  return deferUnknownOptions('bulkhead()', options, names, rule)
+  requireKnownOptions('bulkhead()', options, names)
+  return { rule: 'bulkhead', options, executor: createExecutor }
 }
 
 function createExecutor(

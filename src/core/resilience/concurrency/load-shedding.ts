@@ -4,8 +4,7 @@
 
 import { DeadlineExceededError, LimitExceededError } from '../../errors/errors.ts'
 import { requireInteger, requireObject } from '../../options/arguments.ts'
-import { deferUnknownOptions } from '../../options/deferred-warnings.ts'
-import { optionNames } from '../../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Attempt, Executor, Rule, RuleContext } from '../executor.ts'
 
@@ -26,8 +25,8 @@ export interface LoadSheddingOptions {
 export function loadShedding(options: LoadSheddingOptions): Rule {
   requireObject('options of loadShedding', options, ['delayMsMax'])
   requireInteger('delayMsMax', options.delayMsMax, 1, 60_000)
-  const rule = { rule: 'loadShedding', options, executor: createExecutor }
-  return deferUnknownOptions('loadShedding()', options, names, rule)
+  requireKnownOptions('loadShedding()', options, names)
+  return { rule: 'loadShedding', options, executor: createExecutor }
 }
 
 function createExecutor(context: RuleContext, { delayMsMax }: LoadSheddingOptions): Executor {

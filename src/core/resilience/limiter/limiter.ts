@@ -16,7 +16,6 @@ import {
   requireText,
   shownValue,
 } from '../../options/arguments.ts'
-import { reportDeferredOptions } from '../../options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../options/option-names.ts'
 import { checkCallOptions } from '../../options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
@@ -150,7 +149,6 @@ export function limiter(node: HoldfastNode, name: string, options: LimiterOption
     requireOneOf(`outage of the limiter "${name}"`, outage, ['allow', 'refuse'])
   }
   checkOptionNames(node, `the limiter "${name}"`, options, names)
-  reportDeferredOptions(node, rate, outage)
   return node.part('limiter', name, options, () => limiterPart(node, name, options))
 }
 

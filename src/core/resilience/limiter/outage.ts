@@ -3,8 +3,7 @@
  */
 
 import { requireInteger, requireObject } from '../../options/arguments.ts'
-import { deferUnknownOptions } from '../../options/deferred-warnings.ts'
-import { optionNames } from '../../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import type { RateAsk, RateLeft } from '../../ports/rate-store.ts'
 
 const names = optionNames<Pick<LocalShare, 'processes'>>({ processes: true })
@@ -29,7 +28,8 @@ export function localShare(options: { readonly processes: number }): LocalShare 
   requireObject('options of localShare', options, ['processes'])
   requireInteger('processes', options.processes, 1, 10_000)
   const share: LocalShare = { outage: 'localShare', processes: options.processes }
-  return deferUnknownOptions('localShare()', options, names, share)
+  requireKnownOptions('localShare()', options, names)
+  return share
 }
 
 /** The retry delay during an outage, both for callers and for probing the store. */

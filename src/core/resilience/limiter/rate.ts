@@ -4,8 +4,7 @@
 
 import { InvalidArgumentError } from '../../errors/errors.ts'
 import { requireInteger, requireObject, shownValue } from '../../options/arguments.ts'
-import { deferUnknownOptions } from '../../options/deferred-warnings.ts'
-import { optionNames } from '../../options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import type { RateRule } from '../../ports/rate-store.ts'
 
 const aliases = {
@@ -43,19 +42,21 @@ export function tokenBucket(options: RateOptions & { readonly burst?: number }):
   const { count, everyMs } = parseRateOptions('tokenBucket', options)
   const { burst = count } = options
   requireInteger('burst', burst, 1, 1_000_000)
-  return deferUnknownOptions<Rate>('tokenBucket()', options, bucketNames, {
+  requireKnownOptions('tokenBucket()', options, bucketNames)
+  return {
     rate: 'tokenBucket',
     rule: { algorithm: 'bucket', count, everyMs, burst },
-  })
+  }
 }
 
 /** A leaky bucket for `limiter`: calls are evenly spaced, at least `everyMs / count` apart. */
 export function leakyBucket(options: RateOptions): Rate {
   const { count, everyMs } = parseRateOptions('leakyBucket', options)
-  return deferUnknownOptions<Rate>('leakyBucket()', options, names, {
+  requireKnownOptions('leakyBucket()', options, names)
+  return {
     rate: 'leakyBucket',
     rule: { algorithm: 'bucket', count, everyMs, burst: 1 },
-  })
+  }
 }
 
 /**
@@ -63,10 +64,11 @@ export function leakyBucket(options: RateOptions): Rate {
  * windows.
  */
 export function fixedWindow(options: RateOptions): Rate {
-  return deferUnknownOptions<Rate>('fixedWindow()', options, names, {
+  requireKnownOptions('fixedWindow()', options, names)
+  return {
     rate: 'fixedWindow',
     rule: { algorithm: 'fixed-window', ...parseRateOptions('fixedWindow', options) },
-  })
+  }
 }
 
 /**
@@ -74,10 +76,11 @@ export function fixedWindow(options: RateOptions): Rate {
  * calls were evenly spread.
  */
 export function slidingWindow(options: RateOptions): Rate {
-  return deferUnknownOptions<Rate>('slidingWindow()', options, names, {
+  requireKnownOptions('slidingWindow()', options, names)
+  return {
     rate: 'slidingWindow',
     rule: { algorithm: 'sliding-window', ...parseRateOptions('slidingWindow', options) },
-  })
+  }
 }
 
 function parseRateOptions(subject: string, options: RateOptions): RateOptions {

@@ -5,8 +5,7 @@
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError, outcomeOf } from '../../../core/errors/errors.ts'
 import { requireInteger, requireOptions } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { CommitStream } from '../../../core/ports/data/commit-stream.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
@@ -84,7 +83,8 @@ export function logicalDecoding(
       await follow({ ...opened, client, walBytesMax }, listener)
     },
   }
-  return deferUnknownOptions('logicalDecoding()', options, knownOptions, stream)
+  requireKnownOptions('logicalDecoding()', options, knownOptions)
+  return stream
 }
 
 /** Each requirement, with the SQL condition that checks it. */

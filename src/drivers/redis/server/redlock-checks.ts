@@ -1,6 +1,7 @@
 /**
- * Warnings for Redlock configurations that weaken its guarantees. Existing programs may use them, so none is refused.
+ * Checks for Redlock configurations that weaken its guarantees.
  */
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { type MisuseContext, reportMisuse } from '../../../core/options/misuse.ts'
 import type { RedisConnection } from '../client.ts'
 
@@ -25,16 +26,12 @@ export function checkIndependence(
   }
 }
 
-export function checkRestartDelay(
-  { observer }: MisuseContext,
-  restartDelayMs: number,
-  ttlMs: number,
-): void {
+/** @throws {InvalidArgumentError} */
+export function requireRestartDelay(restartDelayMs: number, ttlMs: number): void {
   if (restartDelayMs === 0 || restartDelayMs >= ttlMs) return
-  const message = `restartDelayMs of redlock() is ${restartDelayMs}, below the ttlMs of ${ttlMs} of a lock, so a restarted master can vote for a second holder; raise it to the longest ttlMs`
-  reportMisuse(
-    { observer },
-    { event: 'redlockDelayTooShort', key: `${ttlMs}`, message, fields: { restartDelayMs, ttlMs } },
+  throw new InvalidArgumentError(
+    `restartDelayMs of redlock() is ${restartDelayMs}, below the ttlMs of ${ttlMs} of a lock, so a restarted master can vote for a second holder; raise it to the longest ttlMs`,
+    { details: { restartDelayMs, ttlMs } },
   )
 }
 

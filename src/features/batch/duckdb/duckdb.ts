@@ -9,8 +9,7 @@ import {
   UnavailableError,
 } from '../../../core/errors/errors.ts'
 import { requireOptions, requireText } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { classifyEffects } from '../sql/effects.ts'
 import { notify } from '../sql/listeners.ts'
 import type { SqlEngine, SqlQueryOptions, SqlRow, SqlStatement } from '../sql/sql-engine.ts'
@@ -48,9 +47,10 @@ export function duckdb(instance: DuckdbInstance, options: DuckdbOptions = {}): S
   requireOptions('options of duckdb()', options)
   const { timeZone = 'UTC' } = options
   requireText('timeZone of duckdb()', timeZone, 100)
-  return deferUnknownOptions<SqlEngine>('duckdb()', options, duckdbNames, {
+  requireKnownOptions('duckdb()', options, duckdbNames)
+  return {
     query: (statement, queryOptions = {}) => query(instance, timeZone, statement, queryOptions),
-  })
+  }
 }
 
 async function* query(

@@ -13,8 +13,7 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { resolveEncoding } from '../../../core/runtime/reading/encoding.ts'
 import type { CsvOptions, InputOptions, JsonLinesOptions, ParquetOptions } from './options.ts'
 
@@ -171,8 +170,8 @@ function createInput(format: Input['format'], files: string, options: InputOptio
     if (name in own && value !== undefined)
       chosen[name] = check(`${name} of ${format}()`, value as never) ?? value
   }
-  const input = { format, files, skipMax, splitBytes, ...chosen }
-  return deferUnknownOptions(`${format}()`, options, names, input)
+  requireKnownOptions(`${format}()`, options, names)
+  return { format, files, skipMax, splitBytes, ...chosen }
 }
 
 /** @returns the input in its normal form. @throws {InvalidArgumentError} */

@@ -5,8 +5,7 @@
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireInteger, requireObject } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { indexOfLeast, type Learner, type Step } from './learner.ts'
 import { featuresMax, groupsMax, hashToFraction, type Statistics, termsMax } from './statistics.ts'
 import { at, type Vector } from './vector.ts'
@@ -34,6 +33,7 @@ export function kMeans(options: { readonly clusters: number }): Learner<number, 
   requireObject('options of kMeans()', options, ['clusters'])
   const { clusters } = options
   requireInteger('clusters of kMeans()', clusters, 1, groupsMax)
+  requireKnownOptions('kMeans()', options, kMeansNames)
   const learner = {
     learner: 'kMeans',
     clusters,
@@ -42,7 +42,7 @@ export function kMeans(options: { readonly clusters: number }): Learner<number, 
     predict,
     featuresMax: Math.min(featuresMax, Math.floor(termsMax / clusters)),
   }
-  return deferUnknownOptions('kMeans()', options, kMeansNames, learner)
+  return learner
 }
 
 function add(into: Statistics, centroids: Centroids | undefined, features: Vector): void {

@@ -4,8 +4,7 @@
  */
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireNumber, requireOptions } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { Learner, Step } from './learner.ts'
 import { solve, toEquations, toTerms } from './normal-equations.ts'
 import type { Statistics } from './statistics.ts'
@@ -148,6 +147,7 @@ export function logisticRegression(
   requireOptions('options of logisticRegression()', options)
   const { penalty = logistic.penalty } = options ?? {}
   requireNumber('penalty of logisticRegression()', penalty, 0, 1e9)
+  requireKnownOptions('logisticRegression()', options, logisticNames)
   const learner = { ...logistic, penalty }
-  return deferUnknownOptions('logisticRegression()', options, logisticNames, learner)
+  return learner
 }

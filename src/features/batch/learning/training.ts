@@ -8,7 +8,6 @@
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireInteger, shownValue } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { Input } from '../input/input.ts'
@@ -81,7 +80,6 @@ export function training<Item, Prediction, Parameters>(
   const { learner, features, label, roundsMax = 50 } = options
   const of = `of the training "${name}"`
   checkOptionNames(node, `the training "${name}"`, options, trainingNames)
-  reportDeferredOptions(node, learner)
   if (typeof learner?.step !== 'function') {
     throw new InvalidArgumentError(
       `learner ${of} is ${shownValue(learner)}; expected kMeans(…), logisticRegression(), linearRegression() or naiveBayes()`,

@@ -5,7 +5,6 @@
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import type { ObjectStorage } from '../../../core/ports/data/object-store.ts'
 import type { InputCounts } from '../input/input-counts.ts'
 import type { TaskInput } from '../input/pages.ts'
@@ -73,7 +72,6 @@ export function onSpark<Work extends object, End>(
       `map of ${subject} is a function, which cannot be sent to Spark; expected the URL of a module that exports map and reduce`,
     )
   }
-  reportDeferredOptions(definition.node, engine)
   const mixedEnginesError = () =>
     new ConfigurationError(
       `only some processes of ${subject} have the option engine; expected a new version when it is added or removed`,

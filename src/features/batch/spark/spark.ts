@@ -8,8 +8,7 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import {
   type ClientTls,
   type Reloadable,
@@ -101,14 +100,15 @@ export function spark(url: string, options: SparkOptions = {}): SparkEngine {
     clientType: parsed.userAgent ?? 'holdfast',
     isSessionGiven: parsed.sessionId !== undefined,
   }
-  return deferUnknownOptions<SparkEngine>('spark()', options, sparkNames, {
+  requireKnownOptions('spark()', options, sparkNames)
+  return {
     executorNode,
     async *query(statement, queryOptions = {}) {
       requireStatement(statement)
       const { execute } = await import('./spark-execution.ts')
       yield* execute(client, statement, queryOptions)
     },
-  })
+  }
 }
 
 function resolveSettings({

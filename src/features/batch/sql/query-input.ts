@@ -3,7 +3,6 @@
  * pass sees the same rows, and all processes share the passes.
  */
 import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { ObjectStorage } from '../../../core/ports/data/object-store.ts'
 import type { InputCounts } from '../input/input-counts.ts'
@@ -70,7 +69,6 @@ export function withQueryInput<
   const { node, kind, name } = definition
   const subject = `the ${kind} "${name}"`
   if (engine !== undefined) requireEngine(`engine of ${subject}`, engine)
-  reportDeferredOptions(node, engine)
   requireShuffle(`shuffle of ${subject}`, shuffle)
   const { discard, sweep } = createRowCleaner(node, shuffle)
   function getEngine(): SqlEngine {

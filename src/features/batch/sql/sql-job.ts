@@ -5,7 +5,6 @@
  * idempotent. Its outcome can be unknown after a crash, a timeout or a cancellation.
  */
 
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { ObjectStorage } from '../../../core/ports/data/object-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
@@ -98,7 +97,6 @@ export function sqlJob<Row = SqlRow>(
   const { engine, shuffle } = options
   checkOptionNames(node, `the sql-job "${name}"`, options, sqlJobNames)
   requireEngine(`engine of the sql-job "${name}"`, engine)
-  reportDeferredOptions(node, engine)
   requireShuffle(`shuffle of the sql-job "${name}"`, shuffle)
   return node.part('sql-job', name, options, () =>
     createComputationPart<QueryWork, StoredResults, SqlResults<Row>, string | SqlJobStatement>(

@@ -16,7 +16,6 @@ import {
   requireText,
   toStoredReason,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { BeginOptions } from '../../../core/ports/durable.ts'
 import type { Part } from '../../../core/ports/node.ts'
@@ -124,7 +123,6 @@ export function createComputationPart<Work, Stored extends InputCounts, End, Giv
     const input = program.queryOf?.(rawInput) ?? validateInput(rawInput as Input)
     requireOptions(`options for the ${subject}`, options)
     checkOptionNames(node, `a job of the ${subject}`, options, callNames)
-    reportDeferredOptions(node, rawInput)
     const { id = runtime.random.id('job-id') } = options
     const existing = await limitRead(node, signal, () =>
       shared.admit(async () => (await read(keyOf(id))) ?? create(id, input)),

@@ -14,7 +14,6 @@ import {
   requireOptions,
   requireText,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkSignalOption } from '../../../core/options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
@@ -89,7 +88,6 @@ export function consensus<Value>(
   requireVersioned(subject, options)
   const protocol = validateProtocol(subject, options.protocol)
   checkOptionNames(node, subject, options, names)
-  reportDeferredOptions(node, options.protocol)
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
     const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })

@@ -11,8 +11,7 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { BootstrapPolicy } from '../../../core/protocols/hosts/raft/types.ts'
 
 const shared = { members: true, folder: true, timeoutMs: true, electionMs: true } as const
@@ -70,12 +69,14 @@ export interface Protocol
  * leadership.
  */
 export function raft(options: RaftProtocolOptions): Protocol {
-  return deferUnknownOptions('raft()', options, raftNames, createProtocol('raft', options))
+  requireKnownOptions('raft()', options, raftNames)
+  return createProtocol('raft', options)
 }
 
 /** Selects Multi-Paxos for `stateMachine` or `consensus`. A command has at most 10 KiB. */
 export function paxos(options: ProtocolOptions): Protocol {
-  return deferUnknownOptions('paxos()', options, names, createProtocol('paxos', options))
+  requireKnownOptions('paxos()', options, names)
+  return createProtocol('paxos', options)
 }
 
 /** The size limit for the commands in one log entry. With their ids and encryption, they stay within the host's limit. */

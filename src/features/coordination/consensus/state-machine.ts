@@ -18,7 +18,6 @@ import {
   requireOptions,
   requireText,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkCallOptions } from '../../../core/options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
@@ -164,7 +163,6 @@ export function stateMachine<State, Command, Result>(
   if (stateBytesMax !== undefined)
     requireInteger(`stateBytesMax of ${subject}`, stateBytesMax, 1_024, 500_000_000)
   checkOptionNames(node, subject, options, names)
-  reportDeferredOptions(node, options.protocol)
   const definition = {
     kind: 'state-machine',
     name,

@@ -5,8 +5,7 @@
 
 import { ClosedError } from '../../../core/errors/errors.ts'
 import { requireInteger, requireObject } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Running } from '../../../core/ports/node.ts'
 import type { RegistryEntry } from '../../../core/ports/registry.ts'
 import { desiredState } from '../../../core/primitives/registration/desired-state.ts'
@@ -51,7 +50,8 @@ export function leased(options: LeasedOptions): Detector {
   const { ttlMs } = options
   requireInteger('ttlMs of leased()', ttlMs, 100, 3_600_000)
   const detector: LeasedDetector = { detector: 'leased', ttlMs, group }
-  return deferUnknownOptions('leased()', options, names, detector)
+  requireKnownOptions('leased()', options, names)
+  return detector
 }
 
 // All instances share one `group` function, so that two detectors with the same settings compare as equal options.

@@ -9,7 +9,6 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Observed, Part, Running } from '../../../core/ports/node.ts'
 import {
@@ -89,7 +88,6 @@ export function membership(
     )
   }
   checkOptionNames(node, `the membership "${name}"`, options, names)
-  reportDeferredOptions(node, detector)
   return node.part('membership', name, options, () => createMembership(node, name, detector))
 }
 

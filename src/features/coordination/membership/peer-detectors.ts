@@ -5,8 +5,7 @@
 
 import { ClosedError } from '../../../core/errors/errors.ts'
 import { requireInteger, requireNumber, requireOptions } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Running } from '../../../core/ports/node.ts'
 import type { PhiTuning } from '../../../core/protocols/phi-accrual/phi-accrual.ts'
 import { lazyModule } from '../../../core/runtime/lazy-module.ts'
@@ -53,7 +52,8 @@ const loadHost = lazyModule(() => import('./detector-host.ts'))
  * does not grow with the group.
  */
 export function swim(options: SwimOptions = {}): Detector {
-  return deferUnknownOptions('swim()', options, swimNames, peerDetector('swim', options))
+  requireKnownOptions('swim()', options, swimNames)
+  return peerDetector('swim', options)
 }
 
 /**
@@ -70,7 +70,8 @@ export function phiAccrual(options: PhiAccrualOptions = {}): Detector {
   check('samplesMax', 2, 10_000)
   check('deviationMinMs', 1, 60_000)
   check('firstIntervalMs', 1, 600_000)
-  return deferUnknownOptions('phiAccrual()', options, phiNames, { ...options, ...detector })
+  requireKnownOptions('phiAccrual()', options, phiNames)
+  return { ...options, ...detector }
 }
 
 function peerDetector(detector: string, options: SwimOptions): PeerDetector {

@@ -8,7 +8,6 @@ import {
   OutcomeUnknownError,
   outcomeOf,
 } from '../../../core/errors/errors.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import {
   endStatuses,
   type StoredJob,
@@ -59,7 +58,7 @@ export async function applyToAll(
   // Strict, because a misspelled condition would select every job.
   toPageRequests({ observer: node.observer, strict: true }, subject, statusesByKind[kind], filter)
   requireConditions(subject, filter)
-  const status = selectStatuses(client, subject, command, filter)
+  const status = selectStatuses(subject, command, filter)
   const calledAtMs = node.runtime.clock.wallMs()
   const store = await limitRead(node, filter.signal, client.open)
   const { limit = Number.MAX_SAFE_INTEGER, signal, fromMs = 0 } = filter
@@ -219,7 +218,6 @@ function requireConditions(subject: string, filter: Filter): void {
 }
 
 function selectStatuses(
-  client: JobClient,
   subject: string,
   { statuses, defaultStatuses = statuses }: BulkCommand,
   filter: Filter,
@@ -227,12 +225,9 @@ function selectStatuses(
   const requested = [filter.status ?? defaultStatuses].flat()
   const applicable = requested.filter((status) => statuses.includes(status))
   if (applicable.length === 0 && requested.length > 0) {
-    reportMisuse(client.options.node, {
-      event: 'optionUnknown',
-      key: `${subject} status`,
-      message: `${subject} changes nothing with the status ${requested.join(', ')}; it applies to ${statuses.join(', ')}`,
-      fields: { subject, option: 'status' },
-    })
+    throw new InvalidArgumentError(
+      `${subject} changes nothing with the status ${requested.join(', ')}; it applies to ${statuses.join(', ')}`,
+    )
   }
   return applicable
 }

@@ -11,13 +11,12 @@ import {
   requireWellFormed,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { JobAdmin } from '../../../core/ports/jobs/job-admin.ts'
 import type { JobKind, JobStore, NewJob } from '../../../core/ports/jobs/job-store.ts'
 import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
-import { type Backoff, checkJitter } from '../../../core/resilience/backoff.ts'
+import { type Backoff, requireJitter } from '../../../core/resilience/backoff.ts'
 import { requireRate } from '../../../core/resilience/limiter/rate.ts'
 import type {
   AttemptOptions,
@@ -132,22 +131,17 @@ export function checkSharedOptions(
   requireInteger(`retainFailedMs of ${subject}`, retainFailedMs, 0, durationMaxMs)
   requireInteger(`retainedMax of ${subject}`, retainedMax, 0, 10_000_000)
   requireInteger(`retainedFailedMax of ${subject}`, retainedFailedMax, 0, 10_000_000)
-  checkLimits(context, subject, options)
+  checkLimits(subject, options)
   if (groups === undefined) return
   requireOptions(`groups of ${subject}`, groups)
   checkOptionNames(context, `groups of ${subject}`, groups, limitNames)
-  checkLimits(context, `the groups of ${subject}`, groups)
+  checkLimits(`the groups of ${subject}`, groups)
 }
 
-function checkLimits(
-  context: MisuseContext,
-  subject: string,
-  { permits = 1, rate }: JobLimits,
-): void {
+function checkLimits(subject: string, { permits = 1, rate }: JobLimits): void {
   requireInteger(`permits of ${subject}`, permits, 1, 1_000_000)
   if (rate === undefined) return
   requireRate(`rate of ${subject}`, rate)
-  reportDeferredOptions(context, rate)
 }
 
 export function resolveRetainMs(options: SharedOptions, status: JobEnd<unknown>['status']): number {
@@ -321,5 +315,5 @@ export function checkAttemptOptions(
   checkOptionNames(context, `backoff of ${subject}`, backoff, backoffNames)
   requireInteger(`backoff.baseMs of ${subject}`, backoff.baseMs, 0, durationMaxMs)
   requireInteger(`backoff.capMs of ${subject}`, backoff.capMs, backoff.baseMs, durationMaxMs)
-  checkJitter(context, `backoff of ${subject}`, backoff)
+  requireJitter(`backoff.jitter of ${subject}`, backoff?.jitter)
 }

@@ -3,9 +3,9 @@
  */
 
 import { errorFields, errorMessage } from '../../../core/errors/describe-error.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { closestWord } from '../../../core/errors/suggestion.ts'
 import { requireFunction, requireText } from '../../../core/options/arguments.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import type { Claim, JobClient } from '../core/internal-types.ts'
@@ -46,20 +46,19 @@ export function createJobEmitter({ subject, options, writes }: JobClient): JobEm
   const { node } = options
   const { listeners, stale } = listenersOf(node, options.name)
 
-  function reportUnknown(name: string): void {
+  function refuseUnknown(name: string): never {
     const suggestion = aliases.get(name) ?? closestWord(name, names)
     const advice = suggestion
       ? `did you mean "${suggestion}"?`
       : `its events are ${names.join(', ')}`
-    const message = `${subject} has no event "${name}"; ${advice}`
-    reportMisuse(node, { event: 'listenerUnused', key: message, message, fields: { name } })
+    throw new InvalidArgumentError(`${subject} has no event "${name}"; ${advice}`)
   }
 
   return {
     on(name, listener) {
       requireText(`name of an event of ${subject}`, name, 200)
       requireFunction(`listener of "${name}" of ${subject}`, listener)
-      if (!names.includes(name)) reportUnknown(name)
+      if (!names.includes(name)) refuseUnknown(name)
       if (stale.delete(name)) listeners.delete(name)
       const subscription = { listener }
       const subscriptions = listeners.get(name) ?? new Set()

@@ -24,7 +24,6 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { CommitStream } from '../../../core/ports/data/commit-stream.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
@@ -186,7 +185,6 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
       `from of the outbox "${name}" is ${shownValue(from)}; expected logicalDecoding(pool)`,
     )
   }
-  if (from !== undefined) reportDeferredOptions(node, from)
   if (to !== undefined) requireRemote(`to of the outbox "${name}"`, to, 'msg')
   return node.part('outbox', name, options, () => {
     const remote = to && {

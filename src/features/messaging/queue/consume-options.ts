@@ -10,7 +10,7 @@ import {
   type OptionNames,
   optionNames,
 } from '../../../core/options/option-names.ts'
-import { type Backoff, checkJitter, requireBackoff } from '../../../core/resilience/backoff.ts'
+import { type Backoff, requireBackoff } from '../../../core/resilience/backoff.ts'
 
 /** The options that `consume` and `consumeAll` share. */
 export interface ConsumerOptions {
@@ -108,7 +108,6 @@ export function checkConsumerNames(
 ): void {
   checkOptionNames(context, subject, options, names)
   checkOptionNames(context, `backoff in ${subject}`, options?.backoff, backoffNames)
-  checkJitter(context, `backoff in ${subject}`, options?.backoff)
 }
 
 /** @throws {InvalidArgumentError} names the option, the value and the expectation. */

@@ -7,8 +7,7 @@
 
 import type { JWTVerifyGetKey } from 'jose'
 import { requireObject, requireText } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { asymmetricAlgorithms, staticKeys, toIdentity, verifyClaims } from './verify-jwt.ts'
 
@@ -69,12 +68,13 @@ export function bearerTokens(options: BearerTokensOptions): BearerTokens {
       : staticKeys('keys of bearerTokens', keys, '{ keys: [jwk] } or createRemoteJWKSet(url)')
   const rules = { issuer, audience, algorithms: asymmetricAlgorithms }
 
-  return deferUnknownOptions<BearerTokens>('bearerTokens()', options, names, {
+  requireKnownOptions('bearerTokens()', options, names)
+  return {
     async verify(authorization, wallMs) {
       const result = await verifyClaims(authorization, wallMs, findKey, rules)
       if ('reason' in result) return result
       const { scope } = result.claims
       return toIdentity(result.claims, typeof scope === 'string' ? scope.split(' ') : [])
     },
-  })
+  }
 }

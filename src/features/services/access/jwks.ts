@@ -13,8 +13,7 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { BearerTokens, TokenIdentity } from './bearer-tokens.ts'
 import { type KeyCache, keyCache } from './key-cache.ts'
@@ -149,7 +148,8 @@ export function jwks(options: JwksOptions): JwksTokens {
     return required.find(([name, value]) => claimAt(payload, name) !== value)?.[0]
   }
 
-  return deferUnknownOptions<JwksTokens>('jwks()', options, names, {
+  requireKnownOptions('jwks()', options, names)
+  return {
     async verify(authorization, wallMs, node) {
       const result = await verifyClaims(authorization, wallMs, keysAt(wallMs, node), rules)
       if ('reason' in result) return result
@@ -159,7 +159,7 @@ export function jwks(options: JwksOptions): JwksTokens {
       const identity = toIdentity(result.claims, [...new Set(scopes)])
       return 'reason' in identity ? identity : { ...identity, claims: result.claims }
     },
-  })
+  }
 }
 
 function requireTexts(option: string, texts: readonly string[]): string[] {

@@ -4,8 +4,7 @@
  */
 
 import { requireNumber, requireOptions } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { networkOf } from '../http/client-address.ts'
 import { fewestCallsPicker } from './fewest-calls.ts'
@@ -113,8 +112,8 @@ export function consistentHash(options: ConsistentHashOptions = {}): Balancer {
   const { loadMax } = options
   if (loadMax !== undefined) requireNumber('loadMax of consistentHash()', loadMax, 1.05, 10)
   const bound = loadMax === undefined ? {} : { loadMax }
-  const balancer = { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
-  return deferUnknownOptions('consistentHash()', options, hashNames, balancer)
+  requireKnownOptions('consistentHash()', options, hashNames)
+  return { balancer: 'consistent-hash', ...bound, picker: byKey } as Balancer
 }
 
 /** Consistent hashing for keys that are IP addresses. An IPv6 address counts as its /64 network. */

@@ -13,7 +13,6 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import {
   checkOptionNames,
@@ -28,7 +27,6 @@ import type { Balancer } from '../balancing/balancer.ts'
 import { requireSegment } from '../discovery/service-entry.ts'
 import type { Prefer } from '../health/preference.ts'
 import { type CorsOptions, corsNames, requireCors } from '../http/cors.ts'
-import { reportServiceOptions } from '../rpc/service.ts'
 import { pathOf, routeTable } from './route-table.ts'
 
 const routeNames = optionNames<Route>(
@@ -195,14 +193,11 @@ export function checkRouteNames(node: MisuseContext, gateway: string, routes: Ro
     checkOptionNames(node, `cors of ${subject}`, route.cors || undefined, corsNames)
     if ('service' in route) {
       checkOptionNames(node, subject, route, serviceRouteNames)
-      reportDeferredOptions(node, route.tokens)
-      reportServiceOptions(node, route.service)
     } else {
       checkOptionNames(node, subject, route, routeNames)
       checkOptionNames(node, `health of ${subject}`, route.health || undefined, healthNames)
       checkOptionNames(node, `retry of ${subject}`, route.retry, retryNames)
       checkOptionNames(node, `tls of ${subject}`, tlsOf(route), tlsNames)
-      reportDeferredOptions(node, route.balancer)
     }
   }
 }

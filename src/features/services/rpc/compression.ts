@@ -5,8 +5,7 @@
 
 import { LimitExceededError } from '../../../core/errors/errors.ts'
 import { requireFunction, requireInteger, requireOptions } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { type Codec, payloadFormat, withFormat } from './codec.ts'
 
 const names = optionNames<GzipOptions>(
@@ -55,12 +54,13 @@ export function gzip(zlib: Zlib, options: GzipOptions = {}): Compression {
   const { sizeBytesMin = 1_024, level = 1 } = options
   requireInteger('sizeBytesMin of gzip()', sizeBytesMin, 1, 4_194_304)
   requireInteger('level of gzip()', level, 1, 9)
-  return deferUnknownOptions<Compression>('gzip()', options, names, {
+  requireKnownOptions('gzip()', options, names)
+  return {
     name: 'gzip',
     sizeBytesMin,
     compress: (bytes) => zlib.gzipSync(bytes, { level }),
     decompress: (bytes, maxOutputLength) => zlib.gunzipSync(bytes, { maxOutputLength }),
-  })
+  }
 }
 
 /** The codec, with its larger messages compressed. */

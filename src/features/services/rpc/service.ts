@@ -11,12 +11,7 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import {
-  deferUnknownOptions,
-  reportDeferredOptions,
-} from '../../../core/options/deferred-warnings.ts'
-import type { MisuseContext } from '../../../core/options/misuse.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { AsJson } from '../../../core/values/codec.ts'
 import { requireSchema, type Schema, type SchemaOption } from '../../../core/values/schema.ts'
 import type { Codec } from './codec.ts'
@@ -121,8 +116,8 @@ export function procedure(
       'an ordered procedure has a stream; expected one input and one output at most',
     )
   }
-  const definition = { input, output, idempotent, oneWay, ...(ordered && { ordered }) }
-  return deferUnknownOptions('procedure()', options, procedureNames, definition)
+  requireKnownOptions('procedure()', options, procedureNames)
+  return { input, output, idempotent, oneWay, ...(ordered && { ordered }) }
 }
 
 export type Procedures = Readonly<Record<string, Procedure<unknown, unknown>>>
@@ -233,13 +228,8 @@ export function service(
   }
   requireNamed(`codec of the service "${name}"`, codec, msgpackName, 'msgpack(msgpackr)')
   requireNamed(`compression of the service "${name}"`, compression, 'gzip', 'gzip(zlib)')
-  const definition = { name, version, procedures, codec, compression }
-  return deferUnknownOptions(`the service "${name}"`, options, serviceNames, definition)
-}
-
-/** Reports the unknown options of a service and of what it was made from. */
-export function reportServiceOptions(node: MisuseContext, value: Service<Procedures>): void {
-  reportDeferredOptions(node, value, value.compression, ...Object.values(value.procedures))
+  requireKnownOptions(`the service "${name}"`, options, serviceNames)
+  return { name, version, procedures, codec, compression }
 }
 
 function requireNamed(

@@ -10,7 +10,6 @@ import {
   requireNumber,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { isReachable } from '../../../core/primitives/registration/advertised-address.ts'
 import { subscribers } from '../../../core/runtime/notifier.ts'
@@ -88,15 +87,14 @@ export function isKeyed(balancer: Balancer | undefined): boolean {
 
 /** Over subsets, each caller would send one key to another process. */
 export function subsetSize(
-  node: HoldfastNode,
   kind: 'client of' | 'upstream',
   service: string,
   { balancer, endpointsMax }: BalancingOptions,
 ): number | undefined {
   if (endpointsMax === undefined || !isKeyed(balancer)) return endpointsMax
-  const message = `endpointsMax of the ${kind} "${service}" is ignored: its balancer needs all endpoints to send equal keys to one process`
-  reportMisuse(node, { event: 'endpointsMaxIgnored', key: service, message, fields: { service } })
-  return undefined
+  throw new InvalidArgumentError(
+    `endpointsMax of the ${kind} "${service}" is set, but its balancer needs all endpoints to send equal keys to one process; remove endpointsMax`,
+  )
 }
 
 /** The subset depends on the process name. */

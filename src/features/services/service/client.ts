@@ -12,7 +12,6 @@ import {
   requireText,
 } from '../../../core/options/arguments.ts'
 import { withDefault } from '../../../core/options/defaults.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkCallOptions } from '../../../core/options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
@@ -32,7 +31,6 @@ import {
   type OutputOf,
   type Procedures,
   registeredName,
-  reportServiceOptions,
   requireService,
   type SentOf,
   type Service,
@@ -179,8 +177,6 @@ export function client<P extends Procedures>(
   requireInterceptors(subject, options.interceptors)
   checkOptionNames(node, `the client of "${service.name}"`, options, names)
   checkOptionNames(node, `health ${subject}`, options.health, healthNames)
-  reportDeferredOptions(node, options.balancer)
-  reportServiceOptions(node, service)
   return node.part('client', registeredName(service), { service, ...options }, () =>
     clientPart(node, service, options),
   ).methods
@@ -209,7 +205,7 @@ function clientPart<P extends Procedures>(
   const { runtime, observer } = node
   const name = registeredName(service)
   const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
-  const endpointsMax = subsetSize(node, 'client of', name, { ...options, balancer })
+  const endpointsMax = subsetSize('client of', name, { ...options, balancer })
   const queues = callQueues(runtime, name)
   const owner = `the client of "${name}"`
   const calls = trackCalls(node, owner)

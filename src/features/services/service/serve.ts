@@ -12,7 +12,6 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Pausable, Running } from '../../../core/ports/node.ts'
 import {
@@ -37,7 +36,6 @@ import {
   type Procedures,
   type ReturnedOf,
   registeredName,
-  reportServiceOptions,
   requireService,
   type Service,
 } from '../rpc/service.ts'
@@ -173,8 +171,6 @@ export function serve<P extends Procedures>(
     )
   }
   checkOptionNames(node, `serve() ${subject}`, options, names)
-  reportDeferredOptions(node, options.tokens)
-  reportServiceOptions(node, service)
   requireAdvertised(node.endpoint)
   const authorize = accessControl(node, {
     service: service.name,

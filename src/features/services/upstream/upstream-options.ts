@@ -10,7 +10,6 @@ import {
   requireText,
 } from '../../../core/options/arguments.ts'
 import { withDefault } from '../../../core/options/defaults.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import {
   checkOptionNames,
@@ -194,7 +193,6 @@ export function resolveUpstream(
   checkOptionNames(node, subject, options, names)
   checkOptionNames(node, `health of ${subject}`, health, healthNames)
   checkOptionNames(node, `tls of ${subject}`, tlsOf(options), tlsNames)
-  reportDeferredOptions(node, options.balancer)
   return options
 }
 

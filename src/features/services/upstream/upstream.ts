@@ -113,7 +113,7 @@ function upstreamPart(
   })
   const endpoints = options.endpoints ?? findDiscovery(node, service)
   const source = lazyEndpoints(node, service, endpoints, lifecycle.signal)
-  const subset = withSubset(node, source, subsetSize(node, 'upstream', service, options))
+  const subset = withSubset(node, source, subsetSize('upstream', service, options))
   const limits = overridableLimits(node, service, options, lifecycle.signal)
   const shared = openOnce(() =>
     openContext(node, service, options, limits, subset, lifecycle.signal),

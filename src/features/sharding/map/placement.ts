@@ -12,8 +12,7 @@ import {
   requireOneOf,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { textHash } from '../../services/hashing/half-sip-hash.ts'
 import { hashRing } from '../../services/hashing/hash-ring.ts'
 import { type CanonicalKey, keyText } from './shard-key.ts'
@@ -51,7 +50,8 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
   requireObject('options of byHash()', options, ['buckets'])
   const { buckets } = options
   requireInteger('buckets of byHash()', buckets, 1, bucketsMax)
-  const placement = hashPlacement(buckets, (databases, present) => {
+  requireKnownOptions('byHash()', options, hashNames)
+  return hashPlacement(buckets, (databases, present) => {
     const held = (name: string): number => present.filter((owner) => owner === name).length
     const fullestFirst = databases.toSorted().sort((one, other) => held(other) - held(one))
     const capacity = new Map(
@@ -65,7 +65,6 @@ export function byHash(options: { readonly buckets: number }): ShardPlacement {
     const kept = Array.from({ length: buckets }, (_, bucket) => take(present[bucket]))
     return kept.map((owner) => owner ?? fullestFirst.find(take) ?? '')
   })
-  return deferUnknownOptions('byHash()', options, hashNames, placement)
 }
 
 /**

@@ -4,8 +4,7 @@
  */
 
 import { requireObject, requireText } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { type ReplicaPlacement, validatePlacement } from '../../peer-to-peer/keyspace/placement.ts'
 import { getReplicatedStore } from '../../peer-to-peer/keyspace/replicated-store.ts'
@@ -30,8 +29,9 @@ export function replicated(options: ReplicatedOptions): SessionStore {
   requireObject('options of replicated()', options, ['folder', 'members', 'copies'])
   const placement = validatePlacement('replicated()', options)
   requireText('folder of replicated()', options.folder, 1_000)
+  requireKnownOptions('replicated()', options, replicatedNames)
   const store = { ...central(), ...placement, folder: options.folder, store: 'replicated', storage }
-  return deferUnknownOptions('replicated()', options, replicatedNames, store)
+  return store
 }
 
 /** This is a method rather than a closure, so that two stores with equal options compare as equal. */

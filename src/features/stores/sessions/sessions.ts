@@ -13,7 +13,6 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../../core/values/codec.ts'
@@ -76,7 +75,6 @@ export function sessions<Data>(
   const subject = `the sessions "${name}"`
   requireObject(`options of ${subject}`, options, ['idleMs'])
   checkOptionNames(node, subject, options, sessionsNames)
-  reportDeferredOptions(node, options.store)
   requireInteger(`idleMs of ${subject}`, options.idleMs, 1_000, lifetimeMsMax)
   const { ageMaxMs = Math.max(30 * dayMs, options.idleMs), owner, store = central() } = options
   requireInteger(`ageMaxMs of ${subject}`, ageMaxMs, 1_000, lifetimeMsMax)

@@ -7,8 +7,7 @@ import { hkdfSync } from 'node:crypto'
 import type { CryptoKey, JWTPayload } from 'jose'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireList, requireObject, requireText } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { toHex } from '../../../core/runtime/bytes.ts'
 import type { StoredValue } from '../../../core/values/versioned.ts'
 import type { Claims, SessionStore } from './session-store.ts'
@@ -55,7 +54,8 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
     keyManagementAlgorithms: [header.alg],
     contentEncryptionAlgorithms: [header.enc],
   }
-  return deferUnknownOptions('sealedCookie()', options, sealedNames, {
+  requireKnownOptions('sealedCookie()', options, sealedNames)
+  return {
     store: 'sealedCookie',
     carriesData: true,
     async encode(claims, { audience }) {
@@ -71,7 +71,7 @@ export function sealedCookie(options: SealedCookieOptions): SessionStore {
         toRefusalReason,
       )
     },
-  } satisfies SessionStore)
+  } satisfies SessionStore
 }
 
 /**
@@ -89,7 +89,8 @@ export function jwt(options: JwtOptions): SessionStore {
   })
   const header = { alg: 'HS256', typ, kid: keys.newest } as const
   const accepted = { algorithms: [header.alg], issuer, typ, requiredClaims: ['exp', 'nbf'] }
-  return deferUnknownOptions('jwt()', options, jwtNames, {
+  requireKnownOptions('jwt()', options, jwtNames)
+  return {
     store: 'jwt',
     carriesData: true,
     async encode(claims, { audience, nowMs, lifeMs }) {
@@ -109,7 +110,7 @@ export function jwt(options: JwtOptions): SessionStore {
         toRefusalReason,
       )
     },
-  } satisfies SessionStore)
+  } satisfies SessionStore
 }
 
 type Bytes = Uint8Array<ArrayBuffer>

@@ -17,8 +17,7 @@ import {
   requireOneOf,
   requireOptions,
 } from '../../../core/options/arguments.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
-import { optionNames, unknownOptions } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { rejectionOf } from '../../../core/primitives/remote-branch/failures.ts'
 import { deriveGid } from '../../../core/primitives/remote-branch/ids.ts'
 import { branchOperations } from '../../../core/primitives/remote-branch/require-remote.ts'
@@ -95,7 +94,7 @@ export function remoteBranch<Input = unknown, Result = unknown>(
   options: RemoteBranchOptions<Input> = {},
 ): RemoteBranch<Input, Result> {
   requireOptions('options of remoteBranch()', options)
-  const misuses = unknownOptions('remoteBranch()', options, names)
+  requireKnownOptions('remoteBranch()', options, names)
   if (options.fetch !== undefined) requireFunction('fetch of remoteBranch()', options.fetch)
   requireBoolean('inspectBody of remoteBranch()', options.inspectBody ?? true)
   const { isAnonymous, urlOf, ...transport } = transportOf(target, options)
@@ -127,7 +126,6 @@ export function remoteBranch<Input = unknown, Result = unknown>(
       ).slice(0, 12)
     },
     async send(caller, request) {
-      for (const misuse of misuses) reportMisuse(caller, misuse)
       const { protocol, operation, gid, signal, timeoutMs } = request
       const address = transport.addressOf(protocol, operation)
       if (signal?.aborted) {

@@ -9,7 +9,7 @@
  */
 
 import { requireOneOf, requireOptions } from '../../../core/options/arguments.ts'
-import { optionNames, unknownOptions } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import {
   type ConcurrencyControl,
   Conflict,
@@ -35,11 +35,10 @@ export function mvcc(options: MvccOptions = {}): ConcurrencyControl {
   requireOptions('options of mvcc()', options)
   const { isolation = 'serializable' } = options
   requireOneOf('isolation', isolation, Object.keys(schedulers))
-  const misuses = unknownOptions('mvcc()', options, names)
+  requireKnownOptions('mvcc()', options, names)
   return {
     control: `mvcc, ${isolation}`,
     scheduler: schedulers[isolation],
-    ...(misuses.length > 0 && { misuses }),
   }
 }
 

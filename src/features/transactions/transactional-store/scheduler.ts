@@ -6,11 +6,8 @@
  */
 
 import { StoreBusyError } from '../../../core/errors/errors.ts'
-import type { Misuse } from '../../../core/options/misuse.ts'
 
 export interface ConcurrencyControl {
-  /** Its unknown options, for the node to report. */
-  readonly misuses?: readonly Misuse[]
   readonly control: string
   /** For the store. The scheduler owns `table` from now on. */
   readonly scheduler: (table: Table) => Scheduler

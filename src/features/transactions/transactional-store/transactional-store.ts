@@ -22,7 +22,6 @@ import {
   requireOptions,
   requireText,
 } from '../../../core/options/arguments.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
@@ -95,7 +94,6 @@ export function transactionalStore<Value = unknown>(
   const { control, attemptsMax = 20, timeoutMs = 30_000 } = options
   requireFunction(`control.scheduler ${suffix}`, control?.scheduler)
   checkOptionNames(node, `store "${name}"`, options, names)
-  for (const misuse of control.misuses ?? []) reportMisuse(node, misuse)
   requireInteger(`attemptsMax ${suffix}`, attemptsMax, 1, 1_000)
   requireInteger(`timeoutMs ${suffix}`, timeoutMs, 1, 86_400_000)
   const settings = { control, attemptsMax, timeoutMs }

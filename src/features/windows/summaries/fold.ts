@@ -5,8 +5,7 @@
 import { errorText } from '../../../core/errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireObject, requireText, shownType } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { requireSynchronous, requireSyncResult } from '../../batch/input/synchronous.ts'
 import { createSummary, type Summary } from './summary.ts'
 
@@ -110,5 +109,6 @@ export function fold<Value, State, Result>(
     result: ([state]) => result(copy(state)),
     save: ([state]) => [copy(state)],
   })
-  return deferUnknownOptions('fold()', options, foldNames, summary)
+  requireKnownOptions('fold()', options, foldNames)
+  return summary
 }

@@ -16,7 +16,6 @@ import {
   requireText,
   shownValue,
 } from '../../../core/options/arguments.ts'
-import { reportDeferredOptions } from '../../../core/options/deferred-warnings.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Running } from '../../../core/ports/node.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
@@ -99,7 +98,6 @@ export function autoscaler(node: HoldfastNode, name: string, options: Autoscaler
   const workload = options.workload.name
   const loads = validateLoads(`target ${of}`, options.target)
   checkOptionNames(node, `the autoscaler "${name}"`, options, autoscalerNames)
-  reportDeferredOptions(node, ...loads)
   const fewest = loads.every(({ isOfCopies }) => isOfCopies) ? 1 : 0
   requireInteger(`copiesMin ${of}`, copiesMin, fewest, limits.copiesMax)
   requireInteger(`copiesMax ${of}`, copiesMax, Math.max(1, copiesMin), limits.copiesMax)

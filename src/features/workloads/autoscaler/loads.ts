@@ -9,8 +9,7 @@ import {
   requireObject,
   requireText,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { ScalingMetric } from '../workload/kubernetes/metrics.ts'
 import type { ReplicaReport } from '../workload/records.ts'
 
@@ -71,7 +70,8 @@ export function cpuLoad(options: { readonly share: number }): Load {
   }
   const metric: ScalingMetric = { kind: 'cpu', share }
   const load: MeasuredLoad = { load: 'cpu', isOfCopies: true, metric, meter: () => meter }
-  return deferUnknownOptions('cpuLoad()', options, cpuNames, load)
+  requireKnownOptions('cpuLoad()', options, cpuNames)
+  return load
 }
 
 export interface CustomLoadOptions {
@@ -99,5 +99,6 @@ export function customLoad(name: string, options: CustomLoadOptions): Load {
   }
   const metric: ScalingMetric = { kind: 'custom', name, perCopy }
   const load: MeasuredLoad = { load: name, isOfCopies: false, metric, meter: () => meter }
-  return deferUnknownOptions('customLoad()', options, customNames, load)
+  requireKnownOptions('customLoad()', options, customNames)
+  return load
 }

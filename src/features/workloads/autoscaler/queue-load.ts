@@ -11,8 +11,7 @@ import {
   requireNumber,
   requireObject,
 } from '../../../core/options/arguments.ts'
-import { deferUnknownOptions } from '../../../core/options/deferred-warnings.ts'
-import { optionNames } from '../../../core/options/option-names.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import type { Load, MeasuredLoad, Meter } from './loads.ts'
 
 /** A queue, a job, a workflow, or anything else whose `stats()` has one of these shapes. The group of a topic does not know what is in flight. */
@@ -74,7 +73,8 @@ export function queueLoad(source: QueueSource, options: { readonly oldestMs: num
     metric: { kind: isJob ? 'job' : 'queue', name: source.name, oldestMs },
     meter: () => createQueueMeter(source, oldestMs),
   }
-  return deferUnknownOptions('queueLoad()', options, queueLoadNames, load)
+  requireKnownOptions('queueLoad()', options, queueLoadNames)
+  return load
 }
 
 async function readSource(
