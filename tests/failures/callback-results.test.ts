@@ -189,13 +189,12 @@ it(
   }),
 )
 
-it('warns of a listener that Holdfast would never call', async () => {
-  const names = ['scheduledRunFailed', 'transactionParkd', 'transactionParked', 'cartAbandoned']
-  const events = await eventsOf('listenerUnused', (node) => {
-    for (const name of names) node.on(name, ignore)
-  })
-  expect(events.map(({ message }) => message)).toEqual([
-    expect.stringContaining('only to observers'),
-    expect.stringContaining('did you mean "transactionParked"'),
-  ])
-})
+it(
+  'refuses a listener that Holdfast would never call, and accepts those of the application',
+  withNode(async ({ node }) => {
+    expect(() => node.on('scheduledRunFailed', ignore)).toThrow('only to observers')
+    expect(() => node.on('transactionParkd', ignore)).toThrow('did you mean "transactionParked"')
+    for (const name of ['transactionParked', 'cartAbandoned', 'alertCreated', 'message'])
+      node.on(name, ignore)
+  }),
+)

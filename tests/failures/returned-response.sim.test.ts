@@ -42,7 +42,6 @@ const handlers = {
   'a message of a batch'(node, run) {
     const orders = queue(node, 'order')
     orders.consumeAll((messages) => Promise.allSettled(messages.map(run)), {
-      concurrency: 1,
       batchMax: 10,
     })
     return orders.send(1)

@@ -57,13 +57,13 @@ const uses = {
   swim: (node) => coordination.membership(node, 'own', { detector: coordination.swim(odd) }),
   raft: (node) => coordination.consensus(node, 'own', { protocol: protocolOf(node, odd) }),
   stateMachine: (node) => machine(node).run(1, odd),
-  timeout: ruled(resilience.timeout({ timeoutMs: 1, ...odd })),
-  retry: ruled(resilience.retry({ attemptsMax: 1, ...odd })),
-  hedge: ruled(resilience.hedge({ delayMs: 1, ...odd })),
-  circuitBreaker: ruled(resilience.circuitBreaker({ failureShareMax: 1, openMs: 1, ...odd })),
-  bulkhead: ruled(resilience.bulkhead({ concurrency: 1, ...odd })),
-  adaptiveLimit: ruled(resilience.adaptiveLimit(odd)),
-  loadShedding: ruled(resilience.loadShedding({ delayMsMax: 1, ...odd })),
+  timeout: () => resilience.timeout({ timeoutMs: 1, ...odd }),
+  retry: () => resilience.retry({ attemptsMax: 1, ...odd }),
+  hedge: () => resilience.hedge({ delayMs: 1, ...odd }),
+  circuitBreaker: () => resilience.circuitBreaker({ failureShareMax: 1, openMs: 1, ...odd }),
+  bulkhead: () => resilience.bulkhead({ concurrency: 1, ...odd }),
+  adaptiveLimit: () => resilience.adaptiveLimit(odd),
+  loadShedding: () => resilience.loadShedding({ delayMsMax: 1, ...odd }),
   'policy.run': (node) => ruled(resilience.adaptiveLimit())(node).run(async () => 1, odd),
   rate: (node) => limited(node, { rate: resilience.fixedWindow({ ...rate, ...odd }) }),
   'limiter.take': (node) => limited(node).take('1', odd),
@@ -95,13 +95,10 @@ const uses = {
     }),
 }
 
-it.each(Object.entries(uses))('a strict node refuses an unknown option of %s', (_, use) =>
-  withNode(
-    async ({ node }) => {
-      await expect((async () => use(node))()).rejects.toThrow('has no option "odd"')
-    },
-    { strict: true },
-  )(),
+it.each(Object.entries(uses))('an unknown option of %s is refused', (_, use) =>
+  withNode(async ({ node }) => {
+    await expect((async () => use(node))()).rejects.toThrow('has no option "odd"')
+  })(),
 )
 
 function heard(name: string) {
@@ -112,30 +109,27 @@ function heard(name: string) {
   }
 }
 
-it('an unknown option warns once, with the nearest name', async () => {
+it('with strict: false an unknown option warns once, with the nearest name', async () => {
   const { events, observe } = heard('optionUnknown')
   await withNode(
     async ({ node }) => {
       const invoices = coordination.lock(node, 'invoice', ttl)
       for (const key of ['1', '2']) await invoices.run(key, () => {}, { timeoutMs: 100 })
     },
-    { observe },
+    { observe, strict: false },
   )()
   expect(events).toMatchObject([{ option: 'timeoutMs', suggestion: 'waitMs' }])
 })
 
 it(
   "a handler's context may be passed as the options of a call",
-  withNode(
-    async ({ node }) => {
-      const work = (context) => coordination.lock(node, 'own', ttl).run('1', () => 7, context)
-      serve(node, echo, { echo: (_, call) => work(call) })
-      await node.start()
-      const timed = resilience.policy(node, 'own', [resilience.timeout(calling)])
-      expect(await timed.run((attempt) => client(node, echo, calling).echo(1, attempt))).toBe(7)
-    },
-    { strict: true },
-  ),
+  withNode(async ({ node }) => {
+    const work = (context) => coordination.lock(node, 'own', ttl).run('1', () => 7, context)
+    serve(node, echo, { echo: (_, call) => work(call) })
+    await node.start()
+    const timed = resilience.policy(node, 'own', [resilience.timeout(calling)])
+    expect(await timed.run((attempt) => client(node, echo, calling).echo(1, attempt))).toBe(7)
+  }),
 )
 
 describe('values of a call', () => {

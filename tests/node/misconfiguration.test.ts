@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { sqlite } from '../../src/api/drivers/sqlite.ts'
+import { retry } from '../../src/api/resilience.ts'
 import { eventRecorder } from '../../src/testing/event-recorder.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
@@ -9,14 +10,14 @@ describe('an unknown option', () => {
     ['locks', 'did you mean "leases"?'],
     ['observers', 'did you mean "observe"?'],
     ['frobnicate', 'its options are namespace, '],
-  ])('%s is a warning with advice, and an error on a strict node', (option, advice) =>
+  ])('%s is an error with advice, and a warning with strict: false', (option, advice) =>
     withNode(async ({ another }) => {
       const { events, observer } = eventRecorder()
-      await another({ [option]: 1, observe: [observer] }).stop()
+      await another({ [option]: 1, strict: false, observe: [observer] }).stop()
       expect(events).toMatchObject([
         { name: 'optionUnknown', option, message: expect.stringContaining(advice) },
       ])
-      expect(() => another({ [option]: 1, strict: true })).toThrow(advice)
+      expect(() => another({ [option]: 1 })).toThrow(advice)
     })(),
   )
 
@@ -24,12 +25,16 @@ describe('an unknown option', () => {
     'is reported once, and not while it is undefined',
     withNode(async ({ another }) => {
       const { events, observer } = eventRecorder()
-      const node = another({ observe: [observer], lease: undefined })
+      const node = another({ observe: [observer], strict: false, lease: undefined })
       await node.stop({ drain_ms: 1 })
       await node.stop({ drain_ms: 1 })
       expect(events).toMatchObject([{ option: 'drain_ms', suggestion: 'drainMs' }])
     }),
   )
+})
+
+it('a function without a node refuses an unknown option when it is called', () => {
+  expect(() => retry({ attemptsMax: 2, idempotant: true })).toThrow('did you mean "idempotent"?')
 })
 
 describe('a port without an engine', () => {

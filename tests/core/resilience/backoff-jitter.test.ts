@@ -46,19 +46,9 @@ for (const [name, define] of Object.entries(users)) {
   )
 }
 
-it.each(['job', 'queue'])(
-  'a %s reports an unknown jitter, and a strict node refuses it',
-  (name) => {
-    const events = []
+it.each(['job', 'queue'])('a %s refuses an unknown jitter', (name) =>
+  withNode(async ({ node }) => {
     const backoff = { baseMs: 100, capMs: 100, jitter: false }
-    return withNode(
-      async ({ node, another }) => {
-        users[name](node, () => {}, backoff)
-        expect(JSON.stringify(events)).toContain("is false; expected one of 'full'")
-        await using strict = another({ strict: true })
-        expect(() => users[name](strict, () => {}, backoff)).toThrow('jitter in backoff')
-      },
-      { observe: [{ event: (...event) => events.push(event) }] },
-    )()
-  },
+    expect(() => users[name](node, () => {}, backoff)).toThrow(/jitter.* is false; expected "full"/)
+  })(),
 )

@@ -17,8 +17,8 @@ const count = 100_000
 
 /** Six queues and one topic, which takes a quarter of the messages. */
 function channelsOf(node) {
-  const queues = numbers(6).map((at) => queue(node, `orders-${at}`, { ttlMs: 10_000 }))
-  const events = topic(node, 'events', { ttlMs: 10_000 })
+  const queues = numbers(6).map((at) => queue(node, `orders-${at}`))
+  const events = topic(node, 'events')
   const send = (id) =>
     id % 8 < 6
       ? queues[id % 8].send(id)

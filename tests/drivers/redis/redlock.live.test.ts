@@ -78,7 +78,7 @@ engineSuite('redis', 'Redlock on three masters', () => {
     another: async () => open(servers),
   })
 
-  it('warns of one server behind two clients, of a short delay, and of masters without a vote', async () => {
+  it('warns of one server behind two clients and of masters without a vote, and refuses a short delay', async () => {
     const events = recordedEvents()
     const urls = [servers[0], servers[1], servers[0]].map(({ url }) => url)
     const node = holdfast({
@@ -86,12 +86,13 @@ engineSuite('redis', 'Redlock on three masters', () => {
       observe: events.observe,
       leases: redlock(urls, { restartDelayMs: 3_600_000 }),
     })
-    const jobs = lock(node, 'job', { ttlMs: 7_200_000, fence: false })
+    const jobs = lock(node, 'job', { ttlMs: 3_600_000, fence: false })
     await expect
       .poll(() => jobs.tryAcquire('nightly').then(() => events.of('redlockWarmingUp')))
       .toHaveLength(1)
     await expect.poll(() => events.of('redlockServerShared')).toHaveLength(1)
-    expect(events.of('redlockDelayTooShort')).toHaveLength(1)
+    const long = lock(node, 'long', { ttlMs: 7_200_000, fence: false })
+    await expect(long.tryAcquire('nightly')).rejects.toThrow('raise it to the longest ttlMs')
     await node.stop()
   })
 

@@ -147,6 +147,12 @@ export function parquet(files: string, options: ParquetOptions = {}): Input {
 }
 
 function createInput(format: Input['format'], files: string, options: InputOptions): Input {
+  const input = normalizeInput(format, files, options)
+  requireKnownOptions(`${format}()`, options, formats[format].names)
+  return input
+}
+
+function normalizeInput(format: Input['format'], files: string, options: InputOptions): Input {
   requireText(`files of ${format}()`, files, 1_000)
   requireOptions(`options of ${format}()`, options)
   if (files.includes('**')) {
@@ -162,7 +168,7 @@ function createInput(format: Input['format'], files: string, options: InputOptio
   const { skipMax = 0, splitBytes = 2 ** 24 } = options
   requireInteger(`skipMax of ${format}()`, skipMax, 0, Number.MAX_SAFE_INTEGER)
   requireInteger(`splitBytes of ${format}()`, splitBytes, 1, 2 ** 40)
-  const { own, names } = formats[format]
+  const { own } = formats[format]
   const chosen: Record<string, unknown> = {}
   for (const [name, check] of Object.entries(checks)) {
     const option: unknown = options[name as keyof InputOptions]
@@ -170,13 +176,12 @@ function createInput(format: Input['format'], files: string, options: InputOptio
     if (name in own && value !== undefined)
       chosen[name] = check(`${name} of ${format}()`, value as never) ?? value
   }
-  requireKnownOptions(`${format}()`, options, names)
   return { format, files, skipMax, splitBytes, ...chosen }
 }
 
 /** @returns the input in its normal form. @throws {InvalidArgumentError} */
 export function validateInput(input: Input): Input {
-  if (Object.hasOwn(formats, input?.format)) return createInput(input.format, input.files, input)
+  if (Object.hasOwn(formats, input?.format)) return normalizeInput(input.format, input.files, input)
   throw new InvalidArgumentError(
     `input is ${shownValue(input)}; expected what jsonLines(), csv() or parquet() returns`,
   )

@@ -133,7 +133,7 @@ export interface ClientOptions extends HealthOptions {
    */
   readonly endpoints?: Endpoints | readonly string[]
   /**
-   * Subsetting: limits the processes of each release that this client connects to, not counting failing ones. It is ignored with
+   * Subsetting: limits the processes of each release that this client connects to, not counting failing ones. It is refused with
    * `consistentHash()`, which needs all of them. 1 to 10_000.
    * @defaultValue all
    */

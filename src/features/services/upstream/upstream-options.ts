@@ -87,7 +87,7 @@ export interface UpstreamOptions extends PoolOptions {
    */
   readonly endpoints?: Endpoints | readonly string[]
   /**
-   * Subsetting: limits the working endpoints of each release that this process calls. Hashing balancers ignore it. 1 to 10_000.
+   * Subsetting: limits the working endpoints of each release that this process calls. It is refused with a hashing balancer. 1 to 10_000.
    * @defaultValue all
    */
   readonly endpointsMax?: number

@@ -119,13 +119,14 @@ describe('alert', () => {
 })
 
 it(
-  'eventCount counts events that go only to observers, counts the others once, and refuses a misspelt name in strict mode',
-  withNode(async ({ node, another }) => {
+  'eventCount counts events that go only to observers, counts the others once, and refuses a misspelt name',
+  withNode(async ({ node }) => {
     const window = { windowMs: 60_000 }
     const counts = ['copyExited', 'leaseLost'].map((event) => eventCount(node, event, window))
     for (const event of ['copyExited', 'copyExited', 'leaseLost']) node.observer.event(event)
     node.emit('leaseLost', { name: 'a', key: 'b', reason: 'c' })
     expect(counts.map((count) => count())).toEqual([2, 1])
-    expect(() => eventCount(another({ strict: true }), 'copyExitd', window)).toThrow('"copyExited"')
+    expect(() => eventCount(node, 'copyExitd', window)).toThrow('"copyExited"')
+    expect(eventCount(node, 'payFailed', window)()).toBe(0)
   }),
 )

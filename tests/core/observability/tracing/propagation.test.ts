@@ -144,7 +144,7 @@ it(
     const jobs = queue(node, 'jobs')
     await request(node, async () => {
       await jobs.send(1)
-      jobs.consumeAll(() => {}, { ...one, batchMax: 10 })
+      jobs.consumeAll(() => {}, { batchMax: 10 })
       schedule(node, 'report', {
         cron: '* * * * * *',
         timeZone: 'UTC',

@@ -129,21 +129,10 @@ describe('calls during a deploy', () => {
   )
 
   it(
-    'send a key to one process in spite of endpointsMax',
-    withHosts(async ({ named, host }) => {
-      for (const name of ['a', 'b', 'c', 'd']) await host(name, stock, { who: () => name })
-      const owners = new Set()
-      for (const name of ['x', 'y', 'z']) {
-        const calls = client(named(name), stock, {
-          timeoutMs: 1_000,
-          balancer: consistentHash(),
-          endpointsMax: 1,
-        })
-        owners.add(
-          (await respondWith(8, (user) => calls.who(undefined, { key: `user-${user}` }))).join(),
-        )
-      }
-      expect(owners.size).toBe(1)
+    'refuse endpointsMax, with which callers would send one key to different processes',
+    withHosts(async ({ named }) => {
+      const options = { timeoutMs: 1_000, balancer: consistentHash(), endpointsMax: 1 }
+      expect(() => client(named('x'), stock, options)).toThrow('remove endpointsMax')
     }),
   )
 })

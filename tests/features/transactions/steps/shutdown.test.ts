@@ -119,7 +119,7 @@ it(
   }),
 )
 
-const once = { attemptsMax: 1, parkAfter: 1 }
+const once = { attemptsMax: 1 }
 const callers = {
   step: (node, run) => saga(node, 'outer', {}).step('pay', { run, ...once }),
   item: (node, run) => saga(node, 'outer', {}).each('pay', { items: () => [1], run, ...once }),

@@ -80,21 +80,13 @@ describe('list', () => {
 })
 
 describe('a bulk command', () => {
-  test('warns once for each method whose status it cannot change', async ({ deploy, events }) => {
+  test('refuses a status that it cannot change', async ({ deploy }) => {
     const { app } = await deploy((own) => job(own, 'j'), { strict: false })
     await app.retryAll({ status: [] })
-    for (const method of ['cancelAll', 'cancelAll', 'retryAll'])
-      await app[method]({ status: ['completed', ...(method === 'cancelAll' ? ['failed'] : [])] })
-    expect(events('optionUnknown')).toMatchObject([
-      {
-        subject: 'cancelAll() of job "j"',
-        option: 'status',
-        message: expect.stringContaining(
-          'status completed, failed; it applies to delayed, waiting, running',
-        ),
-      },
-      { subject: 'retryAll() of job "j"' },
-    ])
+    await expect(app.cancelAll({ status: ['completed', 'failed'] })).rejects.toThrow(
+      'status completed, failed; it applies to delayed, waiting, running',
+    )
+    await expect(app.retryAll({ status: 'completed' })).rejects.toThrow('retryAll() of job "j"')
     await expect(app.cancelAll(new Map())).rejects.toThrow(
       'filter of cancelAll() of job "j" is a Map, which would select all',
     )

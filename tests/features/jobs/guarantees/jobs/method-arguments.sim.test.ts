@@ -63,13 +63,11 @@ test('a wrong argument is named, and a known mistake gets a suggestion', async (
     await expect.soft((async () => call())(), String(message)).rejects.toThrow(message)
 })
 
-test('a node that is not strict warns once of each unknown event', async ({ deploy, events }) => {
-  const listen = (own) => ['active', 'active', 'error'].map((name) => job(own, 'a').on(name, fail))
-  await deploy(listen, { strict: false })
-  expect(events('listenerUnused')).toMatchObject([
-    { name: 'active', message: 'job "a" has no event "active"; did you mean "started"?' },
-    { name: 'error' },
-  ])
+test('an unknown event is refused, also by a node that is not strict', async ({ deploy }) => {
+  const { app } = await deploy((own) => job(own, 'a'), { strict: false })
+  expect(() => app.on('active', fail)).toThrow(
+    'job "a" has no event "active"; did you mean "started"?',
+  )
 })
 
 test('a listener can be removed, and one that fails is reported', async ({

@@ -174,7 +174,7 @@ describe('bulk methods', () => {
     expect(await mail.cancelAll()).toBe(600)
   })
 
-  test('a filter that is probably a mistake changes nothing', async ({ deploy, events }) => {
+  test('a filter that is probably a mistake changes nothing', async ({ deploy }) => {
     const { app: mail } = await deploy((own) => job(own, 'mail'), { strict: false })
     await mail.begin(0)
     for (const filter of [
@@ -187,8 +187,7 @@ describe('bulk methods', () => {
       null,
     ])
       await expect(mail.cancelAll(filter)).rejects.toMatchObject({ code: 'invalid-argument' })
-    expect(await mail.discardAll({ status: 'waiting' })).toBe(0)
-    expect(events('optionUnknown')).toHaveLength(1)
+    await expect(mail.discardAll({ status: 'waiting' })).rejects.toThrow('changes nothing')
     expect((await mail.stats()).waiting).toBe(1)
   })
 
