@@ -76,9 +76,9 @@ export interface QueueStore extends HoldsValues {
 
 /**
  * The result of `publish`. With `full`, the queue is at its limit and stored nothing, and the sender may retry. With
- * `duplicate`, it already has this id.
+ * `duplicate`, it already has this id. With `reused`, it has the id with another `digest`, and stored nothing.
  */
-export type Published = 'stored' | 'duplicate' | 'full'
+export type Published = 'stored' | 'duplicate' | 'reused' | 'full'
 
 export interface QueueSettings {
   /**

@@ -91,7 +91,7 @@ export function mysqlQueues(
     async publishChecked({ id, name }, json) {
       const procedure = 'holdfast_queue_publish_checked_verified'
       const row = await callForRow<{ stored: string }>(procedure, [id, name, json])
-      return row.stored.match(/\d+/g)?.map(Number) ?? []
+      return row.stored.match(/-?\d+/g)?.map(Number) ?? []
     },
     hasLockTimeouts: false,
     isLockTimeout,

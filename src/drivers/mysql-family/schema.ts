@@ -22,6 +22,7 @@ import { statements as queueTables } from './migrations/001-baseline-queues.sql'
 import { statements as rateTables } from './migrations/001-baseline-rates.sql'
 import { statements as recordTables } from './migrations/001-baseline-records.sql'
 import { statements as leaseWaiters } from './migrations/009-lease-waiters.sql'
+import { statements as queueDigests } from './migrations/010-queue-digests.sql'
 import { statements as registryTables } from './registry/migrations/001-baseline.sql'
 import { routines as cacheRoutines } from './routines/cache.sql'
 import { routines as jobRoutines } from './routines/jobs.sql'
@@ -66,7 +67,10 @@ function schemasFor(server: ServerKind): MysqlSchemas {
       name: 'stores',
       baseline: tables(leaseTables, recordTables, position, queueTables, logTables, rateTables),
       // The numbers 2 to 8 had only procedures. Their names stay reserved, because stores list them as applied.
-      migrations: [{ name: 'lease-waiters', hadRoutines: true, ...tables(leaseWaiters) }],
+      migrations: [
+        { name: 'lease-waiters', hadRoutines: true, ...tables(leaseWaiters) },
+        { name: 'queue-digests', ...tables(queueDigests) },
+      ],
       routines: routines(storeRoutines),
     },
     jobs: {

@@ -68,6 +68,7 @@ const batchMax = 1_000
 const resultsByCode: Readonly<Record<string, Published>> = {
   s: 'stored',
   d: 'duplicate',
+  r: 'reused',
   f: 'full',
 }
 
@@ -108,10 +109,11 @@ export function redisQueues(
         const wallMs = clock.wallMs()
         const values: string[] = []
         for (const message of messages) {
-          const { delayMs = 0, urgent = false, once = '' } = message
-          values.push(`${urgent ? 'u' : 'n'}${delayMs}${once}`, encodeMessage(message, wallMs))
+          const { delayMs = 0, urgent = false, once = '', digest = '' } = message
+          const how = `${urgent ? 'u' : 'n'}${delayMs}${once}${once && digest}`
+          values.push(how, encodeMessage(message, wallMs))
         }
-        const reply = String(await runScript(queue, publishScript, values))
+        const reply = String(await runScript(queue, publishScript, values, 'digests'))
         return Array.from(reply, (code) => resultsByCode[code] ?? 'stored')
       },
     })
@@ -159,7 +161,7 @@ export function redisQueues(
     async cancel(queue, id) {
       requireQueue(queue)
       requireId(id)
-      return (await runScript(queue, cancelScript, [id])) === 1
+      return (await runScript(queue, cancelScript, [id], 'digests')) === 1
     },
     async cancelledAgoMs(queue, id) {
       const agoMs = Number(await runScript(queue, cancelledScript, [id]))

@@ -50,9 +50,10 @@ export function requireSettings({ lengthMax, retainMs }: Partial<QueueSettings>)
 }
 
 export function requireMessage(message: QueueMessage, capabilities: QueueCapabilities): void {
-  const { once, key, delayMs = 0, urgent = false } = message
+  const { once, digest, key, delayMs = 0, urgent = false } = message
   requireEntry(message)
   if (once !== undefined) requireOneOf('once', once, ['remembered', 'while-waiting'])
+  if (digest !== undefined) requireInteger('digest', digest, 1, 2 ** 52)
   if (key !== undefined) requireStorable('key', key, 200)
   if (once === 'remembered') requireSupport("once: 'remembered'", capabilities.onceRemembered)
   if (once === 'while-waiting')

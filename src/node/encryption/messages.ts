@@ -18,10 +18,11 @@ import {
   isEncrypted,
   requireEncryptable,
 } from '../../core/ports/data/encryption.ts'
+import { messageDigest, schemeOf } from '../../core/ports/data/message-digest.ts'
 import type { ListedMessage } from '../../core/ports/data/queue-admin.ts'
 import { isReservedHeader } from '../../core/ports/data/queue-message.ts'
 import type { LogEntry, LogPage, LogStore } from '../../core/ports/log-store.ts'
-import { deadLetterHeaders, type QueueStore } from '../../core/ports/queue-store.ts'
+import { deadLetterHeaders, type QueueMessage, type QueueStore } from '../../core/ports/queue-store.ts'
 
 /** Engines and the composed store route by these headers. */
 const isRouting = (name: string): boolean => name !== 'holdfast-version' && isReservedHeader(name)
@@ -80,6 +81,15 @@ function messageCipher(
   }
 }
 
+/** A plain digest would confirm a guess of the payload. Each secret has its own scheme, so a retry matches across a rotation. */
+function withKeyedDigest(encryption: Encryption, message: QueueMessage): QueueMessage {
+  const { id, body, digest } = message
+  if (digest === undefined || !isEncrypted(body)) return message
+  const scheme = encryption.digest(`scheme ${schemeOf(digest)}`, body)
+  const content = encryption.digest(`message ${digest} ${id}`, body)
+  return { ...message, digest: messageDigest(scheme, [content]) }
+}
+
 export function encryptedQueues(
   inner: QueueStore,
   encryption: Encryption,
@@ -107,7 +117,7 @@ export function encryptedQueues(
     cancel: (queue, id) => inner.cancel(queue, id),
     cancelledAgoMs: async (queue, id) => inner.cancelledAgoMs?.(queue, id),
     publish: async (queue, message) =>
-      inner.publish(queue, cipher.encrypt(baseQueueName(queue), message)),
+      inner.publish(queue, withKeyedDigest(encryption, cipher.encrypt(baseQueueName(queue), message))),
     receive(queue, options, receiver) {
       const home = baseQueueName(queue)
       const messageSource = inner.receive(queue, options, {

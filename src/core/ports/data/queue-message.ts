@@ -16,6 +16,11 @@ export interface QueueMessage {
    */
   readonly once?: 'remembered' | 'while-waiting'
   /**
+   * Is remembered with the id, and is not delivered. A later message with that id is `reused` if both have a digest, and the
+   * two are equal above their lowest 32 bits and differ within them. 1 to 2 ** 52. It needs `once: 'remembered'`.
+   */
+  readonly digest?: number
+  /**
    * Messages of one key are in flight one at a time, in the order published, through retries and crashes.
    * A dead letter lets the next one pass, unless it parks the key. 1 to 200 characters. Absent: no order.
    */

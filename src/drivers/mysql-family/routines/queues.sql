@@ -57,7 +57,7 @@ end
 --
 -- The fields have one-letter names, because they are sent with every message: `n` is the index in the batch, `i` the
 -- id, `b` the body, `k` the key, `h` the headers, `t` the time of publishing, `d` the delay, `u` whether it is urgent,
--- and `o` the kind of deduplication.
+-- `o` the kind of deduplication, and `g` the digest.
 create procedure if not exists holdfast_queue_publish(
   in_queue int,
   in_messages longtext character set utf8mb4 collate utf8mb4_0900_bin
@@ -90,7 +90,8 @@ begin
 end
 ;
 
--- Publishes messages that have keys or need deduplication. Returns the indexes of those that were stored.
+-- Publishes messages that have keys or need deduplication. Returns the indexes of those that were stored, and
+-- `-1 - index` for each reused id.
 create procedure if not exists holdfast_queue_publish_checked(
   in_queue int,
   in_messages longtext character set utf8mb4 collate utf8mb4_0900_bin
@@ -118,6 +119,7 @@ begin
     declare one_d bigint;
     declare one_u int;
     declare one_o varchar(20);
+    declare one_g, known_g bigint;
     declare one_is_over boolean default false;
     declare one_cursor cursor for
       select *
@@ -132,7 +134,8 @@ begin
           t bigint path '$.t',
           d bigint path '$.d',
           u int path '$.u',
-          o varchar(20) character set ascii path '$.o'
+          o varchar(20) character set ascii path '$.o',
+          g bigint path '$.g'
         )
       ) as m
       order by m.n;
@@ -140,14 +143,21 @@ begin
     one_loop: loop
       begin
         declare continue handler for not found set one_is_over = true;
-        fetch one_cursor into one_n, one_i, one_b, one_k, one_h, one_t, one_d, one_u, one_o;
+        fetch one_cursor into one_n, one_i, one_b, one_k, one_h, one_t, one_d, one_u, one_o, one_g;
       end;
       if one_is_over then leave one_loop; end if;
       set is_new = true, why = null, new_position = null, new_state = if(one_d > 0, 'l', 'r');
       if one_o = 'remembered' then
         delete from holdfast_queue_seen where queue = in_queue and id = one_i and ends <= t;
-        insert ignore into holdfast_queue_seen (queue, id, ends) values (in_queue, one_i, t + retain_us);
+        insert ignore into holdfast_queue_seen (queue, id, ends, digest)
+          values (in_queue, one_i, t + retain_us, one_g);
         set is_new = row_count() > 0;
+        if not is_new then
+          select max(digest) into known_g from holdfast_queue_seen where queue = in_queue and id = one_i;
+          if known_g <> one_g and known_g >> 32 = one_g >> 32 then
+            set `stored` = concat(`stored`, -1 - one_n, ' ');
+          end if;
+        end if;
       elseif one_o = 'while-waiting' then
         set is_new = not exists (
           select 1 from holdfast_queue_message where queue = in_queue and id = one_i and state in ('r', 'l', 'b')

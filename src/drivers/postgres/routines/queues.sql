@@ -22,8 +22,8 @@
 -- Stores messages that have no key and need no deduplication. It is in PL/pgSQL, which keeps its plan.
 --
 -- The fields have one-letter names, because they are sent with every message: `n` is the index in the batch, `i` the
--- id, `b` the body, `k` the key, `h` the headers, `t` the time of sending, `d` the delay, `u` whether it is urgent, and
--- `o` how its id is deduplicated.
+-- id, `b` the body, `k` the key, `h` the headers, `t` the time of sending, `d` the delay, `u` whether it is urgent,
+-- `o` how its id is deduplicated, and `g` its digest.
 create or replace function holdfast_queue_publish(in_queue int, messages json) returns void
 language plpgsql set enable_seqscan = off set jit = off as $publish$
 begin
@@ -35,8 +35,8 @@ begin
 end $publish$
 ;
 
--- Stores messages that have keys, or ids that are stored only once. Returns the indexes of those that were stored. Ids
--- and keys are locked in order, so that two batches cannot deadlock.
+-- Stores messages that have keys, or ids that are stored only once. Returns the indexes of those that were stored, and
+-- `-1 - index` for each reused id. Ids and keys are locked in order, so that two batches cannot deadlock.
 create or replace function holdfast_queue_publish_checked(in_queue int, messages json) returns int[]
 language plpgsql set enable_seqscan = off set jit = off as $publish$
 declare
@@ -44,6 +44,8 @@ declare
   retain interval;
   stored int[];
   coalesced int[];
+  has_repeats boolean;
+  reused int[];
 begin
   select q.retain_ms * interval '1 ms' into retain from holdfast_queue q where q.id = in_queue;
   delete from holdfast_queue_seen s
@@ -54,31 +56,37 @@ begin
     );
 
   with fresh as (
-    insert into holdfast_queue_seen as s (queue, id, until)
-    select in_queue, ids.i, began + retain
+    insert into holdfast_queue_seen as s (queue, id, until, digest, digest_until)
+    select in_queue, ids.i, began + retain, ids.g, began + retain
     from (
-      select distinct m.i
-      from json_to_recordset(messages) as m (
-        n int, i text, b text, k text, h text, t bigint, d bigint, u boolean, o text
-      )
+      select distinct on (m.i) m.i, m.g
+      from json_to_recordset(messages) as m (n int, i text, o text, g bigint)
       where m.o = 'remembered'
-      order by 1
+      order by m.i, m.n
     ) ids
-    on conflict (queue, id) do update set until = excluded.until
+    on conflict (queue, id) do update set until = excluded.until, digest = excluded.digest, digest_until = excluded.until
     where s.until <= began
     returning s.id
   )
-  select array_agg(one.n) into stored
+  select array_agg(one.n) filter (where one.is_new), bool_or(one.copies > 1 or not one.is_new) into stored, has_repeats
   from (
-    select m.n
+    select m.n, true as is_new, 1 as copies
     from json_to_recordset(messages) as m (n int, i text, b text, k text, h text, t bigint, d bigint, u boolean, o text)
     where m.o is null
     union all
-    select min(m.n)
+    select min(m.n), m.i in (select id from fresh), count(*)
     from json_to_recordset(messages) as m (n int, i text, b text, k text, h text, t bigint, d bigint, u boolean, o text)
-    where m.o = 'remembered' and m.i in (select id from fresh)
+    where m.o = 'remembered'
     group by m.i
   ) one;
+
+  -- A statement of its own sees the ids of a concurrent publisher that the insert has waited for.
+  if has_repeats then
+    select array_agg(-1 - m.n) into reused
+      from json_to_recordset(messages) as m (n int, i text, o text, g bigint)
+      cross join lateral (select * from holdfast_queue_seen s where s.queue = in_queue and s.id = m.i limit 1) s
+      where m.o = 'remembered' and s.digest_until = s.until and s.digest <> m.g and s.digest >> 32 = m.g >> 32;
+  end if;
 
   -- Two publishers of the same id must see each other, so the second waits here.
   perform pg_advisory_xact_lock(1752132708, bucket)
@@ -140,7 +148,7 @@ begin
     case when s.state = 'd' then nextval('holdfast_queue_position') end
   from states s
   order by s.n;
-  return stored;
+  return stored || reused;
 end $publish$
 ;
 

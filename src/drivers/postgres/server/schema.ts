@@ -25,6 +25,7 @@ import { statements as queuePositionOwner } from '../migrations/004-queue-positi
 import { statements as queueScanPositions } from '../migrations/005-queue-scan-positions.sql'
 import { statements as queueArrivals } from '../migrations/009-queue-arrivals.sql'
 import { statements as topicSearchPath } from '../migrations/010-topic-search-path.sql'
+import { statements as queueDigests } from '../migrations/011-queue-digests.sql'
 import { routines as cacheRoutines } from '../routines/cache.sql'
 import { routines as leaseRoutines } from '../routines/leases.sql'
 import { routines as logRoutines } from '../routines/logs.sql'
@@ -71,6 +72,7 @@ export const postgresStoreSchema: SqlSchema = {
     },
     arrivalsMigration,
     { name: 'topic-search-path', altersTable: 'holdfast_log_entry', postgres: topicSearchPath },
+    { name: 'queue-digests', altersTable: 'holdfast_queue_seen', postgres: queueDigests },
   ],
   routines: {
     postgres: [

@@ -108,9 +108,11 @@ end
 `
 
 /**
- * ARGV: two values for each message. The first joins its class, delay and `once` (`n0`, `u500remembered`), and the second is
- * the message.
- * @returns a character for each: `s` (stored), `d` (duplicate) or `f` (full).
+ * The last key is a hash of id → "expiry:digest". An entry counts only while `seen` has the id with that expiry.
+ *
+ * ARGV: two values for each message. The first joins its class, delay, `once` and digest (`n0`, `u500remembered77`), and the
+ * second is the message.
+ * @returns a character for each: `s` (stored), `d` (duplicate), `r` (reused) or `f` (full).
  */
 export const publishScript: string = `${prelude}
 local count = #ARGV / 2
@@ -118,13 +120,24 @@ local settings = call('HMGET', SETTINGS, 'lengthMax', 'retainMs')
 local length = call('LLEN', READY) + call('LLEN', URGENT) + call('ZCARD', BLOCKED)
 if length >= tonumber(settings[1] or 1000000) then return string.rep('f', count) end
 
-local function isRemembered(id)
+local DIGESTS, hasNewIds = KEYS[#KEYS], false
+local rememberedUntil = string.format('%.0f', now + tonumber(settings[2] or 600000))
+local function remember(id, digest)
   local old = call('ZRANGEBYSCORE', SEEN, '-inf', now, 'LIMIT', 0, 10)
-  if #old > 0 then call('ZREM', SEEN, unpack(old)) end
-  local untilMs = call('ZSCORE', SEEN, id)
-  if untilMs and tonumber(untilMs) > now then return true end
-  call('ZADD', SEEN, now + tonumber(settings[2] or 600000), id)
-  return false
+  if #old > 0 then
+    call('ZREM', SEEN, unpack(old))
+    call('HDEL', DIGESTS, unpack(old))
+  end
+  local untilMs = tonumber(call('ZSCORE', SEEN, id) or 0)
+  if untilMs <= now then
+    call('ZADD', SEEN, rememberedUntil, id)
+    call('HSET', DIGESTS, id, rememberedUntil .. ':' .. digest)
+    hasNewIds = true
+    return 's'
+  end
+  local knownUntil, known = string.match(call('HGET', DIGESTS, id) or '', '^(%d+):(%d+)$')
+  if digest == '' or tonumber(knownUntil or 0) ~= untilMs or known == digest then return 'd' end
+  return math.floor(known / 2 ^ 32) == math.floor(digest / 2 ^ 32) and 'r' or 'd'
 end
 
 local ids, keys, waiting, changed, time = {}, {}, {}, {}, string.format('%013d', now)
@@ -134,13 +147,12 @@ local last = call('INCRBY', COUNTER, count)
 local answers, messages, ready, urgent, mustWake = {}, {}, {}, {}, false
 for i = 1, count do
   local id, key, how, message = ids[i], keys[i], ARGV[2 * i - 1], ARGV[2 * i]
-  local class, delayMs, once = 'n', 0, ''
-  if how ~= 'n0' then class, delayMs, once = string.match(how, '^(.)(%d+)(.*)$') end
+  local class, delayMs, once, digest = 'n', 0, '', ''
+  if how ~= 'n0' then class, delayMs, once, digest = string.match(how, '^(.)(%d+)(%D*)(%d*)$') end
   local token = string.format('%012x', last - count + i) .. class .. time
-  if (once == 'while-waiting' and waiting[id] ~= '') or (once == 'remembered' and isRemembered(id)) then
-    answers[i] = 'd'
-  else
-    answers[i] = 's'
+  if once == 'remembered' then answers[i] = remember(id, digest)
+  else answers[i] = once == 'while-waiting' and waiting[id] ~= '' and 'd' or 's' end
+  if answers[i] == 's' then
     messages[#messages + 1] = token
     messages[#messages + 1] = message
     local order = key ~= '' and call('HGET', ORDER, key)
@@ -174,6 +186,12 @@ for id in pairs(changed) do
 end
 if #indexed > 0 then setAll(IDS, length, indexed) end
 if mustWake or #ready + #urgent > 0 then wake() end
+-- Release 0.6 removes an id without its digest.
+if hasNewIds and call('HLEN', DIGESTS) > call('ZCARD', SEEN) then
+  for _, id in ipairs(call('HRANDFIELD', DIGESTS, 10)) do
+    if not call('ZSCORE', SEEN, id) then call('HDEL', DIGESTS, id) end
+  end
+end
 return table.concat(answers)`
 
 /**
@@ -316,7 +334,7 @@ return #numbers`)
 const retention = `local retainMs = tonumber(call('HGET', SETTINGS, 'retainMs') or 600000)`
 
 /**
- * ARGV: an id.
+ * The last key is the hash of digests. ARGV: an id.
  * @returns 1 if a message was cancelled.
  */
 export const cancelScript: string = allowOom(`${prelude}${retention}
@@ -337,6 +355,7 @@ unindex(id, token)
 call('HDEL', MESSAGES, token)
 call('HDEL', MARKS, token)
 if call('ZREM', SEEN, id) == 1 then call('ZADD', SEEN, now + retainMs, '\\0' .. id) end
+call('HDEL', KEYS[#KEYS], id)
 return 1`)
 
 /** ARGV: an id. @returns how long ago it was cancelled, or -1. */

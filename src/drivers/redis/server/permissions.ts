@@ -12,7 +12,7 @@ import { isCommandDisabled, isDenied } from './errors.ts'
 const commandsByArity: readonly string[] = [
   'time ping',
   'get del unlink exists pttl incr llen lpop hlen hgetall zcard mget subscribe',
-  'set expire pexpire incrby lindex lpos lpush rpush hget hmget hdel zscore zmscore zrank zrem blpop publish',
+  'set expire pexpire incrby lindex lpos lpush rpush hget hmget hdel hrandfield zscore zmscore zrank zrem blpop publish',
   'lrange lrem hset hsetnx hincrby zadd zcount zlexcount zrange zrangebyscore zrangebylex zremrangebyscore zremrangebylex xrange xrevrange xtrim',
   'xadd',
 ]

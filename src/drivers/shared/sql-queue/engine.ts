@@ -59,7 +59,7 @@ export interface SqlQueueEngine {
   split?(messages: readonly QueueMessage[]): readonly (readonly QueueMessage[])[]
   /** Stores messages that have neither `key` nor `once`. */
   publish(queue: SqlQueue, json: string): Promise<unknown>
-  /** @returns the indexes of the messages that were stored. The others are duplicates. */
+  /** @returns the indexes of the messages that were stored, and `-1 - index` for a reused id. The others are duplicates. */
   publishChecked(queue: SqlQueue, json: string, lockTimeoutMs: number): Promise<readonly number[]>
   /** If `false`, the engine ignores `lockTimeoutMs`, and a lock wait ends only with the statement's timeout. */
   readonly hasLockTimeouts: boolean

@@ -37,7 +37,7 @@ export function sqlPublisher(
   }
 
   function toRow(message: QueueMessage, index: number): object {
-    const { id, body, key, headers, delayMs = 0, urgent = false, once } = message
+    const { id, body, key, headers, delayMs = 0, urgent = false, once, digest } = message
     return {
       n: index,
       i: id,
@@ -48,6 +48,7 @@ export function sqlPublisher(
       d: delayMs,
       u: engine.flag(urgent),
       o: once,
+      g: digest,
     }
   }
 
@@ -67,9 +68,13 @@ export function sqlPublisher(
     if (ids >= idsPurgedPerPublish) {
       await reportSweep(engine.outages(purgeTask), engine.purgeIds(queue, ids))
     }
-    const stored = new Set(await engine.publishChecked(queue, json, lockTimeoutMs))
-    if (stored.size > 0) await wake(queue)
-    return messages.map((_, index) => (stored.has(index) ? 'stored' : 'duplicate'))
+    const published = messages.map((): Published => 'duplicate')
+    for (const index of await engine.publishChecked(queue, json, lockTimeoutMs)) {
+      if (index >= 0) published[index] = 'stored'
+      else published[-1 - index] = 'reused'
+    }
+    if (published.includes('stored')) await wake(queue)
+    return published
   }
 
   const send = isolateBlocked<QueueMessage, Published>({

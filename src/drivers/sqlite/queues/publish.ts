@@ -2,6 +2,7 @@
  * The statements that publish messages. Each message is inserted separately, and then the whole batch is added to the state
  * tables.
  */
+import { isOtherMessage } from '../../../core/ports/data/message-digest.ts'
 import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
 import type { SqlResult, SqlStatement } from '../../../core/runtime/sql.ts'
 import { now } from '../due-clock.ts'
@@ -24,18 +25,21 @@ const STORE = `
   FROM holdfast_counter c WHERE c.id = 1`
 
 const storeOnce = {
-  remembered: `${STORE} AND EXISTS (
-    SELECT 1 FROM holdfast_queue_seen s
-    WHERE s.queue = ?2 AND s.id = ?6 AND s.number = c.next_number - ?1)`,
+  // It directly follows `RECORD_ID`.
+  remembered: `${STORE} AND changes() = 1`,
   'while-waiting': `${STORE} AND NOT EXISTS (${selectWaiting('?2', '?6')})`,
 } as const
 
+/** `number` holds the negated digest, or 0. Release 0.6 stores the message's number there, which is positive. */
 const RECORD_ID = `
   INSERT INTO holdfast_queue_seen (queue, id, number, until_ms)
-  SELECT q.id, ?2, c.next_number - ?3, c.clock_ms + q.retain_ms
+  SELECT q.id, ?2, -?3, c.clock_ms + q.retain_ms
   FROM holdfast_queue q CROSS JOIN holdfast_counter c WHERE q.id = ?1
   ON CONFLICT (queue, id) DO UPDATE SET number = excluded.number, until_ms = excluded.until_ms
     WHERE until_ms <= ${now}`
+
+const READ_DIGEST = `
+  SELECT -number AS digest FROM holdfast_queue_seen WHERE queue = ?1 AND id = ?2 AND number < 0 AND changes() = 0`
 
 const PURGE_IDS = `
   DELETE FROM holdfast_queue_seen WHERE (queue, id) IN (
@@ -85,16 +89,16 @@ export function publishStatements(
 ): readonly SqlStatement[] {
   const count = messages.length
   const statements = messages.flatMap((message, index): SqlStatement[] => {
-    const { id, body, key = null, headers, delayMs = 0, urgent = false, once } = message
+    const { id, body, key = null, headers, delayMs = 0, urgent = false, once, digest = 0 } = message
     const offset = count - index
     const parameters = [offset, queue, priorityClass(urgent, headers), delayMs, wallMs, id, key]
     const store: SqlStatement = {
       sql: once === undefined ? STORE : storeOnce[once],
       parameters: [...parameters, headers === undefined ? null : JSON.stringify(headers), body],
     }
-    return once === 'remembered'
-      ? [{ sql: RECORD_ID, parameters: [queue, id, offset] }, store]
-      : [store]
+    if (once !== 'remembered') return [store]
+    const record = { sql: RECORD_ID, parameters: [queue, id, digest] }
+    return [record, store, { sql: READ_DIGEST, parameters: [queue, id] }]
   })
   // Purges twice as many ids as were added, so that expired ones cannot pile up.
   const remembered = messages.filter(({ once }) => once === 'remembered').length
@@ -115,10 +119,12 @@ export function parsePublishResults(
   results: readonly SqlResult[],
 ): readonly Published[] {
   let index = 0
-  return messages.map(({ once }) => {
-    if (once === 'remembered') index += 1
-    const stored = results[index]?.changes === 1
-    index += 1
-    return stored ? 'stored' : 'duplicate'
+  return messages.map(({ once, digest }) => {
+    const isRemembered = once === 'remembered'
+    const insert = results[isRemembered ? index + 1 : index]
+    const known = isRemembered ? results[index + 2]?.rows[0]?.digest : undefined
+    index += isRemembered ? 3 : 1
+    if (insert?.changes === 1) return 'stored'
+    return known !== undefined && isOtherMessage(Number(known), digest) ? 'reused' : 'duplicate'
   })
 }

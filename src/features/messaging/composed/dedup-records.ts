@@ -6,7 +6,8 @@
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
-import type { QueueMessage } from '../../../core/ports/queue-store.ts'
+import { isOtherMessage } from '../../../core/ports/data/message-digest.ts'
+import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
@@ -17,9 +18,13 @@ export type DedupMode = NonNullable<QueueMessage['once']>
 export interface DedupRecords {
   /**
    * Registers a copy before it is published.
-   * @returns `false` if the message is a duplicate.
+   * @returns `claimed` if it may be published.
    */
-  claim(key: string, copy: string, once: DedupMode, expiresInMs: number): Promise<boolean>
+  claim(
+    key: string,
+    copy: string,
+    claim: { readonly once: DedupMode; readonly digest: number | undefined; readonly expiresInMs: number },
+  ): Promise<'claimed' | Extract<Published, 'duplicate' | 'reused'>>
   /** These two record the result of the publish. They are best effort: without them, the next sender of the id waits. */
   markStored(key: string, copy: string): Promise<void>
   markNotStored(key: string, copy: string): Promise<void>
@@ -49,6 +54,8 @@ interface DedupEntry {
   readonly keptMs?: number
   /** Wall time. Absent in 0.2. */
   readonly cancelledAtMs?: number
+  /** As in `QueueMessage`. */
+  readonly digest?: number
 }
 
 const space = 'queue-ids'
@@ -95,10 +102,10 @@ export function createDedupRecords(records: RecordStore, { clock, timers }: Runt
   }
 
   return {
-    async claim(key, copy, once, expiresInMs) {
+    async claim(key, copy, { once, digest, expiresInMs }) {
       const write = { space, key, expiresInMs }
-      const first = JSON.stringify({ ...withNewCopy(undefined, copy), keptMs: expiresInMs })
-      if (await records.put({ ...write, expected: 'absent', value: first })) return true
+      const first = JSON.stringify({ ...withNewCopy(undefined, copy), keptMs: expiresInMs, digest })
+      if (await records.put({ ...write, expected: 'absent', value: first })) return 'claimed'
       let lastVersion: bigint | undefined
       let sinceMs = clock.monotonicMs()
       for (;;) {
@@ -110,11 +117,14 @@ export function createDedupRecords(records: RecordStore, { clock, timers }: Runt
           await sleep(timers, pollMs)
           continue
         }
-        if (entry !== undefined && isDuplicate(entry, once)) return false
+        // Also after an unknown outcome: of two copies that may be stored, only one is delivered.
+        const isInUse = entry?.state !== 'cancelled' && entry?.state !== 'free'
+        if (isInUse && isOtherMessage(entry?.digest, digest)) return 'reused'
+        if (entry !== undefined && isDuplicate(entry, once)) return 'duplicate'
         const keptMs = Math.max(expiresInMs, entry?.keptMs ?? 0)
-        const value = JSON.stringify({ ...withNewCopy(entry, copy), keptMs })
+        const value = JSON.stringify({ ...withNewCopy(entry, copy), keptMs, digest })
         if (await records.put({ ...write, expected: record?.version ?? 'absent', value }))
-          return true
+          return 'claimed'
       }
     },
     async markStored(key, copy) {

@@ -75,14 +75,15 @@ export function composedQueues(
 
   async function publishOnce(
     queue: string,
-    { once = 'remembered', ...message }: QueueMessage,
+    { once = 'remembered', digest, ...message }: QueueMessage,
   ): Promise<Published> {
     const key = dedupKey(queue, message.id)
     const retainMs = retentions.get(queue) ?? retainMsDefault
     const keptMs = (message.delayMs ?? 0) + (once === 'remembered' ? retainMs : coalesceMs)
     if (keptMs === 0) return publishWithLongDelay(queue, message)
     const copy = random.id('queue-copy').slice(0, 12)
-    if (!(await dedup.claim(key, copy, once, keptMs))) return 'duplicate'
+    const claim = await dedup.claim(key, copy, { once, digest, expiresInMs: keptMs })
+    if (claim !== 'claimed') return claim
     const headers = { ...message.headers, [copyHeader]: copy }
     try {
       const published = await publishWithLongDelay(queue, { ...message, headers })

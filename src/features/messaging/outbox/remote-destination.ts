@@ -84,7 +84,7 @@ export function remoteDestination(
     ),
     optionNames: names,
     checkOptions(options) {
-      for (const option of ['delayMs', 'urgent', 'coalesce', 'headers'] as const) {
+      for (const option of ['delayMs', 'urgent', 'coalesce', 'throttle', 'headers'] as const) {
         if (!options[option]) continue
         throw new InvalidArgumentError(
           `a message for ${address} has ${option}, which needs a queue; expected only id and key`,

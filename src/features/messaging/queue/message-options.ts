@@ -25,7 +25,8 @@ export interface MessageOptions {
    */
   readonly key?: string
   /**
-   * Deduplication id: a message that is sent again within the queue's `retainMs` is stored once. 1 to 200 characters.
+   * Deduplication id: a message that is sent again within the queue's `retainMs` is stored once. The same id with another
+   * payload or key fails with `id-reused`. 1 to 200 characters.
    * @defaultValue a new id for each call
    */
   readonly id?: string
@@ -45,6 +46,12 @@ export interface MessageOptions {
    * @defaultValue false
    */
   readonly coalesce?: boolean
+  /**
+   * Keeps the first message with this `id`, and drops the others within the queue's `retainMs`, whatever their payloads.
+   * Needs `id`, and cannot be combined with `coalesce`.
+   * @defaultValue false
+   */
+  readonly throttle?: boolean
   /**
    * Metadata for handlers and dead letters. At most 30 pairs and 8_000 characters in total. Names that begin with
    * `holdfast-`, and those that brokers set themselves, such as `x-death`, are refused.
@@ -68,6 +75,7 @@ const messageFields = {
   delayMs: true,
   urgent: true,
   coalesce: true,
+  throttle: true,
   headers: true,
 } as const
 const capacityFields = { waitMs: true, signal: true } as const
@@ -101,21 +109,36 @@ const headersLengthMax = 8_000
 
 /** @throws {InvalidArgumentError} names the queue, the option, the value and the expectation. */
 export function checkMessage(queue: string, options: MessageOptions): void {
-  const { id, key, delayMs, urgent, coalesce, headers } = options
+  const { id, key, delayMs, urgent, coalesce, throttle, headers } = options
   if (id !== undefined) requireText(`id of a message for queue "${queue}"`, id, 200)
   if (key !== undefined) requireText(`key of a message for queue "${queue}"`, key, 200)
   if (delayMs !== undefined) requireInteger('delayMs', delayMs, 0, centuryMs)
   if (urgent !== undefined) requireBoolean('urgent', urgent)
   if (coalesce !== undefined) requireBoolean('coalesce', coalesce)
+  if (throttle !== undefined) checkThrottle(`queue "${queue}"`, options)
   if (headers !== undefined) checkHeaders(`queue "${queue}"`, headers)
   if (coalesce && id === undefined) {
     throw new InvalidArgumentError(
       `a message for queue "${queue}" has coalesce and no id; expected an id that identifies the messages to merge`,
     )
   }
+  if (coalesce && throttle) {
+    throw new InvalidArgumentError(
+      `a message for queue "${queue}" has coalesce and throttle; expected one of them`,
+    )
+  }
   if (key === undefined || !(urgent || delayMs)) return
   throw new InvalidArgumentError(
     `a message for queue "${queue}" has a key and is ${urgent ? 'urgent' : 'delayed'}; expected one of them: it would break the order`,
+  )
+}
+
+/** @throws {InvalidArgumentError} */
+export function checkThrottle(to: string, { id, throttle = false }: MessageOptions): void {
+  requireBoolean('throttle', throttle)
+  if (!throttle || id !== undefined) return
+  throw new InvalidArgumentError(
+    `a message for ${to} has throttle and no id; expected an id that identifies the messages to throttle`,
   )
 }
 

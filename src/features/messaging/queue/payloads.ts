@@ -12,6 +12,7 @@ import {
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { isBinary } from '../../../core/ports/data/byte-text.ts'
 import { isEncrypted } from '../../../core/ports/data/encryption.ts'
+import { messageDigest } from '../../../core/ports/data/message-digest.ts'
 import type { QueueMessage } from '../../../core/ports/queue-store.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
@@ -97,6 +98,12 @@ const formOf = ({ headers }: EncodedMessage): string => headers?.[versionHeader]
 const needsCodec = (message: EncodedMessage): boolean => formOf(message).endsWith(codecMark)
 const versionOf = (message: EncodedMessage): string =>
   needsCodec(message) ? formOf(message).slice(0, -codecMark.length) : formOf(message)
+
+/** Covers the key and the payload. Headers and delays may differ between the attempts of one `send`. */
+export function digestOf(message: EncodedMessage & Pick<QueueMessage, 'key'>): number {
+  const { key, body } = message
+  return messageDigest(versionOf(message), [JSON.stringify(key ?? null), body])
+}
 
 /** @param owner for messages, such as `queue "orders"`. */
 export function createPayloads<Payload>(

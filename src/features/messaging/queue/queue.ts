@@ -96,6 +96,7 @@ export interface Queue<Payload, Input = Payload> {
   /**
    * Stores one message. After `outcome-unknown` it may be stored: send it again with the same `id`. If you gave no `id`,
    * sending again can store it twice; the generated one is in `details.ids`.
+   * @throws {KeyReusedError} the queue remembers the `id` with another payload or key.
    */
   send(payload: Input, options?: SendOptions): Promise<{ readonly id: string }>
   /**

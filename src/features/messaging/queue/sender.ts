@@ -7,6 +7,7 @@ import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   CancelledError,
   type HoldfastError,
+  KeyReusedError,
   LimitExceededError,
   OutcomeUnknownError,
   outcomeOf,
@@ -36,7 +37,7 @@ import {
   sendOptionNames,
   toQueueMessage,
 } from './message-options.ts'
-import { Body, encodeAll, type Payloads } from './payloads.ts'
+import { Body, digestOf, encodeAll, type Payloads } from './payloads.ts'
 import { requireMessageSupport } from './support.ts'
 
 export type MessageToSend<Payload> = MessageOptions & { readonly payload: Payload }
@@ -77,6 +78,7 @@ export function createSender<Payload>(
     const stored = toQueueMessage(id, text, options)
     const headers = buildHeaders(options.headers, span, form, payloads.contentType)
     if (headers !== undefined) stored.headers = headers
+    if (stored.once === 'remembered' && !options.throttle) stored.digest = digestOf(stored)
     return stored
   }
 
@@ -92,6 +94,7 @@ export function createSender<Payload>(
       // Behind a `cancel` of its id, it keeps its place among the other messages.
       const published = await publish(ready?.then(() => toSend) ?? toSend)
       if (published === 'full' && !mayWait) throw queueFullError(queue)
+      if (published === 'reused') throw idReusedError(name, ownId)
       return published
     } finally {
       end()
@@ -256,6 +259,13 @@ function queueFullError(queue: LazyQueue): LimitExceededError {
   return new LimitExceededError(
     `queue "${name}" holds its maximum of ${lengthMax} messages, or as many as its engine allows; send again later, or wait with waitMs`,
     { details: { queue: name, lengthMax, retryAfterMs: 1_000 } },
+  )
+}
+
+function idReusedError(queue: string, id: string | undefined): KeyReusedError {
+  return new KeyReusedError(
+    `queue "${queue}" already has the id "${id}" with another payload or key; use a new id, or throttle: true to keep only the first message`,
+    { details: { queue, id } },
   )
 }
 

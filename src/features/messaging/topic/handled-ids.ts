@@ -2,11 +2,12 @@
  * The ids that a group has handled lately in one partition, so that a message sent twice is handled once. The log itself
  * is the memory: a new owner reads back what lies before its first entry.
  *
- * A repeat is a message that was stored within ten minutes of the first with its id and key. Both times are the log's, so neither
+ * A repeat is a message that was stored within ten minutes of the first with its id, key and payload. Both times are the log's, so neither
  * the volume nor the time of reading changes the result.
  */
 import type { LogStore, StoredEntry } from '../../../core/ports/log-store.ts'
 import { createIdTimes } from '../dispatch/id-times.ts'
+import { digestOf } from '../queue/payloads.ts'
 
 export interface HandledIds {
   /**
@@ -30,8 +31,14 @@ export interface ReadBackOptions {
 const windowMs = 600_000
 const pageMax = 500
 
-/** Without the key, the result would depend on which keys share a partition. */
-const identityOf = ({ id, key = '' }: StoredEntry): string => `${id.length} ${id}${key}`
+/** Marks a message that was sent with `throttle`, which repeats another whatever their payloads. */
+export const throttleHeader = 'holdfast-throttle'
+
+function identityOf(entry: StoredEntry): string {
+  const { id, key = '', headers } = entry
+  if (headers?.[throttleHeader] === undefined) return `${digestOf(entry)} ${id}`
+  return `throttled ${id.length} ${id}${key}`
+}
 
 export async function loadHandledIds(
   store: LogStore,
@@ -52,11 +59,17 @@ export async function loadHandledIds(
     if (before.length < entries.length || entries.length === 0) break
     after = next
   }
+  /** Each entry is looked up and then added, and is hashed only once. */
+  let last = { entry: first, identity: identityOf(first) }
+  function identify(entry: StoredEntry): string {
+    if (entry !== last.entry) last = { entry, identity: identityOf(entry) }
+    return last.identity
+  }
   return {
     isRepeat(entry) {
-      const firstMs = times.get(identityOf(entry), entry.appendedAtMs)
+      const firstMs = times.get(identify(entry), entry.appendedAtMs)
       return firstMs !== undefined && (firstMs > unsureUntilMs || 'unsure')
     },
-    add: (entry) => times.set(identityOf(entry), entry.appendedAtMs),
+    add: (entry) => times.set(identify(entry), entry.appendedAtMs),
   }
 }

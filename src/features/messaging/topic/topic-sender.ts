@@ -16,8 +16,9 @@ import {
 import type { LogEntry } from '../../../core/ports/log-store.ts'
 import type { RunningCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createPageTurns } from '../dispatch/body-pages.ts'
-import { buildHeaders, checkHeaders, copyOptions, messageId } from '../queue/message-options.ts'
+import { buildHeaders, checkHeaders, checkThrottle, copyOptions, messageId } from '../queue/message-options.ts'
 import { type Body, encodeAll, type Payloads } from '../queue/payloads.ts'
+import { throttleHeader } from './handled-ids.ts'
 import type { LazyLog } from './lazy-log.ts'
 
 export interface EntryOptions {
@@ -27,11 +28,17 @@ export interface EntryOptions {
    */
   readonly key?: string
   /**
-   * Deduplication id: each group skips a repeat that is stored within ten minutes of the first.
-   * Never reuse an id for another message. 1 to 200 characters.
+   * Deduplication id: each group skips a repeat that is stored within ten minutes of the first. A message with another
+   * payload or key is no repeat. 1 to 200 characters.
    * @defaultValue a new id for each call
    */
   readonly id?: string
+  /**
+   * Each group handles the first message with this `id` and `key`, and skips those that are sent with `throttle` in the next ten
+   * minutes, whatever their payloads. Needs `id`.
+   * @defaultValue false
+   */
+  readonly throttle?: boolean
   /**
    * Metadata for handlers, dead letters and other programs. At most 30 pairs and 8_000 characters in total. Names that
    * begin with `holdfast-`, and those that brokers set themselves, are refused.
@@ -48,11 +55,11 @@ export interface TopicSender<Payload> {
 
 const aliases = { messageId: 'id', jobId: 'id', partitionKey: 'key', orderingKey: 'key' } as const
 export const entryOptionNames: OptionNames = optionNames<EntryOptions>(
-  { key: true, id: true, headers: true },
+  { key: true, id: true, throttle: true, headers: true },
   aliases,
 )
 const listedEntryNames = optionNames<EntryToSend<unknown>>(
-  { key: true, id: true, headers: true, payload: true },
+  { key: true, id: true, throttle: true, headers: true, payload: true },
   { ...aliases, value: 'payload', data: 'payload' },
 )
 
@@ -96,6 +103,7 @@ export function createTopicSender<Payload>(
 
   function check(options: EntryOptions): void {
     const { id, key, headers } = options
+    checkThrottle(`topic "${name}"`, options)
     if (headers !== undefined) checkHeaders(`topic "${name}"`, headers)
     if (id !== undefined) requireText(`id of a message for topic "${name}"`, id, 200)
     if (key !== undefined) requireText(`key of a message for topic "${name}"`, key, 200)
@@ -103,9 +111,10 @@ export function createTopicSender<Payload>(
   function toEntry(
     { text, form }: Body,
     id: string,
-    { key, headers: userHeaders }: EntryOptions,
+    { key, throttle, headers: given }: EntryOptions,
     span: Span,
   ): LogEntry {
+    const userHeaders = throttle ? { ...given, [throttleHeader]: '1' } : given
     const headers = buildHeaders(userHeaders, span, form, payloads.contentType)
     return {
       id,

@@ -101,6 +101,28 @@ const deduplicationCases: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'a remembered id with another digest is reused, unless the digests cannot be compared',
+    shows: ['QU-6'],
+    skip: needs('onceRemembered'),
+    run: onQueue(async ({ queue, store }, { another }) => {
+      const other = await another()
+      const scheme = 2 ** 51
+      const first = { ...remembered, digest: scheme + 1 }
+      const second = { ...remembered, digest: scheme + 2 }
+      const batch = [first, second, first].map((one) => store.publish(queue, one))
+      const results = (await Promise.all(batch)).toSorted()
+      checkEqual(results.filter((result) => result === 'stored'), ['stored'], 'one is stored')
+      check(results.includes('reused'), 'the other is refused')
+      const later = [await other.publish(queue, first), await other.publish(queue, second)]
+      checkEqual(later.toSorted(), ['duplicate', 'reused'], 'in another process')
+      const otherScheme = { ...remembered, digest: scheme + 2 ** 32 + 3 }
+      checkEqual(await store.publish(queue, otherScheme), 'duplicate', 'another scheme')
+      checkEqual(await store.publish(queue, remembered), 'duplicate', 'no digest')
+      await store.publish(queue, { ...remembered, id: 'old' })
+      checkEqual(await store.publish(queue, { ...first, id: 'old' }), 'duplicate', 'none stored')
+    }),
+  },
+  {
     name: 'an id is forgotten after retainMs',
     shows: ['QU-6'],
     skip: needs('onceRemembered'),

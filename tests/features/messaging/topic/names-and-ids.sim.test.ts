@@ -29,7 +29,7 @@ describe('ids of a topic', () => {
       for (const minute of [0, 9, 12, 13, 21, 23]) {
         await pass((minute - now) * 60_000)
         now = minute
-        await topic(node, 'alerts', one).send(minute, { id: 'low-stock' })
+        await topic(node, 'alerts', one).send(minute, { id: 'low-stock', throttle: true })
         if (minute === 9 || minute === 12 || minute === 23) await consume()
       }
       expect(got).toEqual([0, 12, 23])

@@ -110,7 +110,7 @@ export function createDeadQueue<Payload>({
         ...(isWhole ? {} : { [originalHeader]: await originalStore.store(id, position, original) }),
       }
       const ordered = key !== undefined && hasKeys ? { key } : {}
-      await inner.send(new Body(body, '1'), { id, ...ordered, headers: allHeaders })
+      await inner.send(new Body(body, '1'), { id, ...ordered, headers: allHeaders, throttle: true })
     },
     consume(handler, options) {
       return inner.consume(async (payload, delivery) => {

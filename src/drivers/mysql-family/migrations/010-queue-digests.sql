@@ -1,0 +1,3 @@
+-- | The digest of the message that an id is remembered for.
+alter table holdfast_queue_seen add column digest bigint, algorithm = instant
+;

@@ -1,0 +1,89 @@
+import { describe, expect, it } from 'vitest'
+import { sleep } from '../../../../src/api/runtime.ts'
+import { isOtherMessage, messageDigest } from '../../../../src/core/ports/data/message-digest.ts'
+import { queue } from '../../../../src/features/messaging/queue/queue.ts'
+import { topic } from '../../../../src/features/messaging/topic/topic.ts'
+import { withNode } from '../../../../src/testing/with-node.ts'
+
+const reused = { code: 'id-reused', outcome: 'invalid' }
+
+describe('an id that is sent again', () => {
+  it.for([{}, { secrets: ['a secret of at least thirty-two characters'] }])(
+    'QU-6: a queue refuses another payload or key, and drops a repeat: %o',
+    (options) =>
+      withNode(async ({ node }) => {
+        const bills = queue(node, 'bills')
+        const sent = { id: '1', key: 'a' }
+        await bills.send({ to: 'a', cents: 1 }, sent)
+        await bills.send({ cents: 1, to: 'a' }, { ...sent, headers: { attempt: '2' } })
+        await expect(bills.send({ to: 'a', cents: 2 }, sent)).rejects.toMatchObject(reused)
+        await expect(bills.send({ to: 'a', cents: 1 }, { id: '1' })).rejects.toMatchObject(reused)
+        await bills.send({ to: 'a', cents: 3 }, { ...sent, throttle: true })
+        expect((await bills.stats()).waiting).toBe(1)
+        await bills.cancel('1')
+        await bills.send({ to: 'a', cents: 2 }, sent)
+        await bills.send({ to: 'a', cents: 2 }, sent)
+        expect((await bills.stats()).waiting).toBe(1)
+      }, options)(),
+  )
+
+  it(
+    'sendAll names the messages whose ids are reused',
+    withNode(async ({ node }) => {
+      const bills = queue(node, 'bills')
+      const list = [1, 2, 1].map((payload) => ({ id: 'same', payload }))
+      await expect(bills.sendAll(list)).rejects.toMatchObject({
+        outcome: 'unknown',
+        cause: reused,
+        details: { indexes: [1] },
+      })
+      await expect(bills.sendAll(list.slice(1, 2))).rejects.toMatchObject(reused)
+    }),
+  )
+
+  it(
+    'a retry by the next version of a program is a repeat',
+    withNode(async ({ node, another }) => {
+      await queue(node, 'bills').send({ euros: 1 }, { id: '1' })
+      const next = queue(another(), 'bills', { version: 2 })
+      await next.send({ cents: 100 }, { id: '1' })
+      expect((await next.stats()).waiting).toBe(1)
+    }),
+  )
+
+  it(
+    'a group gets each payload once, also across a takeover',
+    withNode(async ({ node, another }) => {
+      const got = []
+      for (const payloads of ['aab', 'bac']) {
+        for (const payload of payloads) await topic(node, 'sales').send(payload, { id: '1' })
+        const own = another()
+        topic(own, 'sales')
+          .group('books')
+          .consume((payload) => void got.push(payload))
+        await own.start()
+        await sleep(node.runtime.timers, 1_000)
+        await own.stop()
+      }
+      expect(got).toEqual(['a', 'b', 'c'])
+    }),
+  )
+})
+
+describe('the digest of a message', () => {
+  const digest = (value) => messageDigest('1', [JSON.stringify(value)])
+
+  it('is a stored format', () => {
+    expect(digest({ id: 7, lines: ['a"', { b: null }] })).toMatchInlineSnapshot(`615138050387409`)
+  })
+
+  it('ignores only the order of members', () => {
+    expect(digest([{ a: { b: 1, c: '",{' }, d: 2 }])).toBe(digest([{ d: 2, a: { c: '",{', b: 1 } }]))
+    const values: unknown[] = [{ a: { b: 1 }, c: 2 }, { a: { b: 1, c: 2 } }, '{1,2}', '{2,1}', [[]], [{}]]
+    for (let a = 0; a < 30; a++) {
+      for (let b = 0; b < 30; b++) values.push({ a, b }, [a, b], [{ a }, { a: b }], `${a} ${b}`)
+    }
+    expect(new Set(values.map(digest)).size).toBe(values.length)
+    expect(isOtherMessage(digest(1), digest(2))).toBe(true)
+  })
+})
