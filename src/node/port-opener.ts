@@ -91,6 +91,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     if (existing !== undefined) return existing
     const openContext = {
       ...context,
+      production: options.production,
       ports: portsServedBy(driver),
       records: () => opener.port('records'),
     }

@@ -41,6 +41,8 @@ export interface DriverContext {
   readonly observer: Observer
   /** As on the node. */
   readonly strict?: boolean | undefined
+  /** Whether `NODE_ENV` is `production`. */
+  readonly production?: boolean
   /** The ports that the node will use. Default: all that the driver offers. */
   readonly ports?: readonly Port[]
   /** The node's record store, for state that the engine cannot hold. Never await it within `open`. */

@@ -3,7 +3,7 @@
  */
 
 import { CapabilityMissingError } from '../../core/errors/errors.ts'
-import { requireInteger, requireObject } from '../../core/options/arguments.ts'
+import { requireBoolean, requireInteger, requireObject } from '../../core/options/arguments.ts'
 import { type MigrateOption, migrateOption } from '../../core/options/migrate-option.ts'
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import type { Driver } from '../../core/ports/driver.ts'
@@ -24,6 +24,7 @@ import { redisJobs } from './jobs/jobs.ts'
 import { redisLeases } from './leases.ts'
 import { redisLogs } from './logs/logs.ts'
 import { diagnoseNamespace, listNamespaces, openNamespace } from './namespace/open.ts'
+import { refuseNewWork } from './namespace/persistence.ts'
 import { redisQueues } from './queues.ts'
 import { redisRates } from './rates/rates.ts'
 import { redisRecords } from './records.ts'
@@ -35,6 +36,12 @@ import { requireRecentClient } from './server/client-versions.ts'
 import { withReplicaAcks } from './server/confirmed-leases.ts'
 
 export interface RedisOptions extends MigrateOption {
+  /**
+   * Accepts jobs, messages and transactions in production on a server with neither an append-only file nor a replica. Its
+   * crash erases all since the last snapshot.
+   * @defaultValue false
+   */
+  readonly acceptDataLoss?: boolean
   /**
    * The number of replicas that must acknowledge each grant and renewal of a lease, 0 to 100. It costs two more round
    * trips, and no lock is granted while fewer replicas answer. Other ports do not wait for replicas. Not available on a
@@ -51,7 +58,7 @@ export interface RedisOptions extends MigrateOption {
 }
 
 const knownOptions = optionNames<RedisOptions>(
-  { confirmedBy: true, existing: true, migrate: true },
+  { acceptDataLoss: true, confirmedBy: true, existing: true, migrate: true },
   { replicas: 'confirmedBy' },
 )
 
@@ -92,7 +99,8 @@ export function redis(
     )
   }
   requireObject('options of redis()', options)
-  const { confirmedBy = 0 } = options
+  const { acceptDataLoss = false, confirmedBy = 0 } = options
+  requireBoolean('acceptDataLoss', acceptDataLoss)
   requireInteger('confirmedBy', confirmedBy, 0, 100)
   const migrate = migrateOption(options)
   const existing = parseExistingLocks(redissonFormat, options.existing)
@@ -123,7 +131,7 @@ export function redis(
       const { runtime, namespace } = context
       const { timers } = runtime
       const { outages, close: closeOutages } = driverOutages(context)
-      const opened = await openNamespace(await loadTarget(), context, { timers, outages, migrate })
+      const opened = await openNamespace(await loadTarget(), context, { timers, outages, migrate, acceptDataLoss })
       const { connection, settings, spreads, migrations } = opened
       if (connection.isCluster && confirmedBy > 0) {
         opened.close()
@@ -135,6 +143,8 @@ export function redis(
       const leases = withExistingLocks(redisLeases(connection, storeOptions), existing, () =>
         redissonLeases(opened.unprefixed, runtime),
       )
+      const records = (connection.isCluster ? clusterRecords : redisRecords)(connection, storeOptions)
+      const workStores = { queues, logs, records, jobs: redisJobs(connection, storeOptions) }
       const waitConnection = connection.duplicate()
       const stopErrorReports = source.reportErrors(outages('your Redis client'))
       return {
@@ -143,12 +153,9 @@ export function redis(
             ? withReplicaAcks(leases, waitConnection, { namespace, confirmedBy })
             : leases,
         registry: redisRegistry(connection, storeOptions),
-        records: (connection.isCluster ? clusterRecords : redisRecords)(connection, storeOptions),
-        queues,
-        logs,
+        ...(opened.refusesWork ? refuseNewWork(workStores, connection, namespace) : workStores),
         cache: redisCache(connection, storeOptions),
         rates: redisRates(connection, storeOptions),
-        jobs: redisJobs(connection, storeOptions),
         migrations,
         moveMark: opened.moveMark,
         async close() {

@@ -41,6 +41,7 @@ import {
   readPlacement,
   withKeyPrefix,
 } from './markers.ts'
+import { checkPersistence } from './persistence.ts'
 import { escapeGlob, withPrefixMove } from './prefix-move.ts'
 import { createStoredSettings, type StoredSettings } from './settings.ts'
 
@@ -59,6 +60,8 @@ export interface OpenNamespace {
   readonly spreads: boolean
   readonly migrations: MigrationTarget
   readonly moveMark: string | undefined
+  /** See `persistence.ts`. */
+  readonly refusesWork: boolean
   close(): void
 }
 
@@ -135,13 +138,13 @@ function slotFindings(namespace: string, keyPrefix: string): readonly ServerFind
 export function openNamespace(
   { client, keyPrefix }: RedisTarget,
   context: DriverContext,
-  options: RedisConnectionOptions & { readonly migrate: boolean },
+  options: RedisConnectionOptions & { readonly migrate: boolean; readonly acceptDataLoss?: boolean },
 ): Promise<OpenNamespace> {
   const { namespace, ports, observer } = context
   const usesOnly = (...names: string[]) => ports?.every((port) => names.includes(port)) ?? false
   const use = {
     mayEvict: usesOnly('cache'),
-    mayForget: usesOnly('cache', 'rates', 'registry'),
+    mayForget: options.acceptDataLoss || usesOnly('cache', 'rates', 'registry'),
     isThorough: false,
   }
   return withServers(client, options, async (unprefixed, primaries) => {
@@ -159,6 +162,7 @@ export function openNamespace(
     )
     const migrationTarget = createMigrationTarget(context, connection)
     let moveMark: string | undefined
+    let refusesWork = false
     if (ports?.length !== 0) {
       const [findings, storedMarker] = await Promise.all([
         collectFindings(primaries, use, namespace, placement.keyPrefix),
@@ -169,6 +173,10 @@ export function openNamespace(
       const prefixFindings = placementFindings(placement, namespace, keyPrefix)
       reportFindings(observer, 'redis', [...findings, ...slots, ...prefixFindings])
       await runMigrations(migrationTarget, context, options.migrate)
+      if (context.production && !use.mayForget) {
+        const allFacts = primaries.map(({ facts }) => facts)
+        refusesWork = !(await checkPersistence(connection, namespace, allFacts))
+      }
       // A server that evicts keys may delete the probe key, and a cache has nothing to restore.
       await health.start({ reportsLoss: !use.mayEvict })
     } else if (placement.state !== 'moving') await writeMarkers()
@@ -177,6 +185,7 @@ export function openNamespace(
       unprefixed,
       settings,
       moveMark,
+      refusesWork,
       // A cluster with one primary can be used through a single-server client, and its data is then not sharded.
       spreads: isClusterClient(client) || primaries.length > 1,
       migrations: withPrefixMove(migrationTarget, unprefixed, { namespace, keyPrefix }),
