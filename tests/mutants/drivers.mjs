@@ -108,8 +108,8 @@ export const drivers = [
     'ids-not-remembered',
     'sqlite',
     `${embedded}/queues/publish.ts`,
-    '    WHERE until_ms <= ${now}`\n\nconst PURGE_IDS',
-    '    WHERE TRUE`\n\nconst PURGE_IDS',
+    ' AND changes() = 1',
+    '',
     'a publication that is repeated is stored twice',
   ),
   mutant(

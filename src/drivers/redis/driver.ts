@@ -131,7 +131,12 @@ export function redis(
       const { runtime, namespace } = context
       const { timers } = runtime
       const { outages, close: closeOutages } = driverOutages(context)
-      const opened = await openNamespace(await loadTarget(), context, { timers, outages, migrate, acceptDataLoss })
+      const opened = await openNamespace(await loadTarget(), context, {
+        timers,
+        outages,
+        migrate,
+        acceptDataLoss,
+      })
       const { connection, settings, spreads, migrations } = opened
       if (connection.isCluster && confirmedBy > 0) {
         opened.close()
@@ -143,7 +148,10 @@ export function redis(
       const leases = withExistingLocks(redisLeases(connection, storeOptions), existing, () =>
         redissonLeases(opened.unprefixed, runtime),
       )
-      const records = (connection.isCluster ? clusterRecords : redisRecords)(connection, storeOptions)
+      const records = (connection.isCluster ? clusterRecords : redisRecords)(
+        connection,
+        storeOptions,
+      )
       const workStores = { queues, logs, records, jobs: redisJobs(connection, storeOptions) }
       const waitConnection = connection.duplicate()
       const stopErrorReports = source.reportErrors(outages('your Redis client'))

@@ -22,7 +22,11 @@ import { messageDigest, schemeOf } from '../../core/ports/data/message-digest.ts
 import type { ListedMessage } from '../../core/ports/data/queue-admin.ts'
 import { isReservedHeader } from '../../core/ports/data/queue-message.ts'
 import type { LogEntry, LogPage, LogStore } from '../../core/ports/log-store.ts'
-import { deadLetterHeaders, type QueueMessage, type QueueStore } from '../../core/ports/queue-store.ts'
+import {
+  deadLetterHeaders,
+  type QueueMessage,
+  type QueueStore,
+} from '../../core/ports/queue-store.ts'
 
 /** Engines and the composed store route by these headers. */
 const isRouting = (name: string): boolean => name !== 'holdfast-version' && isReservedHeader(name)
@@ -117,7 +121,10 @@ export function encryptedQueues(
     cancel: (queue, id) => inner.cancel(queue, id),
     cancelledAgoMs: async (queue, id) => inner.cancelledAgoMs?.(queue, id),
     publish: async (queue, message) =>
-      inner.publish(queue, withKeyedDigest(encryption, cipher.encrypt(baseQueueName(queue), message))),
+      inner.publish(
+        queue,
+        withKeyedDigest(encryption, cipher.encrypt(baseQueueName(queue), message)),
+      ),
     receive(queue, options, receiver) {
       const home = baseQueueName(queue)
       const messageSource = inner.receive(queue, options, {

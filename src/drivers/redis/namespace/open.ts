@@ -138,7 +138,10 @@ function slotFindings(namespace: string, keyPrefix: string): readonly ServerFind
 export function openNamespace(
   { client, keyPrefix }: RedisTarget,
   context: DriverContext,
-  options: RedisConnectionOptions & { readonly migrate: boolean; readonly acceptDataLoss?: boolean },
+  options: RedisConnectionOptions & {
+    readonly migrate: boolean
+    readonly acceptDataLoss?: boolean
+  },
 ): Promise<OpenNamespace> {
   const { namespace, ports, observer } = context
   const usesOnly = (...names: string[]) => ports?.every((port) => names.includes(port)) ?? false

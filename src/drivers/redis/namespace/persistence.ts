@@ -49,7 +49,10 @@ export function refuseNewWork(
     } catch (cause) {
       if (outcomeOf(cause) !== 'unknown') throw cause
       // The work has not been sent.
-      throw new UnavailableError(`the settings of Redis could not be read: ${errorMessage(cause)}`, { cause })
+      throw new UnavailableError(
+        `the settings of Redis could not be read: ${errorMessage(cause)}`,
+        { cause },
+      )
     }
   }
   const requirePass = openOnce(async () => {
@@ -71,19 +74,25 @@ export function refuseNewWork(
       batch: batch && {
         ...batch,
         add: (added, options) =>
-          guard(added.some(({ job }) => isNewJob(job)), () => batch.add(added, options)),
+          guard(
+            added.some(({ job }) => isNewJob(job)),
+            () => batch.add(added, options),
+          ),
       },
     },
     queues: {
       ...queues,
       // A consumer group keeps its dead letters in such a queue.
-      publish: (queue, message) => guard(!queue.endsWith('.dead'), () => queues.publish(queue, message)),
+      publish: (queue, message) =>
+        guard(!queue.endsWith('.dead'), () => queues.publish(queue, message)),
     },
     logs: { ...logs, append: (log, entry) => guard(true, () => logs.append(log, entry)) },
     records: {
       ...records,
       put: (write) =>
-        guard(write.space === decisionSpace && write.expected === 'absent', () => records.put(write)),
+        guard(write.space === decisionSpace && write.expected === 'absent', () =>
+          records.put(write),
+        ),
     },
   }
 }

@@ -23,7 +23,11 @@ export interface DedupRecords {
   claim(
     key: string,
     copy: string,
-    claim: { readonly once: DedupMode; readonly digest: number | undefined; readonly expiresInMs: number },
+    claim: {
+      readonly once: DedupMode
+      readonly digest: number | undefined
+      readonly expiresInMs: number
+    },
   ): Promise<'claimed' | Extract<Published, 'duplicate' | 'reused'>>
   /** These two record the result of the publish. They are best effort: without them, the next sender of the id waits. */
   markStored(key: string, copy: string): Promise<void>

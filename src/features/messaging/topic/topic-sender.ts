@@ -16,7 +16,13 @@ import {
 import type { LogEntry } from '../../../core/ports/log-store.ts'
 import type { RunningCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createPageTurns } from '../dispatch/body-pages.ts'
-import { buildHeaders, checkHeaders, checkThrottle, copyOptions, messageId } from '../queue/message-options.ts'
+import {
+  buildHeaders,
+  checkHeaders,
+  checkThrottle,
+  copyOptions,
+  messageId,
+} from '../queue/message-options.ts'
 import { type Body, encodeAll, type Payloads } from '../queue/payloads.ts'
 import { throttleHeader } from './handled-ids.ts'
 import type { LazyLog } from './lazy-log.ts'

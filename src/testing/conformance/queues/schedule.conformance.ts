@@ -111,7 +111,11 @@ const deduplicationCases: readonly QueueCase[] = [
       const second = { ...remembered, digest: scheme + 2 }
       const batch = [first, second, first].map((one) => store.publish(queue, one))
       const results = (await Promise.all(batch)).toSorted()
-      checkEqual(results.filter((result) => result === 'stored'), ['stored'], 'one is stored')
+      checkEqual(
+        results.filter((result) => result === 'stored'),
+        ['stored'],
+        'one is stored',
+      )
       check(results.includes('reused'), 'the other is refused')
       const later = [await other.publish(queue, first), await other.publish(queue, second)]
       checkEqual(later.toSorted(), ['duplicate', 'reused'], 'in another process')

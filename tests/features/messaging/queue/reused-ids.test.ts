@@ -78,8 +78,17 @@ describe('the digest of a message', () => {
   })
 
   it('ignores only the order of members', () => {
-    expect(digest([{ a: { b: 1, c: '",{' }, d: 2 }])).toBe(digest([{ d: 2, a: { c: '",{', b: 1 } }]))
-    const values: unknown[] = [{ a: { b: 1 }, c: 2 }, { a: { b: 1, c: 2 } }, '{1,2}', '{2,1}', [[]], [{}]]
+    expect(digest([{ a: { b: 1, c: '",{' }, d: 2 }])).toBe(
+      digest([{ d: 2, a: { c: '",{', b: 1 } }]),
+    )
+    const values: unknown[] = [
+      { a: { b: 1 }, c: 2 },
+      { a: { b: 1, c: 2 } },
+      '{1,2}',
+      '{2,1}',
+      [[]],
+      [{}],
+    ]
     for (let a = 0; a < 30; a++) {
       for (let b = 0; b < 30; b++) values.push({ a, b }, [a, b], [{ a }, { a: b }], `${a} ${b}`)
     }
