@@ -52,7 +52,7 @@ export function routerIn(transaction: PoolTransaction, router: Router): Router {
 }
 
 /**
- * Reads on another connection. On MySQL that queues behind any DDL which waits for the transaction, by default for a year. A
+ * Reads outside the transaction. That queues behind any DDL which waits for the transaction, by default for a year or more. A
  * timeout costs three round trips, so only a slow read is repeated with one.
  */
 export async function readBeside<Result>(
@@ -61,10 +61,11 @@ export async function readBeside<Result>(
   work: (tx: unknown) => Promise<Result>,
   given: Settings = transaction.progress.settings,
 ): Promise<Result> {
-  const { context, session, locals } = transaction
+  const { context, locals, lockSessions } = transaction
+  const idle = locals.has(shard) ? undefined : lockSessions.get(shard)?.lent.tx
+  if (idle) return withSettings(context.engine, idle, given, () => work(idle))
   async function attempt(settings: Settings, mayAbandon: boolean): Promise<Result[]> {
-    const holdsAnother = locals.size > 0 || session.pinned !== undefined
-    const { tx, release } = await connect(context.set, shard, holdsAnother)
+    const { tx, release } = await connect(context.set, shard, transaction.holdsConnections)
     let results: Result[] = []
     try {
       results = await new Promise((resolve, reject) => {
@@ -81,9 +82,12 @@ export async function readBeside<Result>(
   }
   const quick = await attempt(given, locals.has(shard))
   if (quick.length > 0) return quick[0] as Result
-  const limited = new Map(given).set('lock_wait_timeout', '1')
+  const limited = new Map(given)
+  if (context.engine === 'mysql') limited.set('lock_wait_timeout', '1')
+  else limited.set('lock_timeout', "'1s'")
   const [result] = await attempt(limited, false).catch((error: unknown) => {
-    throw Object(error).errno === lockWaitTimeout ? schemaChangeError(transaction) : error
+    const { errno, code } = Object(error)
+    throw errno === lockWaitTimeout || code === '55P03' ? schemaChangeError(transaction) : error
   })
   return result as Result
 }

@@ -16,6 +16,7 @@ import type { PoolContext } from './context.ts'
 const codes = {
   deadlock: ['40P01', 'ER_LOCK_DEADLOCK', 1213, '40001'],
   serialization: ['40001', 'ER_LOCK_DEADLOCK', 1213, '40001'],
+  lockTimeout: ['55P03', 'ER_LOCK_WAIT_TIMEOUT', 1205, 'HY000'],
   aborted: ['25P02', 'ER_XA_RBROLLBACK', 1402, 'XA100'],
   readOnly: ['25006', 'ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION', 1792, '25006'],
   active: ['25001', 'ER_CANT_CHANGE_TX_CHARACTERISTICS', 1568, '25001'],

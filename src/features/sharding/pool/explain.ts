@@ -9,7 +9,6 @@ import type { SqlRequest, SqlResult } from '../sql/pool/types.ts'
 import { missingValueError, unsupportedSql } from '../sql/refusal.ts'
 import type { ExplainClause, ParsedStatement, Query, Write } from '../sql/syntax/tree.ts'
 import { lastValueError, requireDefault, StatementAccess } from './access/access.ts'
-import { yieldingToMigrations } from './deadlocks.ts'
 import { factsOf } from './statement-facts.ts'
 import type { SessionState } from './transaction.ts'
 
@@ -20,7 +19,7 @@ async function resolve(
   session: SessionState,
   request: SqlRequest,
   isAnalyze: boolean,
-): Promise<RoutedCall> {
+): Promise<{ readonly call: RoutedCall; readonly access: StatementAccess }> {
   const { parser, open } = session.context
   const [statement, ...others] = (await parser())(request.text)
   if (!statement || others.length > 0 || !isQueryOrWrite(statement))
@@ -36,7 +35,8 @@ async function resolve(
       `EXPLAIN ANALYZE would call ${facts.calls[0]?.name}(), which depends on its connection`,
       'Leave out ANALYZE',
     )
-  return resolveCall(new StatementAccess(session, await open(), facts), statement, request)
+  const access = new StatementAccess(session, await open(), facts)
+  return { access, call: await resolveCall(access, statement, request) }
 }
 
 export async function explainInSession(
@@ -48,9 +48,8 @@ export async function explainInSession(
     throw unsupportedSql('EXPLAIN cannot run in a migration', 'Run it after the commit')
   const explain = { ...clause, prefix: request.text.slice(0, clause.end) }
   const explained = { ...request, text: request.text.slice(clause.end) }
-  const call = await resolve(session, explained, clause.isAnalyze)
-  const result = withRoute(call, (fresh, route) => executeExplain(fresh, route, explain))
-  return yieldingToMigrations(session.transaction, result)
+  const { call, access } = await resolve(session, explained, clause.isAnalyze)
+  return access.run(() => withRoute(call, (fresh, route) => executeExplain(fresh, route, explain)))
 }
 
 /** @returns a result whose only row is the `StatementPlan`. */
@@ -59,7 +58,8 @@ export async function planInSession(
   request: SqlRequest,
 ): Promise<SqlResult> {
   const { context } = session
-  const plan = await withRoute(await resolve(session, request, false), (call, route) => {
+  const resolved = await resolve(session, request, false)
+  const plan = await withRoute(resolved.call, (call, route) => {
     if (route.kind === 'unsharded' && (route.isWrite || call.plan.locking.length > 0))
       requireDefault(context, 'A table that is not sharded')
     return explainRoute(call, route)

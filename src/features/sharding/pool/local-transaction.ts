@@ -20,6 +20,11 @@ export interface Characteristics {
 /** Random within this range, so that usually only one transaction of a deadlock fails. */
 const lockWait = { minMs: 2_000, maxMs: 5_000 }
 
+export function randomLockWaitMs({ set }: PoolContext): number {
+  const fraction = set.node.runtime.random.fraction('shard-lock-wait')
+  return Math.floor(lockWait.minMs + fraction * (lockWait.maxMs - lockWait.minMs))
+}
+
 /** These could hide Holdfast's own tables from its statements. */
 const identitySettings = ['role', 'search_path']
 
@@ -145,8 +150,7 @@ export class LocalTransaction {
   /** No database sees a deadlock that spans several, so only a timeout can end it. A shorter timeout of the user stays. */
   async limitLockWaits(): Promise<void> {
     if (this.lockWaitMs !== undefined) return
-    const fraction = this.#context.set.node.runtime.random.fraction('shard-lock-wait')
-    const waitMs = Math.floor(lockWait.minMs + fraction * (lockWait.maxMs - lockWait.minMs))
+    const waitMs = randomLockWaitMs(this.#context)
     const seconds = Math.floor(waitMs / 1_000)
     const isMysql = this.#context.engine === 'mysql'
     this.lockWaitMs = isMysql ? seconds * 1_000 : waitMs

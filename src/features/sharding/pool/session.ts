@@ -27,7 +27,6 @@ import { executeCaughtInsert, findCaughtInsert } from './caught-insert.ts'
 import { executeBound, executeSet, resetAll, unpin } from './connection-state.ts'
 import type { PoolContext } from './context.ts'
 import { endTransaction, executeControl, executeDdl } from './control.ts'
-import { yieldingToMigrations } from './deadlocks.ts'
 import { databaseError, toLogicalError } from './errors.ts'
 import { explainInSession, planInSession } from './explain.ts'
 import { factsOf, findOwnTable } from './statement-facts.ts'
@@ -264,7 +263,7 @@ async function executeQuery(
     }))
   if (router) {
     const access = new StatementAccess(session, router, facts)
-    return yieldingToMigrations(session.transaction, executeStatement(access, statement, request))
+    return access.run(() => executeStatement(access, statement, request))
   }
   if (tables.some(isSharded)) return executeInMigration(session, statement, request)
   return sendUnsharded(session, request, facts.isWrite)

@@ -14,6 +14,7 @@ import { firstBranchOnMysql } from './commit/first-branch.ts'
 import { type Connection, connect, type PoolContext } from './context.ts'
 import { acrossShardsRefusal, databaseError } from './errors.ts'
 import { type Characteristics, LocalTransaction } from './local-transaction.ts'
+import { LockSession } from './value-locks.ts'
 
 /** What outlasts a transaction. */
 export interface SessionState {
@@ -99,6 +100,8 @@ export class PoolTransaction {
   readonly context: PoolContext
   /** In the order in which they began. The first stores the decision of a two-phase commit. */
   readonly locals: Map<Shard, LocalTransaction> = new Map()
+  /** MySQL: the connections that hold its locks on unique values. Its parts borrow them. */
+  readonly lockSessions: Map<Shard, LockSession> = new Map()
   characteristics: Characteristics
   progress: Progress
   /** Set once it has a branch that can be prepared. */
@@ -133,6 +136,10 @@ export class PoolTransaction {
 
   get first(): LocalTransaction | undefined {
     return this.locals.values().next().value
+  }
+
+  get holdsConnections(): boolean {
+    return this.session.pinned !== undefined || this.locals.size + this.lockSessions.size > 0
   }
 
   /** The loss of one connection fails all of it. */
@@ -177,8 +184,27 @@ export class PoolTransaction {
 
   async #connect(shard: Shard): Promise<Connection> {
     const { pinned } = this.session
+    const locking = this.lockSessions.get(shard)
+    if (locking) return locking.lent
     if (pinned && shard === this.context.home) return lendPinned(pinned)
-    return connect(this.context.set, shard, Boolean(pinned ?? this.first))
+    return connect(this.context.set, shard, this.holdsConnections)
+  }
+
+  /** Call it for one database at a time. */
+  async lockSessionOf(shard: Shard): Promise<LockSession> {
+    const existing = this.lockSessions.get(shard)
+    if (existing) return existing
+    const local = this.locals.get(shard)
+    const locking = new LockSession(local?.connection ?? (await this.#connect(shard)))
+    if (local) local.connection = locking.lent
+    this.lockSessions.set(shard, locking)
+    if (this.session.signal.aborted) throw new ClosedError('the connection is closed')
+    return locking
+  }
+
+  /** Call it after all parts have ended. Never rejects. */
+  async releaseValueLocks(): Promise<void> {
+    await Promise.all([...this.lockSessions.values()].map((locking) => locking.release()))
   }
 
   async #replay(local: LocalTransaction): Promise<void> {
@@ -277,10 +303,12 @@ export class PoolTransaction {
   /** Never rejects. */
   async rollback(): Promise<void> {
     await Promise.all([...this.locals.values()].map((local) => local.rollback()))
+    await this.releaseValueLocks()
   }
 
   /** Rolls back during a statement. */
   destroy(): void {
     for (const local of this.locals.values()) local.destroy()
+    for (const { lent } of this.lockSessions.values()) lent.release(false)
   }
 }

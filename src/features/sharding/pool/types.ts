@@ -40,6 +40,14 @@ export interface WriteTarget {
   readonly restoreWith?: (text: string) => void
 }
 
+/** Entries of a unique index. */
+export interface UniqueValues {
+  /** Names the index, alike in all processes. */
+  readonly index: string
+  /** Distinct, sorted, and in hexadecimal. */
+  readonly hashes: readonly string[]
+}
+
 /** The databases as one statement sees them, inside or outside a transaction. */
 export interface ShardAccess {
   readonly router: Router
@@ -60,6 +68,8 @@ export interface ShardAccess {
   readonly readKeys?: ReadShards
   /** As `readPrimary`, for what a unique index would check: any shard at any isolation level. */
   readonly readUnique?: ReadShards
+  /** Locks the values in these databases, until the statement's transaction has ended. */
+  lockValues?(scope: ReadScope, values: UniqueValues): Promise<void>
   /** Fences the keys, and runs the work once, with a target for each database. Its statements apply together or not at all. */
   write<Result>(
     keys: readonly CanonicalKey[],

@@ -1,4 +1,5 @@
 /** Unique indexes of every kind that lack the shard key. Each statement must end as it does in one database. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { shards } from '../../../../src/api/data.ts'
 import { factsText, selectFacts } from '../../../../src/features/sharding/query/catalog-facts.ts'
@@ -333,6 +334,91 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
       ['duplicate', 'UPDATE @t SET n = n + 1000 WHERE org = :a'],
       ['ok', 'UPDATE @t SET n = n + 2000 WHERE org = :a'],
     ])
+  })
+
+  const folded = isPostgres ? 'COLLATE folded' : 'COLLATE utf8mb4_unicode_ci'
+  const createFolded = isPostgres
+    ? [
+        "CREATE COLLATION IF NOT EXISTS folded (provider = icu, locale = 'und-u-ks-level1', deterministic = false)",
+        `ALTER TABLE @t ALTER email TYPE varchar(40) ${folded}`,
+      ]
+    : [`ALTER TABLE @t MODIFY email varchar(40) ${folded}`]
+  const outcomeOf = (write: Promise<unknown>) =>
+    write.then(
+      () => 'ok',
+      ({ code, message }) =>
+        ({
+          23505: 'duplicate',
+          ER_DUP_ENTRY: 'duplicate',
+          '40P01': 'deadlock',
+          ER_LOCK_DEADLOCK: 'deadlock',
+        })[code] ?? message,
+    )
+
+  it('locks a value until its transaction ends, as its collation compares it', async () => {
+    const { pool, fill } = await createTable(fixture, 'email varchar(40) UNIQUE', createFolded)
+    await pool.query(fill(`${insert} (1, :a, NULL), (2, :b, NULL)`))
+    const bulk = `${insert} ${range(6_000, 100).map((id) => `(${id}, :a, 'user${id}')`)}`
+    const inSnapshot = [
+      'BEGIN',
+      ...(isPostgres ? ['SET TRANSACTION ISOLATION LEVEL REPEATABLE READ'] : []),
+      'SELECT id FROM @t WHERE org = :a',
+    ]
+    const races: [held: string, end: string, second: string[], expected: string][] = [
+      [`${insert} (3, :a, 'Zoë')`, 'COMMIT', [`${insert} (4, :b, 'ZOE')`], 'duplicate'],
+      [`${insert} (4, :a, 'bob')`, 'ROLLBACK', [`${insert} (5, :b, 'bob')`], 'ok'],
+      [
+        "UPDATE @t SET email = 'cy' WHERE id = 2",
+        'COMMIT',
+        ["UPDATE @t SET email = 'CY' WHERE id = 1"],
+        'duplicate',
+      ],
+      [
+        `${insert} (6, :a, 'di')`,
+        'COMMIT',
+        [...inSnapshot, `${insert} (7, :b, 'di')`],
+        'duplicate',
+      ],
+      [`${insert} (7, :b, 'user6050')`, 'COMMIT', [bulk], 'duplicate'],
+      ["UPDATE @t SET email = 'ed' WHERE id = 7", 'COMMIT', [], 'ok'],
+      [bulk, 'COMMIT', [`${insert} (8, :b, 'USER6099')`], 'duplicate'],
+    ]
+    for (const [at, [held, end, second, expected]] of races.entries()) {
+      await fixture.withConnection(pool, async (first) => {
+        await first.query('BEGIN')
+        await first.query(fill(held))
+        if (held !== bulk) await pool.query(fill(`${insert} (${20 + at}, :b, 'other${at}')`))
+        const waiting = fixture.withConnection(pool, async (other) => {
+          for (const text of second) await other.query(fill(text))
+        })
+        const outcome = outcomeOf(waiting)
+        // Without the lock, the second write ends in this time.
+        await Promise.race([outcome, sleep(300)])
+        await first.query(end)
+        expect(await outcome, held.slice(0, 60)).toBe(expected)
+      })
+    }
+  })
+
+  it('stores a value once for more writers than connections, and ends their deadlocks', async () => {
+    const { pool, fill } = await createTable(fixture, 'email varchar(40) UNIQUE')
+    const add = (to, id: number, email: string) =>
+      outcomeOf(to.query(fill(`${insert} (${id}, ${id % 2 ? ':a' : ':b'}, '${email}')`)))
+    const outcomes = await Promise.all(range(40).map((id) => add(pool, id, `user${id % 5}`)))
+    expect(outcomes.sort()).toEqual([...Array(35).fill('duplicate'), ...Array(5).fill('ok')])
+
+    await fixture.withConnection(pool, (one) =>
+      fixture.withConnection(pool, async (other) => {
+        for (const connection of [one, other]) await connection.query('BEGIN')
+        await add(one, 101, 'x')
+        await add(other, 102, 'y')
+        const crossed = [
+          add(one, 103, 'y').finally(() => one.query('ROLLBACK')),
+          add(other, 104, 'x').finally(() => other.query('ROLLBACK')),
+        ]
+        expect(await Promise.all(crossed)).toContain('deadlock')
+      }),
+    )
   })
 
   it('looks each value up in its index', async () => {

@@ -15,11 +15,13 @@ import type { Send, SqlRequest, SqlResult } from '../../sql/pool/types.ts'
 import { unsupportedSql } from '../../sql/refusal.ts'
 import { commit } from '../commit/commit.ts'
 import type { PoolContext } from '../context.ts'
+import { yieldingToMigrations } from '../deadlocks.ts'
 import { databaseError, isConnectionLost, lostError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { StatementFacts } from '../statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from '../transaction.ts'
 import type { ReadShards, ShardAccess, WriteTarget } from '../types.ts'
+import { lockValues } from '../value-locks.ts'
 import { sendBroadcast, shareBroadcast, shareForRead } from './broadcast.ts'
 import { describeKey, fenceKeys } from './fence.ts'
 import { anyLocal, readInTransaction, readNewest } from './reads.ts'
@@ -136,6 +138,9 @@ export class StatementAccess implements ShardAccess {
   readonly isAutocommit: boolean
   readonly session: SessionState
   readonly #facts: StatementFacts
+  #running: Promise<SqlResult> | undefined
+  /** Outside a transaction, the one that a lock on unique values has begun. */
+  #implicit: PoolTransaction | undefined
 
   constructor(session: SessionState, router: Router, facts: StatementFacts) {
     this.router = router
@@ -147,11 +152,42 @@ export class StatementAccess implements ShardAccess {
   }
 
   get holdsConnections(): boolean {
-    return !!(this.session.pinned || this.session.transaction?.locals.size)
+    return !!(this.session.pinned || this.session.transaction?.holdsConnections)
   }
 
   get keys(): CanonicalKey[] {
     return [...(this.session.transaction?.progress.keys.values() ?? [])].map(({ key }) => key)
+  }
+
+  /** Runs the statement. One outside a transaction that has yielded to a schema change runs again. */
+  run(statement: () => Promise<SqlResult>): Promise<SqlResult> {
+    if (!this.isAutocommit) return yieldingToMigrations(this.session.transaction, statement())
+    if (!this.#facts.isWrite) return statement()
+    const hasYielded = () => Object(this.#implicit?.failure).code === '40P01'
+    return repeatRead(this.router, () => this.#runAndCommit(statement), hasYielded)
+  }
+
+  async #runAndCommit(statement: () => Promise<SqlResult>): Promise<SqlResult> {
+    this.#implicit = undefined
+    this.#running = statement()
+    const [ended] = await Promise.allSettled([this.#running])
+    const transaction = this.#implicit as PoolTransaction | undefined
+    this.session.transaction = undefined
+    if (transaction)
+      await (ended.status === 'fulfilled' ? commit(transaction) : transaction.rollback())
+    return this.#running
+  }
+
+  readonly lockValues: NonNullable<ShardAccess['lockValues']> = async (scope, values) => {
+    const shards = await this.readUnique(scope, async (all) => all.map(({ view }) => view.shard))
+    if (!this.session.transaction) {
+      this.#implicit = new PoolTransaction(this.session)
+      this.session.transaction = this.#implicit
+      // The caller of `run` gets the error.
+      yieldingToMigrations(this.#implicit, this.#running as Promise<SqlResult>).catch(() => {})
+    }
+    requireWritable(this.session.transaction)
+    await lockValues(this.session.transaction, shards, values)
   }
 
   readonly read: ReadShards = (scope, work) => this.#reader('any server')(scope, work)
@@ -184,7 +220,7 @@ export class StatementAccess implements ShardAccess {
       const groups = await this.#fence(transaction, keys)
       // After an error, MySQL undoes the statement and keeps the transaction.
       const undoable =
-        transaction.context.engine === 'mysql' && this.session.transaction ? [...groups.keys()] : []
+        transaction.context.engine === 'mysql' && !this.isAutocommit ? [...groups.keys()] : []
       for (const local of undoable) await local.run('SAVEPOINT holdfast_statement')
       let hasFailed = false
       const restores: (() => Promise<void>)[] = []

@@ -188,7 +188,7 @@ async function readInSnapshots<Result>(
  * A write of MySQL sees the newest rows, and a read in its transaction does not. So this reads on other connections, except
  * where the transaction has written.
  * @param purpose `keys` reads both ways there, so a row can appear twice. `unique` reads like this on Postgres too if the
- * transaction keeps a snapshot, and so adds no database to it.
+ * transaction keeps a snapshot.
  */
 export function readNewest(
   transaction: PoolTransaction,
@@ -212,9 +212,7 @@ export function readNewest(
     return withViews(router, scope, async (views) => {
       const own = views.flatMap((view) => {
         const local = locals.get(view.shard)
-        return local && (isPostgres || transaction.progress.writers.has(local))
-          ? [targetOf(local, view)]
-          : []
+        return local && transaction.progress.writers.has(local) ? [targetOf(local, view)] : []
       })
       const others = views.filter(
         (view) => purpose === 'keys' || !own.some((target) => target.view === view),

@@ -11,6 +11,7 @@ import { endBroadcast } from '../access/broadcast.ts'
 import { unknownCommitError } from '../errors.ts'
 import type { LocalTransaction } from '../local-transaction.ts'
 import type { PoolTransaction } from '../transaction.ts'
+import { requireValueLocks } from '../value-locks.ts'
 import { commitRecord, decide, preparing, requireBranches, settleAll } from './branches.ts'
 import { adoptOnPostgres } from './first-branch.ts'
 
@@ -22,6 +23,7 @@ export async function commit(transaction: PoolTransaction): Promise<void> {
     if (failure) throw failure
     // A lock that was lost with its connection has not protected the writes.
     if (lockHolder && !progress.writers.has(lockHolder)) await lockHolder.run('SELECT 1')
+    if (transaction.lockSessions.size > 0) await requireValueLocks(transaction)
     broadcast = await endBroadcast(transaction)
     const [writer = transaction.first, another] = progress.writers
     if (progress.migration) await progress.migration.commit(() => commitInTwoPhases(transaction))
@@ -37,6 +39,7 @@ export async function commit(transaction: PoolTransaction): Promise<void> {
   // The rest have only read, so their failure changes nothing. They end last, because they may hold advisory locks.
   const readers = [...transaction.locals.values()].filter((local) => !local.isReleased)
   await Promise.all(readers.map((local) => commitOne(local).catch(() => local.destroy())))
+  if (transaction.lockSessions.size > 0) await transaction.releaseValueLocks()
   await broadcast?.complete()
 }
 

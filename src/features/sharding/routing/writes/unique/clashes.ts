@@ -1,5 +1,6 @@
 /**
- * Asks the shards whether new index entries conflict with each other, or with a stored row of another place. It takes no lock.
+ * Asks the shards whether new index entries conflict with each other, or with a stored row of another place. It first locks them,
+ * so it waits for a transaction that is writing one.
  */
 import type { ShardView } from '../../../map/router.ts'
 import { type CanonicalKey, keyText } from '../../../map/shard-key.ts'
@@ -11,6 +12,7 @@ import { amongSql, literalSql, type Schema } from '../../schema.ts'
 import { distinctKeys } from '../../values.ts'
 import type { Place } from '../new-rows.ts'
 import { batchesOf, type Entry, queryNewest, rowsPerQuery, rowsSql } from './entries.ts'
+import { hashSql } from './hashes.ts'
 import { covers } from './indexes.ts'
 import { storedSql } from './values.ts'
 
@@ -186,6 +188,28 @@ function storedSelects(search: Search, entries: readonly Entry[], view: ShardVie
   })
 }
 
+async function lockEntries(call: RoutedCall, search: Search, entries: readonly Entry[]) {
+  const { use, index } = search
+  const { schema } = call.plan
+  const { lockValues } = call.access
+  if (!lockValues || entries.length === 0) return
+  const keys = distinctKeys(entries.map(({ place }) => place.key))
+  const hash = hashSql(schema, index, elementNames(index, 'proposed'))
+  const hashes = new Set<string>()
+  for (const batch of batchesOf(entries, rowsPerQuery)) {
+    const query = [
+      `SELECT ${hash} AS holdfast_hash FROM `,
+      ...entriesSql(search, batch),
+      ' AS proposed',
+    ]
+    for (const [text] of await queryNewest(call, keys.slice(0, 1), () => query))
+      hashes.add(text ?? '0')
+  }
+  const scope = covers(schema, index, schema.shardKey(use.table)) ? keys : 'all'
+  const name = [use.table, ...index.elements.map(({ label }) => label)].join()
+  await lockValues(scope, { index: name, hashes: [...hashes].sort() })
+}
+
 /** @param sought those of the entries that no stored row may have. */
 export async function findClash(
   call: RoutedCall,
@@ -197,6 +221,7 @@ export async function findClash(
   const { plan } = call
   const { schema } = plan
   const search = { plan, use, index }
+  await lockEntries(call, search, entries)
   const tableCount = use.shards?.names.length ?? 1
   const size = Math.min(rowsPerQuery, Math.ceil(comparisonsPerQuery / tableCount))
   const batches = batchesOf(sought, schema.isPostgres ? comparisonsPerQuery : size)
