@@ -18,6 +18,10 @@ export interface NodeCallGate extends CallGate {
   waitForRunning(waitMs: number): Promise<void>
   /** Stops admitting new calls, and waits until none is running. */
   close(waitMs: number): Promise<void>
+  /** Whether calls are running, and a worker has been awaited since the last time that this was asked. */
+  needsWorkers(): boolean
+  /** Admits all calls again, until the next `close`. */
+  reopen(): void
   /** Leaves it to each part to refuse its calls, and drops the async context. */
   release(): void
 }
@@ -29,6 +33,14 @@ export function createCallGate(timers: Timers): NodeCallGate {
   let phase: keyof typeof counts = 'open'
   let isOver: (() => boolean) | undefined
   let admitted: AsyncContext<true> | undefined
+  let isClosing = false
+  let workerWaits = 0
+  let hasAwaitedWorker = false
+
+  function endWorkerWait(): void {
+    workerWaits -= 1
+    hasAwaitedWorker = phase !== 'open'
+  }
 
   const leaveFrom = (began: typeof phase) => (): void => {
     counts[began] -= 1
@@ -53,19 +65,33 @@ export function createCallGate(timers: Timers): NodeCallGate {
   return {
     running,
     enter(subject) {
-      if (admitted !== undefined && counts.open + counts.waiting === 0 && !admitted.getStore()) {
+      if (isClosing && counts.open + counts.waiting === 0 && !admitted?.getStore()) {
         throw new ClosedError(`the node is stopping, so ${subject} takes no new calls`)
       }
       counts[phase] += 1
       return leave
     },
+    awaitWorker() {
+      workerWaits += 1
+      return endWorkerWait
+    },
+    needsWorkers() {
+      const isAwaited = workerWaits > 0 || hasAwaitedWorker
+      hasAwaitedWorker = false
+      return isAwaited && running() > 0
+    },
     within: (work) => (admitted === undefined ? work() : admitted.run(true, () => work(), true)),
     waitForRunning: (waitMs) => runPhase('waiting', waitMs, () => counts.open === 0),
     async close(waitMs) {
-      admitted = asyncContext()
+      admitted ??= asyncContext()
+      isClosing = true
       await runPhase('closing', waitMs, () => running() === 0)
     },
+    reopen() {
+      isClosing = false
+    },
     release() {
+      isClosing = false
       admitted?.disable()
       admitted = undefined
     },

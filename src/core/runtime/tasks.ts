@@ -13,6 +13,8 @@ export interface Tasks {
 
 /** Counts the calls of user code in all features of a node, so that its shutdown can wait for them. */
 export interface CallGate {
+  /** Counts a wait for a worker of this node, such as for the end of a saga. @returns a function to call once, when it ends. */
+  awaitWorker(): () => void
   /**
    * @returns a function to call once, when the call has ended.
    * @throws {ClosedError} the node takes no new calls.

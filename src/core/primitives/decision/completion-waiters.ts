@@ -98,6 +98,7 @@ export function completionWaiters<Outcome>(
       if (closed) throw new ClosedError('the node was stopped')
       if (count >= waitersMax) throw new LimitExceededError(`${waitersMax} calls already wait`)
       count += 1
+      const endWait = runtime.callGate?.awaitWorker()
       try {
         if (isLocal(key) && signal === undefined) {
           // The fast path needs no timer and no cleanup.
@@ -109,6 +110,7 @@ export function completionWaiters<Outcome>(
         return await poll(key, signal)
       } finally {
         count -= 1
+        endWait?.()
       }
     },
     has: (key) => waiters.has(key),

@@ -88,6 +88,7 @@ function subscribe(
   const { kind, node } = context.options
   const windDown = kind === 'workflow' ? getWindDown(node) : undefined
   windDown?.addWaiter()
+  const endWorkerWait = windDown && node.runtime.callGate?.awaitWorker()
 
   /** The wait for the outbox ends early if the job appears, the caller aborts, or the feature stops. */
   async function lookUp(): Promise<JobSnapshot | string | undefined> {
@@ -160,6 +161,7 @@ function subscribe(
     },
     stop() {
       windDown?.removeWaiter()
+      endWorkerWait?.()
       release()
       unsubscribe()
       closed.removeEventListener('abort', change.notify)
