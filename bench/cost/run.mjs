@@ -42,6 +42,7 @@ async function start(build, name) {
   const server = await servers[name.split(', ').at(-1)]({ fsync: 'off' })
   const client = fork(new URL('client.mjs', import.meta.url), [build, name, server.url], {
     execArgv,
+    env: { ...process.env, NODE_ENV: 'production' },
   })
   client.on('exit', (code) => {
     if (code !== 0) throw new Error(`"${name}" has failed in ${build}`)

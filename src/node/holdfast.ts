@@ -116,6 +116,7 @@ function createNode(options: HoldfastOptions): ProcessNode {
     strict,
     singleton,
     runtime: tasks.runtime,
+    isProduction: production,
     observer,
     publications: published,
     ask: (...request) => sendCommand(node, ...request),

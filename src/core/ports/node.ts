@@ -77,6 +77,8 @@ export interface HoldfastNode extends Running {
 
   /** Clocks, timers, random ids, network and disk. In the simulator a seed drives them. */
   readonly runtime: Runtime
+  /** Whether `NODE_ENV` is `production`. Never in the simulator. */
+  readonly isProduction?: boolean
   /** Forwards to every observer in the option `observe`. */
   readonly observer: Observer
   /** For values that a feature stores outside the ports. */

@@ -6,9 +6,11 @@ import { isApplicationError } from '../errors/application-errors.ts'
 import { errorFields } from '../errors/describe-error.ts'
 import { ClosedError, InvalidArgumentError, isRefusal } from '../errors/errors.ts'
 import {
+  adoptRefusal,
   escapedError,
   innerOutcomeOf,
   markCrossed,
+  throwIfRefusal,
   withUnknownOutcome,
 } from '../errors/inner-outcome.ts'
 import type { Observer } from '../observability/observer.ts'
@@ -46,6 +48,7 @@ export interface Policy {
    *
    * An error that escapes from a Holdfast call in `work` keeps its code and gets the outcome `unknown`, because `work` may
    * have done something before that call. A refusal, and an error that `work` constructs, keep their outcome.
+   * A refusal that `work` returns is thrown.
    *
    * A returned `Response` with the status 421 or 5xx, except 501, is a failure for all rules. Without a `fallback` you still get it.
    */
@@ -162,7 +165,7 @@ function policyPart(
     if (innerOutcomeOf(error) === 'invalid' || isRefusal(error) || isAborted(caller)) throw error
     observer.event('fallbackUsed', errorFields(error))
     try {
-      return await fallback(error)
+      return throwIfRefusal(await fallback(error))
     } catch (fallbackError) {
       // The first error says what became of the call; the second only that the fallback failed, perhaps halfway.
       observer.event('fallbackFailed', errorFields(fallbackError))
@@ -219,9 +222,11 @@ function withErrorHandler<Result>(
   work: (attempt: Attempt) => Promise<Result>,
   onError: (error: unknown) => never,
 ): (attempt: Attempt) => Promise<Result> {
+  const onValue = (value: Result): Result =>
+    isRefusal(value) ? onError(adoptRefusal(value)) : value
   return (attempt) => {
     try {
-      return Promise.resolve(work(attempt)).then(undefined, onError)
+      return Promise.resolve(work(attempt)).then(onValue, onError)
     } catch (error) {
       return onError(error)
     }

@@ -16,12 +16,9 @@ export const leases: Section = {
     '{name}: an operator evicted the lease; its holder notices at the next renewal',
   ),
   lockWaitLong: warn(
-    '{name}: the {kind} key {key} has been awaited for over 15 s, by {waiting} calls of this process[, and is held by {holder}]; if its holder waits for one of them, that is a deadlock, which run() with reentrant: true avoids or detects',
+    '{name}: the {kind} key {key} has been awaited for over 15 s, by {waiting} calls of this process[, and is held by {holder}]; if its holder waits for one of them, that is a deadlock',
   ),
   lockDeadlockDetected: warn('{name}: a wait was ended to break a deadlock: {cycle}'),
-  lockLostDuringRun: warn(
-    '{name}: work finished, but its {kind} key {key} was lost before the release, so it may have overlapped with another holder; set throwIfLost: true to make run() throw',
-  ),
   transactionBlocked: warn('{name}: a transaction is blocked by {blocker}; {remedy}'),
   staleTransactionEnded: warn(
     '{name}: {blocker} kept its transaction open after its lease had ended; the session was ended, which rolls it back',

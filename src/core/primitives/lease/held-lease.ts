@@ -30,7 +30,8 @@ export class ManagedLease implements RenewableLease {
   before: RenewableLease | undefined
   after: RenewableLease | undefined
   onEnd: (() => void) | undefined
-  isKnownLost = false
+  isFenced = false
+  private isMarkedLost = false
   private readonly queue: Grantor
   acquiredAtMs: number
   /** The fields of events, errors and snapshots. */
@@ -62,6 +63,10 @@ export class ManagedLease implements RenewableLease {
 
   get token(): bigint | undefined {
     return this.lease.token
+  }
+
+  get isKnownLost(): boolean {
+    return this.isMarkedLost || (this.endReason === undefined && !this.isHeld())
   }
 
   get signal(): AbortSignal {
@@ -190,7 +195,7 @@ export class ManagedLease implements RenewableLease {
       cause,
       details: this.fields,
     })
-    this.isKnownLost = true
+    this.isMarkedLost = true
     this.end(reason)
     this.context.renewals.remove(this)
     observer.event('leaseLost', {
@@ -225,12 +230,12 @@ export class ManagedLease implements RenewableLease {
       : releaseLease(this.context, this.lease)
     return released.then(
       (wasStored) => {
-        this.isKnownLost ||= wasStored === false
+        this.isMarkedLost ||= wasStored === false
         const inTime = wasStored === true && !this.isGivenUp
         renewals.remove(this)
         observer.event('leaseReleased', { name, token, holder, inTime })
         // The lease was evicted or lost in a failover, and the work ended before that was noticed.
-        if (wasHeld && this.isKnownLost) observer.count('leasesLost')
+        if (wasHeld && this.isMarkedLost) observer.count('leasesLost')
         return inTime
       },
       (error: unknown) => {

@@ -93,6 +93,8 @@ export interface LeaseHolder {
   tryAcquire(name: string, options?: TryAcquireOptions): Promise<HeldLease | undefined>
   /** Renews the leases of this name now, to detect an eviction before the next regular renewal. */
   recheck(name: string): void
+  /** Moves the call that waits with this signal to the head of this holder's wait queue. */
+  promote(name: string, signal: AbortSignal): void
   /** Rejects all waiters with this reason, and releases all leases. It never fails, because unreleased leases expire. */
   close(reason: ClosedError): Promise<void>
 }
@@ -218,6 +220,7 @@ export function leaseHolder(
     recheck(name) {
       for (const lease of heldLeases()) if (lease.name === name && lease.isHeld()) lease.recheck()
     },
+    promote: (name, signal) => queues.get(name)?.promote(signal),
     async close(reason) {
       closed ??= reason
       context.retriesEndMs = clock.monotonicMs() + closeRetriesMs

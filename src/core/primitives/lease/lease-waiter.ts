@@ -12,6 +12,7 @@ export class LeaseWaiter {
   /** Its `waitMs` is still running, so an outage does not end it. */
   hasTimeLeft = false
   timer: Timer | undefined
+  signal: AbortSignal | undefined
   private readonly resolve: (lease: HeldLease | undefined) => void
   private readonly reject: (error: unknown) => void
   private stopListening: (() => void) | undefined
@@ -22,6 +23,7 @@ export class LeaseWaiter {
   }
 
   listen(signal: AbortSignal, listener: () => void): void {
+    this.signal = signal
     this.stopListening = onAbort(signal, listener)
   }
 

@@ -80,6 +80,8 @@ export interface RenewableLease extends HeldLease {
   readonly acquiredAtMs: number
   /** Unlike `false` from `release`, it is never caused by a lost response. */
   readonly isKnownLost: boolean
+  /** The last check of its token in a transaction has passed. */
+  isFenced: boolean
   /** Neighbours in the list of `LeaseRenewals`. */
   before: RenewableLease | undefined
   after: RenewableLease | undefined

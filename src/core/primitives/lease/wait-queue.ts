@@ -69,6 +69,11 @@ export class LeaseWaitQueue {
     this.acquireIfNeeded()
   }
 
+  promote(signal: AbortSignal): void {
+    const index = this.waiters.findIndex((waiter) => waiter.signal === signal)
+    if (index > 0) this.waiters.unshift(...this.waiters.splice(index, 1))
+  }
+
   /** Removes a waiter that was cancelled. */
   leave(waiter: LeaseWaiter, reason: unknown): void {
     const index = this.waiters.indexOf(waiter)

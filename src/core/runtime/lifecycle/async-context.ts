@@ -17,11 +17,15 @@ export interface AsyncContext<Value> {
   disable(): void
 }
 
-/** Node 20 and 22 build their storage on hooks. Elsewhere it is cheaper than any hook, and hooks may not work at all. */
+/**
+ * Node 20 and 22 build their storage on hooks. Elsewhere it is cheaper than any hook, and hooks may not work at all: Bun has
+ * the same method, but its hooks overflow the stack.
+ */
+export const isAsyncContextCheap: boolean =
+  !('_propagate' in AsyncLocalStorage.prototype) || 'Bun' in globalThis
+
 export function asyncContext<Value>(): AsyncContext<Value> {
-  // Bun has the same method, but its hooks overflow the stack.
-  const hasHooks = '_propagate' in AsyncLocalStorage.prototype && !('Bun' in globalThis)
-  return hasHooks ? hookedContext() : new AsyncLocalStorage()
+  return isAsyncContextCheap ? new AsyncLocalStorage() : hookedContext()
 }
 
 /**

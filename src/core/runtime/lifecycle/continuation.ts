@@ -29,5 +29,5 @@ export interface HeldLocks {
   leave<Result>(work: () => Result): Result
 }
 
-/** Reentrant locks replace `leave`. This module cannot have their async context, because it also runs in browsers. */
+/** Locks replace `leave`. This module cannot have their async context, because it also runs in browsers. */
 export const heldLocks: HeldLocks = { leave: (work) => work() }

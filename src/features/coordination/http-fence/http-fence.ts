@@ -9,6 +9,7 @@
  */
 
 import { isHoldfastError, StoreBusyError } from '../../../core/errors/errors.ts'
+import { innerOutcomeOf } from '../../../core/errors/inner-outcome.ts'
 import {
   requireBigint,
   requireFunction,
@@ -47,7 +48,8 @@ export interface HttpFence {
   /**
    * Calls `next` if the request's token is not stale, and returns its result. Otherwise it returns a `Response` for you
    * to send: 428 (no token), 400 (malformed token), 412 (stale token) or 503 (try again).
-   * @param next must finish its writes before it returns. Its signal aborts if the key's lock is lost.
+   * @param next must finish its writes before it returns. Its signal aborts if the key's lock is lost, and
+   * `handle` then throws `lease-lost`.
    */
   handle<Result>(
     key: string,
@@ -98,29 +100,24 @@ export function httpFence(
       requireFunction('next', next)
       const token = parseToken(request)
       if (typeof token !== 'bigint') return token
-      let permit: Permit | undefined
       let hasBegun = false
       try {
         const records = await requireDurableRecords(node, title)
-        permit = await locks.rights.tryAcquire(key, { waitMs: ttlMs })
-        if (permit && !(await acceptToken(records, scopedKey(name, storedKey), token))) {
-          return problemResponse(
-            412,
-            `fencing token ${token} is stale: a newer holder has used this key`,
-          )
-        }
-        if (!permit?.isHeld())
-          return problemResponse(503, 'another request for this key is in progress')
-        return await locks.runUnder(permit, ({ signal }) => {
+        const work = async ({ isHeld, signal }: Permit) => {
+          if (!(await acceptToken(records, scopedKey(name, storedKey), token))) {
+            return problemResponse(
+              412,
+              `fencing token ${token} is stale: a newer holder has used this key`,
+            )
+          }
+          if (!isHeld()) return problemResponse(503, 'another request for this key is in progress')
           hasBegun = true
           return next({ token, signal })
-        })
+        }
+        return await locks.rights.run(key, work, { waitMs: ttlMs })
       } catch (error) {
-        if (hasBegun) throw error
-        if (!isHoldfastError(error) || error.outcome === 'invalid') throw error
+        if (hasBegun || !isHoldfastError(error) || innerOutcomeOf(error) === 'invalid') throw error
         return problemResponse(503, `the token could not be compared (${error.code})`)
-      } finally {
-        await permit?.[Symbol.asyncDispose]()
       }
     }
     return { ...part, handle, start: () => requireDurableRecords(node, title).then(part.start) }

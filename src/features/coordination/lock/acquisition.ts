@@ -6,26 +6,31 @@
 import type { ClosedError } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { responseGraceMs } from '../../../core/primitives/lease/wait-queue.ts'
+import { isAsyncContextCheap } from '../../../core/runtime/lifecycle/async-context.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
-import { withDeadlockDetection } from './deadlock/watched-waits.ts'
+import type { Call } from './deadlock/awaited-calls.ts'
+import { Precedence } from './deadlock/precedence.ts'
+import { type WatchedUse, withDeadlockDetection } from './deadlock/watched-waits.ts'
 import { toStoredKey } from './key-path.ts'
 import { type Acquire, createLeaseSource, type Grant, type LeaseSource } from './lease-source.ts'
 import { type LeaseDefinition, requireCapabilities } from './options.ts'
-import type { Entry } from './reentrancy/entry.ts'
 import { withNestedCalls } from './reentrancy/nested-calls.ts'
-import { runInFrames } from './reentrancy/task-entries.ts'
 import { withCount } from './several-leases.ts'
+import { runInFrame } from './task-frames.ts'
 
 export interface Acquisition extends LeaseSource {
   readonly node: HoldfastNode
-  /** Runs `work` so that its calls find the grants. Absent if calls cannot be nested. */
-  readonly within:
-    | (<Result>(grants: readonly Grant[], work: () => Result | Promise<Result>) => Promise<Result>)
-    | undefined
+  readonly isWatched: boolean
+  /** Runs `work` so that its calls find the grants. */
+  within<Result>(
+    grants: readonly Grant[],
+    call: Call | undefined,
+    work: () => Result | Promise<Result>,
+  ): Result | Promise<Result>
 }
 
 const holdersShownMax = 5
-/** It is short, because a crashed waiter blocks other large requests for this long. A lost gate only restarts the wait. */
+/** It is short, because a crashed holder of a gate blocks other waiters for this long. A lost gate only restarts the wait. */
 const gateTtlMs = 3_000
 
 /** @param prefix of the definition's lease names. */
@@ -65,20 +70,20 @@ export function createAcquisition(
         node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
     }
   })
-  const sources = [source]
-  let acquire: Acquire = isReentrant
-    ? withDeadlockDetection(node, definition, source.acquire)
-    : source.acquire
+  const gates = createLeaseSource(node, subject, ({ capabilities }) => ({
+    ttlMs: Math.max(gateTtlMs, capabilities.ttlMinMs),
+    fair: capabilities.line !== 'none',
+  }))
+  const isAffordable = isAsyncContextCheap || !node.isProduction
+  const isWatched = isReentrant || (isAffordable && !definition.isBackground)
+  const watched = (leases: LeaseSource, use: WatchedUse): Acquire =>
+    isWatched
+      ? withDeadlockDetection(node, use, new Precedence(node, leases, gates))
+      : leases.acquire
 
+  let acquire = watched(source, definition)
   if (capacity > 1) {
-    const gates = createLeaseSource(node, subject, ({ capabilities }) => ({
-      ttlMs: Math.max(gateTtlMs, capabilities.ttlMinMs),
-      fair: capabilities.line !== 'none',
-    }))
-    sources.push(gates)
-    const acquireGate = isReentrant
-      ? withDeadlockDetection(node, { options }, gates.acquire)
-      : gates.acquire
+    const acquireGate = watched(gates, { options })
     acquire = withCount({ ...source, node, acquire }, (path, wait) =>
       acquireGate(`semaphore-gate/${toStoredKey(node.runtime, path.slice(kind.length + 1))}`, wait),
     )
@@ -90,18 +95,16 @@ export function createAcquisition(
   return {
     ...source,
     node,
+    isWatched,
     acquire: canNest
       ? withNestedCalls({ node, isReader, isReentrant, waitsLong }, acquire)
       : acquire,
-    within: canNest
-      ? (grants, work) =>
-          runInFrames(
-            grants.map((grant) => ({ node, entry: grant as Entry, isReentrant })),
-            work,
-          )
-      : undefined,
+    within: (grants, call, work) =>
+      canNest || isWatched
+        ? runInFrame({ node, grants, isWatched, call, isOpen: true }, work)
+        : work(),
     async close(reason: ClosedError) {
-      await Promise.all(sources.map((one) => one.close(reason)))
+      await Promise.all([source.close(reason), gates.close(reason)])
     },
   }
 }

@@ -90,6 +90,7 @@ export function fence<Tx extends Transaction>(
 export interface HeldFence {
   readonly fenced: Fenced
   readonly holder: RowHolder
+  onChecked?(isAccepted: boolean): void
 }
 
 export function fenceHeld<Tx extends Transaction>(
@@ -105,7 +106,7 @@ export function fenceHeld<Tx extends Transaction>(
     requireSchemaName(fenced.schema)
   }
   function* checkAll(dialect: SqlDialect): TransactionPart<void> {
-    for (const [index, { fenced, holder }] of all.entries()) {
+    for (const [index, { fenced, holder, onChecked }] of all.entries()) {
       const { space, name, token } = fenced
       const row = {
         name,
@@ -118,6 +119,7 @@ export function fenceHeld<Tx extends Transaction>(
       }
       const isAccepted =
         dialect === 'mysql' ? yield* checkTokenInMysql(fenced, row) : yield* checkToken(fenced, row)
+      onChecked?.(isAccepted)
       if (isAccepted) continue
       throw new LeaseLostError(
         `fencing token ${token} is stale: a newer holder of "${name}" has used this database; roll back`,

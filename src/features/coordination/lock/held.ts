@@ -104,6 +104,9 @@ class LockEntry implements Held {
         recheck: () => lease.recheck(),
         store: () => databaseOf(node),
       },
+      onChecked(isAccepted) {
+        lease.isFenced = isAccepted
+      },
     }
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { type ClosedError, LeaseLostError, StoreBusyError } from '../../../core/errors/errors.ts'
-import { escapedError } from '../../../core/errors/inner-outcome.ts'
+import { escapedError, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import {
   requireFunction,
   requireInteger,
@@ -18,34 +18,32 @@ import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { createAcquisition } from './acquisition.ts'
+import { type Call, observeCall } from './deadlock/awaited-calls.ts'
 import { inspectLease, listHolders, requireInspection } from './inspection.ts'
 import { escapedKeyPrefix, type LockKey, toKeyText, toStoredKey } from './key-path.ts'
 import { type Grant, leasesOf, type Wait } from './lease-source.ts'
 import { countNames, type LeaseDefinition, tryNames } from './options.ts'
+import { Entry } from './reentrancy/entry.ts'
 import { acquireInOrder } from './several-leases.ts'
+import { currentFrames } from './task-frames.ts'
 import type { Permit, PermitOptions, Rights, WaitMs } from './types.ts'
 
-interface AcquiredKeys<Right> {
-  /** One for each distinct key, in sorted order. */
-  readonly rights: readonly Right[]
-  readonly grants: readonly Grant[]
-  /** Runs `work` as the owner of these keys. */
-  asOwner<Result>(work: () => Result | Promise<Result>): Result | Promise<Result>
-}
+type Work<Held, Result> = (held: Held) => Result | Promise<Result>
+type Combine<Right, Held> = (rights: readonly Right[]) => Held
 
 export interface KeyedLeases<Right extends Permit> {
   readonly rights: Rights<Right, PermitOptions>
-  acquireAll(
-    method: 'acquireAll' | 'runAll',
+  /** @param combine gets one right for each distinct key, in sorted order. */
+  acquireAll<Held>(
     keys: readonly LockKey[],
+    combine: Combine<Right, Held>,
     options: WaitMs | undefined,
-  ): Promise<AcquiredKeys<Right>>
-  /** Runs user code, for which a stop waits, and releases the permit. */
-  runUnder<Result, Held extends Permit = Right>(
-    permit: Held,
-    work: (permit: Held) => Result | Promise<Result>,
-    signal?: AbortSignal,
-    grants?: readonly Grant[],
+  ): Promise<Held>
+  runAll<Held extends Permit, Result>(
+    keys: readonly LockKey[],
+    combine: Combine<Right, Held>,
+    work: Work<Held, Result>,
+    options: WaitMs | undefined,
   ): Promise<Result>
   /** Admits no further holder, and waits for the current ones. */
   drain(drainMs: number, reason: ClosedError): Promise<void>
@@ -55,13 +53,14 @@ export interface KeyedLeases<Right extends Permit> {
   stop(reason: ClosedError): Promise<void>
 }
 
+const ignore = (): void => {}
+
 export function createKeyedLeases<Right extends Permit>(
   node: HoldfastNode,
   definition: LeaseDefinition,
   wrapLease: (key: string, grant: Grant) => Right,
 ): KeyedLeases<Right> {
   const { kind, name, options, capacity } = definition
-  const { throwIfLost = options.reentrant } = options
   const prefix = `${kind}/${escapedKeyPrefix(name)}`
   const leaseName = (key: LockKey): string =>
     prefix + toStoredKey(node.runtime, toKeyText(name, key))
@@ -80,17 +79,17 @@ export function createKeyedLeases<Right extends Permit>(
   let stopped: ClosedError | undefined
   let isClosed = false
 
-  function toWait(method: keyof typeof subjects, given: PermitOptions | undefined): Wait {
+  function toWait(method: keyof typeof subjects, given?: PermitOptions, call?: Call): Wait {
     const isTry = method === 'tryAcquire'
-    if (given === undefined) return { isTry }
+    if (given === undefined) return { isTry, call }
     requireOptions('options', given)
     const { signal, waitMs, count = 1 } = given
     if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
     const checkNames = isTry ? checkCallOptions : checkSignalOption
     checkNames(node, subjects[method], given, capacity === undefined ? tryNames : countNames)
-    if (capacity === undefined) return { isTry, signal, waitMs }
+    if (capacity === undefined) return { isTry, signal, waitMs, call }
     requireInteger(`count of permits of ${subject}`, count, 1, capacity)
-    return { isTry, signal, waitMs, count }
+    return { isTry, signal, waitMs, count, call }
   }
 
   const shownKey = (key: LockKey): string => toStoredKey(node.runtime, String(key))
@@ -116,6 +115,15 @@ export function createKeyedLeases<Right extends Permit>(
     return grant
   }
 
+  /** For a grant that the caller must release. */
+  function handOut(key: LockKey, grant: Grant): Right {
+    if (grant instanceof Entry) grant.isAcquired = true
+    return wrapLease(String(key), keep(grant))
+  }
+
+  const begin = <Result>(call: (call?: Call) => Promise<Result>): Promise<Result> =>
+    acquisition.isWatched && currentFrames().length > 0 ? observeCall(call) : call()
+
   /** A healthy engine still gets time to free the key, so that the caller can take it again at once. */
   async function settledOrAborted(released: Promise<void>, signal: AbortSignal): Promise<void> {
     await Promise.allSettled([
@@ -124,46 +132,50 @@ export function createKeyedLeases<Right extends Permit>(
     if (signal.aborted) await settledWithin(node.runtime.timers, responseGraceMs, released)
   }
 
-  const runUnder: KeyedLeases<Right>['runUnder'] = async (permit, work, signal, grants) => {
+  /** Runs user code, for which a stop waits, and releases the permit. */
+  async function runUnder<Held extends Permit, Result>(
+    permit: Held,
+    grants: readonly Grant[],
+    work: Work<Held, Result>,
+    { signal, call }: Wait,
+  ): Promise<Result> {
     const end = admit(permit)
-    let result: Awaited<ReturnType<typeof work>>
-    let isLost = false
+    const run = (): Result | Promise<Result> => within(grants, call, () => work(permit))
+    let result: Result
+    let isCutOff: boolean
     try {
-      result = await (callGate === undefined ? work(permit) : callGate.within(() => work(permit)))
+      result = throwIfRefusal(await (callGate === undefined ? run() : callGate.within(run)))
     } catch (error) {
       throw escapedError(error)
     } finally {
       end?.()
-      const wasHeld = permit.isHeld()
-      const released = permit.release().then(
-        (inTime) => {
-          isLost ||=
-            !inTime && (grants?.flatMap(leasesOf).some((lease) => lease.isKnownLost) ?? true)
-        },
-        // It has been reported as `leaseReleaseFailed`.
-        () => {},
-      )
-      // The work may also have released the key itself.
-      isLost = !wasHeld && (isClosed || permit.signal.reason instanceof LeaseLostError)
+      isCutOff = isClosed && !permit.isHeld()
+      // A failure is reported as `leaseReleaseFailed`.
+      const released = permit.release().then(ignore, ignore)
       // The work has its result, so a caller whose signal aborts leaves with it.
       if (signal === undefined) await released
       else await settledOrAborted(released, signal)
     }
-    if (isLost && !definition.isBackground) reportLoss(permit)
+    for (const grant of grants) requireKept(grant, permit, isCutOff)
     return result
   }
 
-  function reportLoss({ key, signal }: Permit): void {
-    const details = { kind, name, key: shownKey(key) }
-    if (!throwIfLost) return void node.observer.event('lockLostDuringRun', details)
-    const message = `the key "${details.key}" of ${subject} was lost before its release; the work has finished, but may have overlapped with another holder's`
-    throw escapedError(new LeaseLostError(message, { cause: signal.reason, details }))
+  /** @param isCutOff the node's stop has released the grant under the work. */
+  function requireKept(grant: Grant, permit: Permit, isCutOff: boolean): void {
+    for (const { isKnownLost, isFenced } of leasesOf(grant)) {
+      if (!(isKnownLost || isCutOff) || !(options.throwIfLost ?? !isFenced)) continue
+      const details = { kind, name, key: shownKey(permit.key) }
+      const message = `the key "${details.key}" of ${subject} was lost before its release; the work has finished, but may have overlapped with another holder's`
+      throw escapedError(new LeaseLostError(message, { cause: permit.signal.reason, details }))
+    }
   }
 
-  const acquireAll: KeyedLeases<Right>['acquireAll'] = async (method, given, waitOptions) => {
-    const wait = toWait(method, waitOptions)
-    if (Array.isArray(given) && given.length === 0)
-      return { rights: [], grants: [], asOwner: (work) => work() }
+  async function acquireKeys(
+    method: 'acquireAll' | 'runAll',
+    given: readonly LockKey[],
+    wait: Wait,
+  ): Promise<{ readonly rights: readonly Right[]; readonly grants: readonly Grant[] }> {
+    if (Array.isArray(given) && given.length === 0) return { rights: [], grants: [] }
     requireList(`keys of "${name}"`, given, 100)
     const keys = Array.from(given, (key) => toKeyText(name, key))
     const sorted = Array.from(new Set(keys)).sort()
@@ -172,8 +184,11 @@ export function createKeyedLeases<Right extends Permit>(
       throw new StoreBusyError(`the keys of ${subjects[method]} were not all free within waitMs`)
     try {
       // Until now the caller only waited, and did not delay a stop.
-      const rights = grants.map((grant, index) => wrapLease(String(sorted[index]), keep(grant)))
-      return { rights, grants, asOwner: (work) => (within ? within(grants, work) : work()) }
+      const rights = grants.map((grant, index) => {
+        const key = String(sorted[index])
+        return method === 'runAll' ? wrapLease(key, keep(grant)) : handOut(key, grant)
+      })
+      return { rights, grants }
     } catch (error) {
       for (const grant of grants) void grant[Symbol.asyncDispose]()
       throw error
@@ -182,25 +197,25 @@ export function createKeyedLeases<Right extends Permit>(
 
   const workSubject = `work under ${subject}`
   const rights: Rights<Right, PermitOptions> = {
-    async acquire(key, wait) {
-      const grant = (await acquire(leaseName(key), toWait('acquire', wait))) ?? throwBusy(key)
-      return wrapLease(String(key), keep(grant))
-    },
-    async tryAcquire(key, wait) {
-      const grant = await acquire(leaseName(key), toWait('tryAcquire', wait))
-      return grant && wrapLease(String(key), keep(grant))
-    },
-    async run(key, work, wait) {
-      requireFunction(workSubject, work)
-      const grant = (await acquire(leaseName(key), toWait('run', wait))) ?? throwBusy(key)
-      const permit = wrapLease(String(key), grant)
-      if (within === undefined) return await runUnder(permit, work, wait?.signal, [grant])
-      // Nested calls can outlast this one.
-      keep(grant)
-      return await runUnder(permit, () => within([grant], () => work(permit)), wait?.signal, [
-        grant,
-      ])
-    },
+    acquire: (key, given) =>
+      begin(async (call) => {
+        const grant = await acquire(leaseName(key), toWait('acquire', given, call))
+        return handOut(key, grant ?? throwBusy(key))
+      }),
+    tryAcquire: (key, given) =>
+      begin(async (call) => {
+        const grant = await acquire(leaseName(key), toWait('tryAcquire', given, call))
+        return grant && handOut(key, grant)
+      }),
+    run: (key, work, given) =>
+      begin(async (call) => {
+        requireFunction(workSubject, work)
+        const wait = toWait('run', given, call)
+        const grant = (await acquire(leaseName(key), wait)) ?? throwBusy(key)
+        // Nested calls can outlast this one.
+        if (grant instanceof Entry) keep(grant)
+        return await runUnder(wrapLease(String(key), grant), [grant], work, wait)
+      }),
     list: () => listHolders(node, subject, prefix),
     async inspect(key) {
       const path = leaseName(key)
@@ -218,8 +233,18 @@ export function createKeyedLeases<Right extends Permit>(
 
   return {
     rights,
-    acquireAll,
-    runUnder,
+    acquireAll: (keys, combine, given) =>
+      begin(async (call) => {
+        const wait = toWait('acquireAll', given, call)
+        return combine((await acquireKeys('acquireAll', keys, wait)).rights)
+      }),
+    runAll: (keys, combine, work, given) =>
+      begin(async (call) => {
+        requireFunction(workSubject, work)
+        const wait = toWait('runAll', given, call)
+        const acquired = await acquireKeys('runAll', keys, wait)
+        return runUnder(combine(acquired.rights), acquired.grants, work, wait)
+      }),
     async drain(drainMs, reason) {
       stopped ??= reason
       await calls?.drain(drainMs)

@@ -15,6 +15,7 @@ import {
 import type { RenewableLease } from '../../../core/primitives/lease/types.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
+import type { Call } from './deadlock/awaited-calls.ts'
 import { openWithin } from './wait-limit.ts'
 
 /** What a call holds: a lease of the store, or a view of such leases. */
@@ -33,6 +34,8 @@ export interface Wait extends TryAcquireOptions {
   readonly count?: number | undefined
   /** What the same call has already acquired, and keeps while it waits. */
   readonly holding?: ReadonlySet<Grant> | undefined
+  /** Only a call inside `run` has it. */
+  readonly call?: Call | undefined
 }
 
 export const triesOnce = ({ waitMs, isTry = false }: Wait): boolean =>
@@ -47,6 +50,7 @@ export interface LeaseSource {
   /** Opens the port within the caller's limits. @returns `undefined` if it is open. */
   openFor(wait: Wait): Promise<unknown> | undefined
   recheck(path: string): void
+  promote(path: string, signal: AbortSignal): void
   close(reason: ClosedError): Promise<void>
 }
 
@@ -79,6 +83,7 @@ export function createLeaseSource(
     start: opened,
     openFor: (wait) => (opened.current ? undefined : openWithin(node, opening, wait)),
     recheck: (path) => opened.current?.recheck(path),
+    promote: (path, signal) => opened.current?.promote(path, signal),
     async close(reason) {
       closed ??= reason
       // An opening that is still running fails by itself.

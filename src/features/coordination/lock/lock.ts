@@ -4,11 +4,10 @@
  *
  * Guaranteed: a resource that checks tokens rejects a holder once it has seen a newer one. Not guaranteed: that a holder
  * notices its loss in time, because it can be paused after a check (M. Kleppmann, "How to do distributed locking", 2016).
- * Tasks of one process also exclude each other, unless they use `reentrant` or `reenter()`.
+ * Tasks of one process also exclude each other, unless they use `reenter()` or `reentrant`.
  */
 
 import type { ClosedError } from '../../../core/errors/errors.ts'
-import { requireFunction } from '../../../core/options/arguments.ts'
 import { withDefault } from '../../../core/options/defaults.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
@@ -33,7 +32,7 @@ export interface Lock extends Rights<Held> {
    * @throws `busy` if they were not all free within `waitMs`.
    */
   acquireAll(keys: readonly LockKey[], options?: WaitMs): Promise<HeldTogether>
-  /** Like `run`, for several keys, which it takes as `acquireAll` does. With `reentrant`, nested calls can enter each of them. */
+  /** Like `run`, for several keys, which it takes as `acquireAll` does. */
   runAll<Result>(
     keys: readonly LockKey[],
     work: (held: HeldTogether) => Result | Promise<Result>,
@@ -84,18 +83,8 @@ export function lock(
     const leases = createKeyedLeases(node, definition, (key, lease) => toHeldLock(node, key, lease))
     return {
       ...leases.rights,
-      acquireAll: async (keys, wait) =>
-        combineLocks((await leases.acquireAll('acquireAll', keys, wait)).rights),
-      async runAll(keys, work, wait) {
-        requireFunction(`work under the lock "${name}"`, work)
-        const { rights, grants, asOwner } = await leases.acquireAll('runAll', keys, wait)
-        return leases.runUnder(
-          combineLocks(rights),
-          (held) => asOwner(() => work(held)),
-          wait?.signal,
-          grants,
-        )
-      },
+      acquireAll: (keys, wait) => leases.acquireAll(keys, combineLocks, wait),
+      runAll: (keys, work, wait) => leases.runAll(keys, combineLocks, work, wait),
       ...createLeasePart(`lock "${name}"`, [leases]),
     }
   })
@@ -103,7 +92,7 @@ export function lock(
 
 /** An unfenced lock that Holdfast's own background work holds until it is stopped. A stop does not wait for it. */
 export function backgroundLock(node: HoldfastNode, name: string, ttlMs: number): Rights<Permit> {
-  const options = { ttlMs, fence: false }
+  const options = { ttlMs, fence: false, throwIfLost: false }
   requireLeaseOptions('lock', node, name, options)
   return node.part('lock', name, options, () =>
     createPermitPart(node, { kind: 'lock', name, options, isBackground: true }),

@@ -71,15 +71,16 @@ export interface LockOptions {
    */
   readonly fence?: boolean
   /**
-   * Lets a call inside `run` enter a key that its task holds, and detects deadlocks among the locks with this option.
-   * Before Node 24, it slows down all promises of the process while a `run` is active.
+   * Lets a call inside `run` enter a key that its task holds. Prefer `reenter()`: through a task queue such as p-queue,
+   * another request can inherit the task's context, and then enters too. Before Node 24, it slows down all promises of the
+   * process while a `run` is active.
    * @defaultValue false
    */
   readonly reentrant?: boolean
   /**
-   * If the key was lost during the work, `run` throws `lease-lost` with the outcome `unknown`. With `false`, it returns
-   * the result and logs `lockLostDuringRun`.
-   * @defaultValue the value of `reentrant`
+   * Whether `run` throws `lease-lost` if the key was lost during the work. Use `false` if an overlap is harmless, or if another
+   * resource has checked the token.
+   * @defaultValue `true`, unless `held.fence` has passed
    */
   readonly throwIfLost?: boolean
 }

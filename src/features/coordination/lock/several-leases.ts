@@ -52,7 +52,7 @@ async function acquireInSteps(
 ): Promise<Grant[] | undefined> {
   const { clock, leaseClock = clock, timers } = source.node.runtime
   const remaining = startWait(source.node, wait)
-  const next = (): Wait => ({ ...remaining(), isTry: wait.isTry })
+  const next = (): Wait => ({ ...remaining(), isTry: wait.isTry, call: wait.call })
   const held = new Set<Grant>()
   function add(grant: Grant | undefined): Grant | undefined {
     if (grant !== undefined) held.add(grant)

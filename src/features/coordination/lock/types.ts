@@ -54,8 +54,8 @@ export interface Rights<Right extends Permit, Options extends WaitMs = WaitMs> {
   tryAcquire(key: LockKey, options?: Options): Promise<Right | undefined>
   /**
    * Acquires the key, runs `work`, and releases the key even if `work` throws. A Holdfast error that escapes from
-   * `work` keeps its code and gets the outcome `unknown`. A refusal is passed on unchanged.
-   * @throws `busy` if the key stayed taken for `waitMs`.
+   * `work` keeps its code and gets the outcome `unknown`. A refusal is thrown, also if `work` returns it.
+   * @throws `busy` if the key stayed taken for `waitMs`, and `lease-lost` if it was lost during the work.
    */
   run<Result>(
     key: LockKey,

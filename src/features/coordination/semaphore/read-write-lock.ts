@@ -2,8 +2,7 @@
  * A distributed read-write lock: each key has many readers, or one writer with a fencing token. The wait queue is always fair,
  * so readers cannot starve a writer. Each reader has its own lease, so a crashed one blocks others for at most `ttlMs`.
  *
- * A read lock cannot be upgraded, because two upgraders would deadlock. Release it, and then acquire `write`. A task that
- * requests `write` inside its own `read` fails at once with `reentrant`, and otherwise waits for itself.
+ * A read lock cannot be upgraded, because two upgraders would deadlock. Release it, and then acquire `write`.
  */
 
 import { withDefault } from '../../../core/options/defaults.ts'

@@ -132,7 +132,7 @@ for (const engine of ['redis', 'postgres', 'mariadb'] as const) {
     test('one of two crossed waits fails as a deadlock', async () => {
       let holders = 0
       const results = nodes.map((node, index) => {
-        const crossed = lock(node, 'crossed', { reentrant: true })
+        const crossed = lock(node, 'crossed')
         return crossed.run(index, async () => {
           holders += 1
           while (holders < 2) await sleep(10)

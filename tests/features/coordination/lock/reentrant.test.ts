@@ -5,7 +5,6 @@ import { job } from '../../../../src/api/jobs.ts'
 import { sleep } from '../../../../src/api/runtime.ts'
 import { saga, tcc } from '../../../../src/api/transactions.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
-import { recordedEvents } from '../../../scenarios/recorded-events.sim.ts'
 
 const reentrant = { reentrant: true }
 const pass = (node, ms) => sleep(node.runtime.timers, ms)
@@ -203,36 +202,12 @@ describe('a nested call', () => {
   )
 })
 
-describe('a run whose key was lost', () => {
-  const events = recordedEvents()
-  it(
-    'warns or throws, also if only the release finds out',
-    withNode(
-      async ({ node, another }) => {
-        const operator = another()
-        const evicted = (name, options) =>
-          lock(node, name, options).run('a', () => lock(operator, name).evict('a'))
-        const lost = { code: 'lease-lost', outcome: 'unknown' }
-        expect(await evicted('plain', {})).toBe(true)
-        await expect(evicted('nested', reentrant)).rejects.toMatchObject(lost)
-        for (const flag of ['throwIfLost', 'reentrant']) {
-          const brief = lock(node, flag, { [flag]: true, holdMaxMs: 500 })
-          await expect(brief.run('a', () => pass(node, 600))).rejects.toMatchObject(lost)
-          await brief.run('a', (held) => held.release().then(() => pass(node, 600)))
-        }
-        expect(events.of('lockLostDuringRun')).toMatchObject([{ name: 'plain', key: 'a' }])
-      },
-      { observe: events.observe },
-    ),
-  )
-})
-
 describe('deadlock detection', () => {
   const cross = (node, outer, inner, afterMs, options?) =>
     outer.run('a', () =>
       pass(node, afterMs).then(() => inner.run('a', done, options).catch(codeOf)),
     )
-  const locksOf = (node) => ['x', 'y', 'z'].map((name) => lock(node, name, reentrant))
+  const locksOf = (node, options?) => ['x', 'y', 'z'].map((name) => lock(node, name, options))
 
   it(
     'fails only the youngest wait of the cycle, and leaves no record',
@@ -257,7 +232,7 @@ describe('deadlock detection', () => {
   it(
     'finds a cycle among siblings',
     withNode(async ({ node }) => {
-      const [x, y] = locksOf(node)
+      const [x, y] = locksOf(node, reentrant)
       const both = () => Promise.all([cross(node, x, y, 500), cross(node, y, x, 600)])
       expect(await x.run('a', both)).toEqual(['done', 'deadlock'])
       expect(await x.run('a', () => y.run('a', both))).toEqual(['done', 'deadlock'])
@@ -268,7 +243,7 @@ describe('deadlock detection', () => {
     'finds a cycle through a queued writer',
     withNode(async ({ node }) => {
       const [x] = locksOf(node)
-      const { read, write } = readWriteLock(node, 'prices', { ttlMs: 3_000, ...reentrant })
+      const { read, write } = readWriteLock(node, 'prices', { ttlMs: 3_000 })
       const writer = pass(node, 500).then(() => write.run('a', done))
       const calls = [writer, cross(node, read, x, 600), cross(node, x, read, 700)]
       expect(await Promise.all(calls)).toEqual(['done', 'done', 'deadlock'])
@@ -283,7 +258,7 @@ describe('deadlock detection', () => {
       `gives "${result}" to a wait for ${count} of 2 permits, of which one will be freed`,
       withNode(async ({ node }) => {
         const [x] = locksOf(node)
-        const slots = semaphore(node, 'slots', { permits: 2, ...reentrant })
+        const slots = semaphore(node, 'slots', { permits: 2 })
         void slots.run('a', () => pass(node, 10_000))
         const calls = [cross(node, slots, x, 500), cross(node, x, slots, 600, { count })]
         expect(await Promise.all(calls)).toEqual(['done', result])
@@ -294,7 +269,7 @@ describe('deadlock detection', () => {
   it(
     'ignores a wait whose run has ended',
     withNode(async ({ node }) => {
-      const [x, y] = locksOf(node)
+      const [x, y] = locksOf(node, reentrant)
       const crossing = cross(node, y, x, 3_000)
       const [detached, slow] = await x.run('a', async () => {
         await pass(node, 500)

@@ -23,9 +23,11 @@ export interface Hold {
 }
 
 export interface WatchedWait {
-  /** What cannot be released before this wait ends. It can only shrink. */
+  /** What cannot be released before this wait ends. */
   holds(): readonly Hold[]
   target(engine: LeaseCapabilities): Omit<PublishedWait, 'id' | 'sinceMs' | 'process'>
+  /** Called in each round in which the wait is in a deadlock whose victim is another. */
+  survive(): void
   fail(error: HoldfastError): void
 }
 
@@ -45,7 +47,7 @@ interface LongWait {
 /** @returns a function to call when the wait has ended. */
 export type Detector = (wait: WatchedWait) => () => void
 
-const longWaitMs = 1_000
+export const longWaitMs = 1_000
 const roundMsMin = 400
 const roundMsMax = 4_000
 /** Many long waits mean an overload, to which detection should add little. */
@@ -118,14 +120,21 @@ export function createDetector(node: HoldfastNode): Detector {
     )
     for (const { wait, holds, published } of own) {
       const deadlock = deadlockOfVictim(stuck, published.id)
-      if (deadlock === undefined) continue
+      if (deadlock === undefined) {
+        if (stuck.has(published.id) && pending.has(wait)) wait.survive()
+        continue
+      }
       wait.suspicion = addSighting(wait.suspicion, deadlock, clock.monotonicMs())
       if (!wait.suspicion.isConfirmed || wait.holds().length < holds.length) continue
       if (!pending.delete(wait)) continue
       const details = { name: published.path }
       const cycle = describe(deadlock)
       node.observer.event('lockDeadlockDetected', { ...details, cycle })
-      const message = `deadlock: ${cycle}; this wait is the youngest, so it was ended; take locks in one order everywhere`
+      const remedy =
+        deadlock.length === 1
+          ? 'pass the held lock down instead of requesting its key again, and call reenter() on it if needed'
+          : 'this wait is the youngest, so it was ended; take locks in one order everywhere'
+      const message = `deadlock: ${cycle}; ${remedy}`
       wait.fail(new HoldfastError('deadlock', 'not-applied', message, { details }))
     }
   }
@@ -156,5 +165,6 @@ function describe(deadlock: readonly PublishedWait[]): string {
     .map((wait) => `${wait.process} waits for "${wait.path}"`)
   if (deadlock.length > waitsShownMax)
     shown.push(`${deadlock.length - waitsShownMax} more tasks wait`)
+  if (deadlock.length === 1) return `${shown[0]} inside a run that holds it`
   return `${shown.join(', ')}, and these tasks hold those keys`
 }

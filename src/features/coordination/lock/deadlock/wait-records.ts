@@ -42,6 +42,8 @@ export interface WaitRecords {
 interface Written {
   version: number
   readonly attemptIds: string[]
+  /** The node reads its own records from here, because some engines do not keep the `holder` text. */
+  record?: StoredRecord
 }
 
 const recordTtlMs = 15_000
@@ -66,7 +68,8 @@ export function createWaitRecords(runtime: Runtime, store: LeaseStore): WaitReco
     state.attemptIds.length = 0
     if (record === undefined) return void written.delete(hold)
     written.set(hold, state)
-    const json = toAsciiJson({ ...record, version: state.version })
+    state.record = { ...record, version: state.version }
+    const json = toAsciiJson(state.record)
     const text = `${checksumOf(hold, json)} ${json.length} ${json}`
     await settleAll(
       Array.from({ length: Math.ceil(text.length / chunkLength) }, (_, index) => {
@@ -95,6 +98,7 @@ export function createWaitRecords(runtime: Runtime, store: LeaseStore): WaitReco
       }
     },
     async read(hold) {
+      if (written.has(hold)) return written.get(hold)?.record
       const first = await readChunk(hold, 0)
       const [header, checksum, length] = /^(\w+) (\d{1,6}) /.exec(first) ?? []
       if (header === undefined) return undefined

@@ -22,6 +22,8 @@ export class Entry implements Grant {
   readonly children: Set<Entry> = new Set()
   /** The children that wait for their turn, each with the function that starts it. */
   readonly waiting: Map<Entry, () => void> = new Map()
+  /** It has been returned to a caller that must release it. */
+  isAcquired = false
   private usedCount = 0
   private released: Promise<boolean> | undefined
   private controller: AbortController | undefined

@@ -7,8 +7,8 @@ import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { onAbort } from '../../../../core/runtime/lifecycle/shared-signal.ts'
 import { watchTurn } from '../deadlock/watched-waits.ts'
 import { type Acquire, type Grant, triesOnce, type Wait } from '../lease-source.ts'
+import { currentFrames } from '../task-frames.ts'
 import { Entry } from './entry.ts'
-import { currentFrames } from './task-entries.ts'
 
 interface Nesting {
   readonly node: HoldfastNode
@@ -24,7 +24,7 @@ export function withNestedCalls(nesting: Nesting, acquire: Acquire): Acquire {
   const { node, isReader, isReentrant } = nesting
   return async (path, wait) => {
     const count = isReader ? 0 : (wait.count ?? 1)
-    const outer = currentFrames(node).findLast(({ entry }) => entry.name === path)?.entry
+    const outer = findOuter(node, path)
     if (outer === undefined || !(isReentrant || outer.isHeld())) {
       const grant = await acquire(path, wait)
       return grant && new Entry(grant, count)
@@ -47,6 +47,13 @@ export function withNestedCalls(nesting: Nesting, acquire: Acquire): Acquire {
     }
   }
 }
+
+const findOuter = (node: HoldfastNode, path: string): Entry | undefined =>
+  currentFrames()
+    .flatMap((frame) => (frame.node === node ? frame.grants : []))
+    .findLast(
+      (grant): grant is Entry => grant instanceof Entry && grant.isOpen && grant.name === path,
+    )
 
 function waitForTurn(
   { node, waitsLong }: Nesting,
