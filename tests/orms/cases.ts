@@ -224,6 +224,17 @@ function participantCases(given): void {
     expect(units).toEqual([2, undefined, 1, undefined, undefined, 0, undefined])
   })
 
+  test('a participant rejects an id twice in one transaction, but not in two', async () => {
+    const { orm, node } = given
+    const lines = participant(node, 'lines')
+    const applyAll = (ids) =>
+      orm.transact(async (tx) => {
+        for (const id of ids) await lines.apply(tx, id, async () => id)
+      })
+    await expect(applyAll(['a', 'b', 'a'])).rejects.toThrow('twice in one transaction')
+    for (const ids of [['a'], ['b', 'a'], ['a', 'b']]) await applyAll(ids)
+  })
+
   test('a participant deletes its old notes', async () => {
     const { orm, node, database } = given
     const scope = `${node.namespace}/old`

@@ -10,7 +10,6 @@ export const commits: Section = {
   branchStillPrepared: warn(
     'branch {name}: {branch} has been prepared for at least {ageMs}; it keeps its locks until its coordinator ends it',
   ),
-  branchBehindPooler: warn('a two-phase commit can deadlock[: {message}]'),
   rollbackRejected: warn(
     '{name}: the service of step {step} of {id} rejected the rollback with HTTP {status}, as it did every request before; the step counts as not applied',
   ),

@@ -54,6 +54,8 @@ export type BranchResponse<Result = unknown> =
       readonly details?: Readonly<Record<string, unknown>>
       /** The callee has stored this refusal, so no request of this branch has taken effect or will. */
       readonly isFinal?: boolean
+      /** It is the refusal of a call in the handler, which may have had effects outside its database. */
+      readonly isInDoubt?: boolean
     }
   | {
       readonly status: 'ongoing'

@@ -17,6 +17,8 @@ export interface AsyncRunner {
   readonly sync: false
   /** Identifies the transaction, if the client has several objects for one. Default: the object that was passed. */
   readonly handle?: object
+  /** The client makes a new object for each transaction. */
+  readonly isOneTransaction?: true
   /** Writes nothing unless a transaction is open. */
   run(statement: PartStatement): Promise<PartAnswer>
   /** For an ORM that keeps changes in memory until it flushes them. */

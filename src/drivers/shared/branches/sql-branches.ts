@@ -15,6 +15,7 @@ import type {
   BranchStore,
 } from '../../../core/ports/database-store.ts'
 import type { DatabaseSession, SqlDialect } from '../../../core/ports/transaction.ts'
+import { requireNoPooler } from '../../../core/primitives/remote-branch/pooler.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
@@ -23,7 +24,6 @@ import { awaitResponse } from '../response-timeout.ts'
 import { revocable } from '../transactions/revocable.ts'
 import { createBranchMarkers, insertMarker, type RunSql } from './branch-markers.ts'
 import { acquirePoolPermit } from './pool-permits.ts'
-import { poolerAdmission } from './pooler-admission.ts'
 
 export interface BranchEngine<Tx> {
   readonly dialect: SqlDialect
@@ -84,8 +84,7 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
   const database = { dialect, migrate, schema, session: urgent.connect }
   const markers = createBranchMarkers(database, query, runtime, () => engine.check(query))
   const identity = openOnce(() => markers.note('identity', runtime.random.id('branch-database')))
-  const admit = poolerAdmission(runtime)
-  let isBehindPooler: boolean | undefined
+  const isBehindPooler = openOnce(detectPooler)
 
   async function detectPooler(): Promise<boolean> {
     if (engine.detectPooler === undefined) return false
@@ -104,35 +103,22 @@ export function sqlBranches<Tx>(runtime: Runtime, engine: BranchEngine<Tx>): Bra
     }
   }
 
-  async function probe(): Promise<{ readonly response: Promise<unknown> }> {
-    const { ask, release } = await connect(runtime, urgent)
-    return { response: ask('SELECT 1').finally(() => release(true)) }
-  }
-
   return {
     ...markers,
     prepares: true,
-    isBehindPooler: async () => (isBehindPooler ??= await detectPooler()),
+    isBehindPooler,
     // The location is read each time, because an address can come to lead to another server.
     identify: async () => `${await identity()}/${await engine.locate(query)}`,
     async begin(id, isUrgent, waitMs) {
       requireId(id)
       await markers.check()
+      // The start checks this too, but not for a database that was down then.
+      await requireNoPooler('a two-phase commit', { isBehindPooler })
       const permit = await acquirePoolPermit(runtime, engine, isUrgent)
       const source = permit.isOutsidePool ? outside : engine
-      let leave: (() => void) | undefined
-      function onRelease(): void {
-        permit.release()
-        leave?.()
-      }
-      const connection = await connect(runtime, source, onRelease, waitMs)
-      const begin = () => engine.begin(connection.ask, id)
-      const rollback = () => engine.rollback(connection.ask, id)
+      const connection = await connect(runtime, source, () => permit.release(), waitMs)
       try {
-        isBehindPooler ??= await engine.detectPooler?.(connection)
-        // The open branches may be waiting for an urgent one, so it may take the spare connection.
-        if (isUrgent || !isBehindPooler) await begin()
-        else leave = await admit({ begin, rollback, probe })
+        await engine.begin(connection.ask, id)
       } catch (error) {
         connection.release(false)
         throw error

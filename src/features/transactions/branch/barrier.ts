@@ -2,9 +2,9 @@
  * Serves TCC, sagas and messages: each request is one database transaction with a participant's marker in it.
  */
 
-import { InvalidArgumentError, isRefusal } from '../../../core/errors/errors.ts'
+import { InvalidArgumentError, isOwnRefusal, isRefusal } from '../../../core/errors/errors.ts'
 import { checkResponse } from '../../../core/errors/http-response.ts'
-import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import { throwIfRefusal, withUnknownOutcome } from '../../../core/errors/inner-outcome.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { notSynchronousError } from '../../../core/runtime/sqlite/synchronous-work.ts'
@@ -102,8 +102,8 @@ export function barrierExecutor(
     } catch (error) {
       // A returned refusal is remembered. That of a message is not, so that it can be redriven.
       if (!isRefusal(error) || call.protocol === 'msg') throw error
-      progress.refusal = error
-      return error
+      progress.refusal = isOwnRefusal(error) ? error : withUnknownOutcome(error)
+      return progress.refusal
     }
   }
 

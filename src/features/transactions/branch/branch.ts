@@ -274,7 +274,7 @@ function createBranch(
 
   return {
     ...running,
-    ...httpEndpoint((request) => serveHttp(node, subject, serve, request)),
+    ...httpEndpoint((request) => serveHttp(subject, serve, request)),
     name,
     start: async () => void (await start()),
     rpc: (call) =>

@@ -9,7 +9,6 @@ import {
 } from '../../../core/errors/errors.ts'
 import type { SpanOptions } from '../../../core/observability/observer.ts'
 import { requireObject, requireOneOf, shownValue } from '../../../core/options/arguments.ts'
-import { type MisuseContext, reportMisuse } from '../../../core/options/misuse.ts'
 import { branchOperations } from '../../../core/primitives/remote-branch/require-remote.ts'
 import type {
   BranchProtocol,
@@ -24,6 +23,7 @@ import {
   type BranchCall,
   databaseHeader,
   idHeader,
+  inputHeader,
   parseHttpUrl,
   refusalHeader,
   stateHeader,
@@ -74,16 +74,13 @@ function checkCall(call: BranchCall, protocols: readonly BranchProtocol[]): void
   if (call.coordinatorUrl !== undefined) parseHttpUrl('dtm', call.coordinatorUrl)
 }
 
-/** The digits are gone, but a handler may never read that field. */
-function reportRounding(node: MisuseContext, subject: string, body: unknown): void {
+/** @throws {InvalidArgumentError} digits are gone, so the handler might act on another id. */
+function requireExactIntegers(subject: string, body: unknown): void {
   const text = JSON.stringify(body) ?? ''
   if (!/\d{16}/.test(text) || !jsonTokens(text).some(isUnsafeInteger)) return
-  reportMisuse(node, {
-    event: 'valueNotJson',
-    key: `input of ${subject}`,
-    message: `the input of ${subject} has an integer beyond 2^53, which the body parser has rounded; mount the branch before that parser, or send a string`,
-    fields: { subject: `input of ${subject}` },
-  })
+  throw new InvalidArgumentError(
+    `the input of ${subject} has an integer beyond 2^53, which the body parser has rounded; mount the branch before that parser, or send a string`,
+  )
 }
 
 function toHttp(response: BranchResponse): EndpointResponse {
@@ -97,13 +94,16 @@ function toHttp(response: BranchResponse): EndpointResponse {
     const headers = { ...known, ...(response.state && { [stateHeader]: response.state }) }
     return { status: 425, headers, body: { dtm_result: 'ONGOING' } }
   }
-  const { reason: message, details, isFinal } = response
-  const headers = { ...known, ...(isFinal && { [refusalHeader]: 'final' }) }
+  const { reason: message, details, isFinal, isInDoubt } = response
+  const headers = {
+    ...known,
+    ...(isFinal && { [refusalHeader]: 'final' }),
+    ...(isInDoubt && { [refusalHeader]: 'in-doubt' }),
+  }
   return { status: 409, headers, body: { dtm_result: 'FAILURE', message, details } }
 }
 
 export async function serveHttp(
-  node: MisuseContext,
   subject: string,
   serve: Serve,
   { query, body, isPreparsed, header }: EndpointRequest,
@@ -136,8 +136,9 @@ export async function serveHttp(
   } as const
   // Holdfast's coordinator knows each branch that Holdfast calls.
   const ownUrl = id === undefined && call.coordinatorUrl ? parameter('phase2_url') : undefined
+  const isForeign = id === undefined || header(inputHeader) === 'foreign'
   try {
-    if (isPreparsed && id === undefined && isFirstPhase(call)) reportRounding(node, subject, body)
+    if (isPreparsed && isForeign && isFirstPhase(call)) requireExactIntegers(subject, body)
     return toHttp(await serve(call, trace, ownUrl))
   } catch (error) {
     if (error instanceof OutcomeUnknownError)

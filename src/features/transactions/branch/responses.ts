@@ -2,7 +2,7 @@
  * What the executors of a branch tell the caller about a marker.
  */
 
-import { ConfigurationError, type Refusal } from '../../../core/errors/errors.ts'
+import { ConfigurationError, isOwnRefusal, type Refusal } from '../../../core/errors/errors.ts'
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
 import type { BranchResponse } from '../../../core/primitives/remote-branch/types.ts'
 import type { MarkerState } from '../participant/transitions.ts'
@@ -10,14 +10,16 @@ import { withoutBigInts } from '../remote/wire.ts'
 
 const detailsLengthMax = 16_384
 
-/** @param isFinal its marker is stored. */
-export function refusedResponse({ message, details }: Refusal, isFinal: boolean): BranchResponse {
-  const sent = toJsonDetails(details)
+/** @param isStored its marker is stored. */
+export function refusedResponse(refusal: Refusal, isStored: boolean): BranchResponse {
+  const sent = toJsonDetails(refusal.details)
+  const isInDoubt = !isOwnRefusal(refusal)
   return {
     status: 'refused',
-    reason: shorten(message, refusalLengthMax),
+    reason: shorten(refusal.message, refusalLengthMax),
     ...(sent && { details: sent }),
-    ...(isFinal && { isFinal }),
+    ...(isInDoubt && { isInDoubt }),
+    ...(isStored && !isInDoubt && { isFinal: true }),
   }
 }
 

@@ -21,7 +21,7 @@ import type {
 } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { deriveGid, toBranchId } from '../../../core/primitives/remote-branch/ids.ts'
-import { reportPooler } from '../../../core/primitives/remote-branch/pooler.ts'
+import { requireNoPooler } from '../../../core/primitives/remote-branch/pooler.ts'
 import type { BranchResponse } from '../../../core/primitives/remote-branch/types.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../core/runtime/lifecycle/retry-loop.ts'
@@ -176,7 +176,7 @@ export function xaExecutor(
   return {
     async start() {
       await store.check()
-      await reportPooler(node, `branch "${name}"`, store)
+      await requireNoPooler(`branch "${name}"`, store)
       databaseId = await databaseIdOf(store)
       const outage = trackOutage(node, { task: `scan of branch "${name}"`, signal: stopped })
       const backoff = { baseMs: 1_000, capMs: scanEveryMs }

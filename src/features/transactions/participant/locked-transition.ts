@@ -4,7 +4,11 @@
 
 import { isRefusal, type Refusal, refuse } from '../../../core/errors/errors.ts'
 import { checkResponse } from '../../../core/errors/http-response.ts'
-import { markAsParticipants, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
+import {
+  markAsParticipants,
+  throwIfRefusal,
+  withUnknownOutcome,
+} from '../../../core/errors/inner-outcome.ts'
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
 import type { Marker } from './marker-table.ts'
 import type { Steps } from './savepoints.ts'
@@ -13,7 +17,10 @@ import { type Operation, outOfOrderError, transitionOf } from './transitions.ts'
 export type Work = (result?: unknown) => unknown
 
 export interface MarkerOps {
-  readonly onRepeat: ((id: string) => void) | undefined
+  /** Called when the work of an `apply` has taken effect. */
+  onApplied(): unknown
+  /** Called in place of the work of an `apply` that has taken effect before. */
+  onRepeat(): unknown
   readonly ifNotApplied: (() => unknown) | undefined
   /** Runs the call in a savepoint. */
   guarded(call: () => unknown): unknown
@@ -21,6 +28,9 @@ export interface MarkerOps {
   textOf(result: unknown): string
   refused(refusal: Refusal): void
 }
+
+/** Precedes the reason of a refusal whose outcome is unknown. JSON ignores it. */
+const inDoubtPrefix = ' '
 
 /** A program may pass a function whose parameter has a default, which must still apply. */
 const withResult = (work: Work, result: string) => () =>
@@ -33,18 +43,25 @@ export function* runLockedTransition(
   work: Work,
   markers: MarkerOps,
 ): Steps {
-  const { guarded, change, textOf, refused, onRepeat, ifNotApplied } = markers
+  const { guarded, change, textOf, refused, onApplied, onRepeat, ifNotApplied } = markers
   const transition = transitionOf(operation, before.state, { releases: ifNotApplied !== undefined })
   if (transition.action === 'reject') throw outOfOrderError(id, operation, before.state)
   if (transition.action === 'replay')
-    return operation === 'apply' ? replayResult(id, before, onRepeat) : undefined
+    return operation === 'apply' ? yield* replayResult(id, before, onRepeat) : undefined
   const { to } = transition
   if (transition.action === 'work' && transition.ifRefused !== undefined) {
     const result = checkResponse(yield guarded(work))
-    const text = textOf(isRefusal(result) ? shorten(result.message, refusalLengthMax) : result)
-    yield change({ state: isRefusal(result) ? transition.ifRefused : to, result: text })
-    if (isRefusal(result)) refused(result)
-    return isRefusal(result) || result === undefined ? result : JSON.parse(text)
+    if (isRefusal(result)) {
+      const reason = textOf(shorten(result.message, refusalLengthMax))
+      const prefix = result.outcome === 'unknown' ? inDoubtPrefix : ''
+      yield change({ state: transition.ifRefused, result: prefix + reason })
+      refused(result)
+      return result
+    }
+    const text = textOf(result)
+    yield change({ state: to, result: text })
+    yield onApplied()
+    return result === undefined ? result : JSON.parse(text)
   }
   const call = transition.action === 'work' ? withResult(work, before.result) : ifNotApplied
   if (call) throwIfRefusal(checkResponse(yield guarded(call)))
@@ -53,14 +70,17 @@ export function* runLockedTransition(
   return undefined
 }
 
-function replayResult(
+function* replayResult(
   id: string,
   { state, result }: Marker,
   onRepeat: MarkerOps['onRepeat'],
-): unknown {
+): Steps {
   if (state === 'undone') throw markAsParticipants(refuse(`"${id}" was undone before it came`))
   const value: unknown = JSON.parse(String(result))
-  if (state === 'refused') return markAsParticipants(refuse(String(value ?? `"${id}" was refused`)))
-  onRepeat?.(id)
+  if (state === 'refused') {
+    const refusal = markAsParticipants(refuse(String(value ?? `"${id}" was refused`)))
+    return String(result).startsWith(inDoubtPrefix) ? withUnknownOutcome(refusal) : refusal
+  }
+  yield onRepeat()
   return value
 }

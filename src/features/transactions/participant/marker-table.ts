@@ -15,6 +15,8 @@ export interface Marker {
   readonly state: MarkerState
   /** JSON. */
   readonly result: string
+  /** On Postgres, the transaction that has locked it. */
+  readonly txid?: string
 }
 
 export interface MarkerKey {
@@ -46,8 +48,9 @@ export function* lockMarker(
 ): TransactionPart<Marker> {
   const values = [scope, id, nowMs]
   if (dialect !== 'mysql') {
+    const txid = dialect === 'postgres' ? ', txid_current()::text AS txid' : ''
     const text = `${insert} ON CONFLICT (scope, id)
-      DO UPDATE SET state = holdfast_effects.state RETURNING state, result`
+      DO UPDATE SET state = holdfast_effects.state RETURNING state, result${txid}`
     return (yield { text, values }).rows[0] as unknown as Marker
   }
   // INSERT IGNORE takes a shared lock, and two repeats that both have one deadlock.

@@ -54,6 +54,7 @@ import {
   type Retention,
   updateMarker,
 } from './marker-table.ts'
+import { recentAppliesOf } from './recent-applies.ts'
 import {
   inSavepoint,
   runAsync,
@@ -236,7 +237,7 @@ export function participant(
   )
 }
 
-/** A retry cannot be told from a second effect under the same id, so both are reported, at most once a minute. */
+/** In another transaction, a retry cannot be told from a second effect under the same id, so both are reported, at most once a minute. */
 function repeatReporter({ runtime, observer }: HoldfastNode, name: string): (id: string) => void {
   let nextMs = Number.NEGATIVE_INFINITY
   return (id) => {
@@ -310,8 +311,23 @@ export function createParticipant(
       })
     const lockWith = (runner: StatementRunner) =>
       runPart(runner, (dialect) => lock(dialect, id), schema)
-    const markerOps = (runner: StatementRunner): MarkerOps => ({
-      onRepeat,
+    // A branch applies one id in each transaction.
+    const recent = hook === undefined ? recentAppliesOf(handle) : undefined
+    const run = first.sync ? runSync : runAsync
+    function* checkRepeat(
+      runner: StatementRunner,
+      transactionId: string | undefined,
+    ): Generator<unknown, void> {
+      if (recent !== undefined && (yield* recent.has(runner, { scope, id, transactionId }))) {
+        throw new InvalidArgumentError(
+          `participant "${name}" got the id "${id}" twice in one transaction, and would skip the second effect; give each effect its own id, as each() does`,
+        )
+      }
+      onRepeat?.(id)
+    }
+    const markerOps = (runner: StatementRunner, { txid }: Marker): MarkerOps => ({
+      onApplied: () => recent && run(recent.add(runner, { scope, id, transactionId: txid })),
+      onRepeat: () => run(checkRepeat(runner, txid)),
       ifNotApplied,
       guarded: (call) =>
         runner.sync
@@ -334,7 +350,7 @@ export function createParticipant(
     if (first.sync) {
       const before = withTable(tx as SyncTransaction, () => lockWith(first)) as Marker
       hook?.inspect?.(before)
-      return runSync(runLockedTransition(operation, id, before, work, markerOps(first)))
+      return runSync(runLockedTransition(operation, id, before, work, markerOps(first, before)))
     }
     return running.run(() =>
       runSerially(handle, async () => {
@@ -342,7 +358,7 @@ export function createParticipant(
         const runner = statementRunner(tx)
         const before = (await lockWith(runner)) as Marker
         hook?.inspect?.(before)
-        return runAsync(runLockedTransition(operation, id, before, work, markerOps(runner)))
+        return runAsync(runLockedTransition(operation, id, before, work, markerOps(runner, before)))
       }),
     )
   }

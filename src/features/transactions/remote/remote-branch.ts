@@ -61,8 +61,8 @@ export interface RemoteBranchOptions<Input = unknown> {
    */
   readonly fetch?: Fetch | undefined
   /**
-   * Reads `"FAILURE"` or `"ONGOING"` in any JSON value of a successful reply as DTM does, and fails on an HTML page. Turn
-   * it off for a service whose results can contain these. `dtm_result` and plain text are always read.
+   * Fails on a successful reply that is an HTML page, and reads a verdict also in a JSON string or an envelope. Turn it off
+   * for a service whose results look like these. A top-level `dtm_result` and plain text are always read.
    * @defaultValue true
    */
   readonly inspectBody?: boolean | undefined

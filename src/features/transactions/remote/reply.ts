@@ -12,7 +12,6 @@ import type {
 } from '../../../core/primitives/remote-branch/types.ts'
 import { retryAfterMs } from '../../../core/runtime/http/retry-after.ts'
 import type { HttpClientResponse } from '../../../core/runtime/network.ts'
-import { jsonTokens } from '../../../core/runtime/text/exact-json.ts'
 import {
   bodyBytesMax,
   databaseHeader,
@@ -45,6 +44,7 @@ interface Body {
 const decoder = new TextDecoder()
 /** For a body that is almost JSON: Python writes `NaN`, and PHP prints its warnings first. */
 const verdictPattern = /"dtm_result"\s*:\s*"(FAILURE|ONGOING)"/
+const resultName = /^dtm[_-]?result$/i
 /** Not the content type, which Flask and Express also give to a plain "ok". */
 const pagePattern = /^(?=<).{0,1024}?<(?:!doctype html|html)[\s>]/is
 const deliveredStatuses = [201, 202, 204]
@@ -66,7 +66,8 @@ export function readReply(
   const isSuccess = status === 200 || (context.isMessage && deliveredStatuses.includes(status))
   const isInspected = isSuccess && context.inspectsBody && !isBranch
   const body = parseBody(reply, isBranch)
-  const verdict = verdictOf(body, isInspected)
+  const [verdict, otherVerdict] = new Set(verdictsOf(body, isInspected))
+  if (otherVerdict !== undefined) return failure(' and several values of dtm_result; expected one')
   if (status === 425 || verdict === 'ONGOING') {
     const state = states.find((one) => one === headers[stateHeader])
     return { status: 'ongoing', ...(state && { state }) }
@@ -78,6 +79,7 @@ export function readReply(
       reason: messageOf(body.json, body.plainText, context) || `${context.address} refused`,
       ...(details?.constructor === Object && { details }),
       ...(headers[refusalHeader] === 'final' && { isFinal: true }),
+      ...(headers[refusalHeader] === 'in-doubt' && { isInDoubt: true }),
     }
   }
   if (!isSuccess) {
@@ -101,12 +103,25 @@ function parseBody({ body }: HttpClientResponse, isBranch: boolean): Body {
   }
 }
 
-function verdictOf({ text, json, plainText }: Body, isInspected: boolean): unknown {
-  if (plainText !== undefined) return verdictPattern.exec(plainText)?.[1] ?? plainText
+function verdictsOf({ text, json, plainText }: Body, isInspected: boolean): unknown[] {
+  if (plainText !== undefined) return [verdictPattern.exec(plainText)?.[1] ?? plainText]
   // In the text, as DTM does: a callee escapes these words where they are data.
-  const tokens = isInspected && /"(?:FAILURE|ONGOING)"/.test(text) ? jsonTokens(text) : []
-  const found = ['ONGOING', 'FAILURE'].find((word) => tokens.includes(`"${word}"`))
-  return found ?? Object(json).dtm_result
+  if (!isInspected || !/FAILURE|ONGOING/.test(text)) return [Object(json).dtm_result]
+  if (typeof json === 'string') return [verdictPattern.exec(json)?.[1] ?? json]
+  return outermostResults(json)
+}
+
+/** An envelope may hold the result. Whatever lies deeper than that is data, such as the results of earlier attempts. */
+function outermostResults(json: unknown): unknown[] {
+  for (let level = [json]; level.length > 0; ) {
+    const members = level.flatMap((value) =>
+      typeof value === 'object' && value !== null ? Object.entries(value) : [],
+    )
+    const results = members.filter(([name, value]) => resultName.test(name) && value !== null)
+    if (results.length > 0) return results.map(([, value]) => value)
+    level = members.map(([, value]) => value)
+  }
+  return []
 }
 
 function toFailure(

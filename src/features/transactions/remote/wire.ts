@@ -19,9 +19,11 @@ export const appliedHeader = 'holdfast-applied'
 export const databaseHeader = 'holdfast-database'
 /** `state` for `asksState`. */
 export const askHeader = 'holdfast-ask'
+/** `foreign` if the body is the JSON of another service, whose integers may exceed 2^53. */
+export const inputHeader = 'holdfast-input'
 /** `1` in the responses of a `branch` that understands these headers. */
 export const versionHeader = 'holdfast-wire'
-/** `final` for `isFinal`. */
+/** `final` for `isFinal`, and `in-doubt` for `isInDoubt`. */
 export const refusalHeader = 'holdfast-refusal'
 /** `not-applied` if a `branch` has rejected the request. */
 export const outcomeHeader = 'holdfast-outcome'

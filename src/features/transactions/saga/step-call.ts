@@ -144,7 +144,7 @@ export async function performStep(
   if (result.kind === 'done') return attempt.partial ?? result
   // A callee may forget its refusal, so that a duplicate of the request succeeds. The compensation prevents that.
   if (result.kind === 'refused' && step.compensate === 'remote' && attempt.isCalled)
-    return { ...result, isInDoubt: !step.refusalIsFinal }
+    return { ...result, isInDoubt: result.isInDoubt || !step.refusalIsFinal }
   return result
 }
 

@@ -29,7 +29,7 @@ export interface SagaStep<Input, Results, Result, Stored = Result> {
    * May run more than once for one saga, even concurrently on two machines: make it idempotent by `id`.
    *
    * A refusal, returned or thrown, declares that this attempt changed nothing, and rolls the saga back at once. Any
-   * other failure may have left an effect, so the step is compensated. The result is stored, at most 16_384 characters.
+   * other failure may have left an effect, also a refusal that escapes from another call, so the step is compensated. The result is stored, at most 16_384 characters.
    */
   readonly run: (input: Input, context: StepContext<Results>) => Answer<Result>
   /**
@@ -45,8 +45,8 @@ export interface SagaStep<Input, Results, Result, Stored = Result> {
    */
   readonly pivot?: boolean
   /**
-   * For a pivot: declares that a refusal also proves that no earlier attempt took effect or ever will, as with
-   * `participant`. A remote `branch` says so itself. Otherwise a refusal after a failed attempt or a crash parks the saga.
+   * For a pivot: declares that a refusal also proves that no attempt took effect or ever will, as with `participant`. A remote
+   * `branch` says so itself. Otherwise a refusal parks the saga if it escapes from another call, or follows a failed attempt.
    * @defaultValue false
    */
   readonly refusalIsFinal?: boolean

@@ -14,7 +14,7 @@ import type {
   LastResource,
 } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { reportPooler } from '../../../core/primitives/remote-branch/pooler.ts'
+import { requireNoPooler } from '../../../core/primitives/remote-branch/pooler.ts'
 import { sha256Hex } from '../../../core/runtime/sha256.ts'
 import { isShardView } from '../../../core/sql/join/shard-access.ts'
 import { callMsDefault } from '../coordinator/round.ts'
@@ -110,7 +110,7 @@ export class Resources {
     await Promise.all(this.stores().map((store) => store.check()))
     if (this.databaseIds.length === this.preparing.length) return
     const subject = `the transaction "${this.name}"`
-    await Promise.all(this.preparing.map(({ store }) => reportPooler(this.node, subject, store)))
+    await Promise.all(this.preparing.map(({ store }) => requireNoPooler(subject, store)))
     this.databaseIds = await Promise.all(this.preparing.map(({ store }) => databaseIdOf(store)))
   }
 

@@ -37,15 +37,15 @@ async function commitBehindPooler(scene) {
   scene.defer(() => pool.end().finally(() => pooler.stop()))
   const update = `UPDATE ${scene.namespace} SET units = 2`
   await pool.query(`CREATE TABLE ${scene.namespace} AS SELECT 1 AS units`)
-  const strict = holdfast({ namespace: scene.namespace, strict: true, observe: [] })
-  scene.defer(() => strict.stop())
+  const node = holdfast({ namespace: scene.namespace, observe: [] })
+  scene.defer(() => node.stop())
   const define = (name, options) =>
-    branch(strict, name, {
+    branch(node, name, {
       database: drivers.postgres(pool, options),
       prepare: async (_, { tx }) => void (await tx.query(update)),
     })
   const refusal = await serve(define('pooled'), 'xa', 'action', 'a').catch((error) => error)
-  check(/direct/.test(refusal?.message), 'a strict node prepares without `direct`')
+  check(/direct/.test(refusal?.message), 'a branch prepares without `direct`')
   const sell = define('sell', { direct })
   await serve(sell, 'xa', 'action', scene.namespace)
   watch(Promise.all([pool.query(update), pool.query(update)]))

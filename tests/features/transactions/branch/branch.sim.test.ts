@@ -104,12 +104,17 @@ it(
 )
 
 it(
-  'a participant reports skipped work, and keeps the default of a parameter',
+  'a participant rejects an id twice in one transaction, reports a repeat in another, and keeps the default of a parameter',
   withNode(async ({ node }) => {
     const { database, move, read } = shelf(node)
     const event = vi.spyOn(node.observer, 'event')
     const once = participant(node, 'lines')
-    await database.transaction((tx) => [5, 6].map((line) => once.apply(tx, 'a', () => line)))
+    const applyAll = (ids) =>
+      database.transaction((tx) => ids.map((id) => once.apply(tx, id, () => 5)))
+    await expect(applyAll(['a', 'b', 'a'])).rejects.toThrow('twice in one transaction')
+    await applyAll(['a'])
+    expect(event).not.toHaveBeenCalledWith('effectSkipped', expect.anything())
+    await applyAll(['b', 'a'])
     expect(event).toHaveBeenCalledWith('effectSkipped', { name: 'lines', id: 'a' })
     const giveBack = (units = 1) => move(units)
     await database.transaction((tx) => once.undo(tx, 'a', giveBack))

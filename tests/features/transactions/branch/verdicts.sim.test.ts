@@ -1,8 +1,10 @@
 /** The caller and the callee agree on whether a branch took effect, and with what input. */
+
 import { expect, expectTypeOf, it, vi } from 'vitest'
 import { z } from 'zod'
 import { branch, type LocalBranch, remoteBranch } from '../../../../src/api/transactions.ts'
 import { refuse } from '../../../../src/core/errors/errors.ts'
+import { markCrossed } from '../../../../src/core/errors/inner-outcome.ts'
 import { httpEndpoint } from '../../../../src/features/transactions/remote/endpoint.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 import { fakeServices } from '../coordinator/fake-services.ts'
@@ -28,6 +30,22 @@ it(
     })
     await expect(caller(node, remoteBranch(take), 'saga')('action', 'a')).rejects.toThrow('refuse(')
     expect(read()).toEqual([10, 0])
+  }),
+)
+
+it(
+  'a refusal that escapes from a call in the handler is in doubt, also for a repeat',
+  withNode(async ({ node }) => {
+    const take = branch(node, 'take', {
+      database: shelf(node).database,
+      run() {
+        throw markCrossed(refuse('no van'))
+      },
+    })
+    const fetch = (url, init) => take.fetch(new Request(url, init))
+    const send = caller(node, remoteBranch('http://127.0.0.1/', { fetch }), 'saga')
+    const response = { status: 'refused', reason: 'no van', isInDoubt: true }
+    expect([await send('action', 'a'), await send('action', 'a')]).toEqual([response, response])
   }),
 )
 

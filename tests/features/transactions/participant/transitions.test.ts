@@ -51,7 +51,8 @@ function locked(operation: Operation, before: MarkerState, result?: unknown, rel
   try {
     runSync(
       runLockedTransition(operation, 'a', { state: before, result: 'null' }, work, {
-        onRepeat: undefined,
+        onApplied() {},
+        onRepeat() {},
         ifNotApplied: release,
         guarded: (call) => call(),
         change: ({ state }) => Object.assign(seen, { after: state }),

@@ -315,9 +315,8 @@ it(
 )
 
 it(
-  'a branch keeps the digits of its input, or says that a parser has rounded them',
+  'a branch keeps the digits of its input, or rejects input that a parser has rounded',
   withNode(async ({ node }) => {
-    const event = vi.spyOn(node.observer, 'event')
     const run = vi.fn()
     const take = branch(node, 'take', { database: shelf(node).database, run })
     const url = 'http://127.0.0.1/?branch_id=01&trans_type=saga&op=action'
@@ -326,8 +325,13 @@ it(
     expect(run.mock.calls[0][0]).toEqual({ id: '1879234567890123457' })
     const headers = { 'content-type': 'application/json' }
     const parsed = { method: 'POST', url: `${url}&gid=b`, headers, body: JSON.parse(body) }
-    await take.handle(parsed, { headersSent: false, writeHead() {}, end() {} })
-    expect(event).toHaveBeenCalledWith('valueNotJson', expect.anything())
+    const relayed = { ...headers, 'holdfast-id': 'a', 'holdfast-input': 'foreign' }
+    for (const request of [parsed, { ...parsed, headers: relayed }]) {
+      const writeHead = vi.fn()
+      await take.handle(request, { headersSent: false, writeHead, end() {} })
+      expect(writeHead.mock.calls[0][0]).toBe(400)
+    }
+    expect(run).toHaveBeenCalledOnce()
   }),
 )
 

@@ -9,7 +9,6 @@ import {
   engineSuiteWith,
   mariadbServer,
   mysqlServer,
-  pgbouncer,
   postgresServer,
 } from '../../../../src/api/testing/engines.ts'
 import { participant, twoPhaseCommit } from '../../../../src/api/transactions.ts'
@@ -250,26 +249,6 @@ async function expectRefused(server: EngineServer, url: string, why: string): Pr
   })
   await node.stop()
 }
-
-engineSuite('pgbouncer', 'behind a pooler that is smaller than the pools', () => {
-  it('transactions of two processes on one row all commit', async () => {
-    await using server = await postgresServer()
-    await using pooler = await pgbouncer(server, { poolSize: 3 })
-    const { add, balance, node } = await fixture(server)
-    const others = await Promise.all([fixture(pooler), fixture(pooler)])
-    const runs = others.flatMap(({ node, database }) => {
-      const pay = twoPhaseCommit(node, 'pay', { version: 1 }).step('a', {
-        database,
-        run: (_, { tx }) => add(tx),
-      })
-      return Array.from({ length: 8 }, () => node.start().then(() => pay.run({})))
-    })
-    const ends = await Promise.all(runs)
-    expect(ends.filter(({ status }) => status !== 'committed')).toEqual([])
-    expect(await balance()).toBe(16)
-    for (const one of [...others, { node }]) await one.node.stop()
-  })
-})
 
 engineSuite('postgres', 'without prepared transactions', () => {
   it('TP-8: the node does not start', async () => {

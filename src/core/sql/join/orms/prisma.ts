@@ -63,7 +63,7 @@ export function prismaRunner(tx: PrismaClient): AsyncRunner {
       if (!isNotPreparable(error)) throw error
       return nestedTransaction(tx, error)
     })
-  return { dialect, sync: false, run, savepoint }
+  return { dialect, sync: false, isOneTransaction: true, run, savepoint }
 }
 
 /** Prisma prepares every raw statement, and MySQL cannot prepare `SAVEPOINT`. */

@@ -12,7 +12,7 @@
 import { CapabilityMissingError, ConfigurationError } from '../../../../core/errors/errors.ts'
 import type { BranchId, BranchOutcome, BranchStore } from '../../../../core/ports/database-store.ts'
 import type { Part } from '../../../../core/ports/node.ts'
-import { reportPooler } from '../../../../core/primitives/remote-branch/pooler.ts'
+import { requireNoPooler } from '../../../../core/primitives/remote-branch/pooler.ts'
 import { createLifecycle } from '../../../../core/runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../../../core/runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../../core/runtime/lifecycle/retry-loop.ts'
@@ -164,7 +164,7 @@ export function createRecoveryPart(set: ShardSet): Part & { start(): Promise<voi
           throw result.reason
       const subject = `the atomic pool of the shards "${set.name}"`
       const reachable = stores.filter((_, at) => results[at]?.status === 'fulfilled')
-      await Promise.all(reachable.map((store) => reportPooler(set.node, subject, store)))
+      await Promise.all(reachable.map((store) => requireNoPooler(subject, store)))
       loop ??= repeatUntilStopped(set.node.runtime, retries, () => scan().then(() => scanMs))
     },
   }

@@ -1,7 +1,9 @@
 /**
  * The work of one attempt: it calls a step's handler or its remote branch, or derives what must be stored first.
  */
+
 import { outcomeOf, refuse } from '../../../../core/errors/errors.ts'
+import { withUnknownOutcome } from '../../../../core/errors/inner-outcome.ts'
 import { isThrottled, rejectionOf } from '../../../../core/primitives/remote-branch/failures.ts'
 import { toBranchId } from '../../../../core/primitives/remote-branch/ids.ts'
 import type { BranchCaller, RemoteBranch } from '../../../../core/primitives/remote-branch/types.ts'
@@ -117,7 +119,8 @@ async function send(
     })
     if (response.status === 'refused') {
       attempt.isRefusalFinal = response.isFinal === true
-      return refuse(response.reason, response.details)
+      const refusal = refuse(response.reason, response.details)
+      return response.isInDoubt ? withUnknownOutcome(refusal) : refusal
     }
     if (response.status === 'done') return move.kind === 'run' ? (response.result ?? null) : null
     attempt.partial = { kind: 'ongoing' }
