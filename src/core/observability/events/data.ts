@@ -24,9 +24,6 @@ export const eventSourcing: Section = {
     '{projection}: command {id} of {key} failed[: {error}]; that key is parked, and the others continue',
   ),
   projectionKeyResumed: info('{projection}: the parked key {key} has caught up'),
-  projectionErasureIgnored: warn(
-    '{projection}: {key} of {aggregate} was erased, but the projection has no erase option; its rows remain until a rebuild',
-  ),
   projectionErasureIncomplete: warn(
     '{projection}: {key} of {aggregate} was erased, but its rows may remain in {tables}, which the projection no longer writes; drop those tables',
   ),

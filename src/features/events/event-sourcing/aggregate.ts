@@ -87,10 +87,10 @@ export interface Aggregate<State, Event> {
     options?: Pick<PublishEventsOptions<Event>, 'from'>,
   ): Running
   /**
-   * Removes the events, metadata and snapshots of a key, and tells projections and publishers. The key then has the initial
+   * Atomically removes the events, metadata and snapshots of a key, and tells projections and publishers. The key then has the initial
    * state. The key itself, and the ids, times and revisions of its commands, are kept.
    * @returns the position, for `wait` of a projection.
-   * @throws `outcome-unknown`: it may have removed only a part, so call it again.
+   * @throws `outcome-unknown`: the key may have been erased, so call it again.
    */
   erase(key: string, options?: Waiting): Promise<{ readonly position: string }>
 }

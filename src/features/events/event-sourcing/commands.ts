@@ -2,13 +2,11 @@
  * Runs the writes of an aggregate: commands and erasures. Those of one process on one key go one after the other, and one that
  * loses against another process is tried again.
  */
-import { errorText } from '../../../core/errors/describe-error.ts'
 import {
   CancelledError,
   InvalidArgumentError,
   isRefusal,
   OutcomeUnknownError,
-  outcomeOf,
   type Refusal,
 } from '../../../core/errors/errors.ts'
 import { shownType } from '../../../core/options/arguments.ts'
@@ -18,7 +16,7 @@ import type { RunningCalls } from '../../../core/runtime/lifecycle/calls/running
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { abortedWaitError } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import { createWriteQueue } from '../../stores/sessions/write-queue.ts'
-import { eraseKey } from './erasure.ts'
+import { eraseKey, unknownErasure } from './erasure.ts'
 import type { Command, EventMetadata, EventStore } from './event-store.ts'
 import { fold, type Replayer } from './replay.ts'
 
@@ -140,6 +138,7 @@ export function createWriter<State, Event>(
       }
     },
     async erase(key, signal) {
+      for (const check of store.erasureChecks) check()
       let hasBegun = false
       function beforeWrite(): void {
         if (signal?.aborted) throw abortedWaitError(signal)
@@ -148,10 +147,7 @@ export function createWriter<State, Event>(
       try {
         return await write('erase', key, signal, () => eraseKey(node, store, key, beforeWrite))
       } catch (cause) {
-        if (!hasBegun) throw cause
-        const reason = outcomeOf(cause) === 'unknown' ? '' : `. The cause: ${errorText(cause)}`
-        const message = `erase() of ${subject} has not finished; call it again${reason}`
-        throw new OutcomeUnknownError(message, { cause })
+        throw hasBegun && signal?.aborted ? unknownErasure(store, cause) : cause
       }
     },
   }

@@ -1,13 +1,16 @@
 /**
- * Erases a key. It first appends a row that voids the earlier ones, so a concurrent command conflicts with it and is decided again
- * on the initial state. It then empties the earlier rows, newest first: a reader that does not know of erasures, or has not reached
- * this one, always sees a beginning of the history.
+ * Erases a key. One statement appends a row that voids the earlier ones, and empties those. A concurrent command conflicts with that
+ * row, and is decided again on the initial state.
  */
+import { OutcomeUnknownError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { EventStore } from './event-store.ts'
-import { erasurePrefix, pageMax } from './event-tables.ts'
+import { erasurePrefix } from './event-tables.ts'
 
-/** @param beforeWrite called before anything can have changed. @returns the position of the erasure. */
+/** Stored. Release 0.6 empties the rows in later statements, so an erasure with another id may be unfinished. */
+const atomicPrefix = `${erasurePrefix}:atomic:`
+
+/** @param beforeWrite called before the key can have changed. @returns the position of the erasure. */
 export async function eraseKey(
   { runtime }: HoldfastNode,
   store: EventStore<unknown>,
@@ -16,24 +19,30 @@ export async function eraseKey(
 ): Promise<{ readonly position: string } | 'conflict'> {
   const last = await store.lastOf(key)
   if (last.revision === 0) return { position: last.seq }
-  beforeWrite()
-  const revision = last.isErasure ? last.revision : last.revision + 1
-  const id = `${erasurePrefix}:${runtime.random.id('erasure')}`
-  const position = last.isErasure
-    ? last.seq
-    : await store.append({ key, revision, id, events: await store.encode(key, revision, []) })
-  if (position === undefined) return 'conflict'
-
   const { sql } = await store.open()
-  for (let newest = revision - 1; newest > 0; newest -= pageMax) {
-    const revisions = Array.from({ length: Math.min(newest, pageMax) }, (_, back) => newest - back)
-    // With encryption, even an empty list is bound to its row.
-    const bodies = await Promise.all(
-      revisions.map(async (each) => [each, await store.encode(key, each, [])]),
-    )
-    const range = [newest - revisions.length, newest]
-    await store.query(sql.replaceEvents(bodies.length), ...bodies.flat(), store.path, key, ...range)
-  }
-  await store.query(sql.deleteSnapshots, store.path, key)
+  // Snapshots are only a shortcut, so they can go first.
+  const deleteSnapshots = () => store.query(sql.deleteSnapshots, store.path, key)
+  await deleteSnapshots()
+  if (last.id.startsWith(atomicPrefix)) return { position: last.seq }
+
+  // With encryption, even an empty list is bound to its row.
+  const emptied: string[] = []
+  while (emptied.length < last.revision)
+    emptied.push(await store.encode(key, emptied.length + 1, []))
+  const revision = last.revision + 1
+  const id = atomicPrefix + runtime.random.id('erasure')
+  const events = await store.encode(key, revision, [])
+  beforeWrite()
+  const position = await store.append({ key, revision, id, events }, emptied).catch((cause) => {
+    throw outcomeOf(cause) === 'unknown' ? unknownErasure(store, cause) : cause
+  })
+  if (position === undefined) return 'conflict'
+  // A replay may have saved one meanwhile.
+  await deleteSnapshots().catch((cause) => Promise.reject(unknownErasure(store, cause)))
   return { position }
 }
+
+export const unknownErasure = ({ name }: EventStore<unknown>, cause: unknown): Error =>
+  new OutcomeUnknownError(`the aggregate "${name}" may have erased the key; call erase() again`, {
+    cause,
+  })

@@ -59,7 +59,7 @@ export interface Cursor {
 
 export interface PositionedCommand extends Command, Cursor {
   readonly atMs: number
-  /** `erase` has appended it: all earlier commands of its key are void. It has no events, and soon neither have they. */
+  /** `erase` has appended it: all earlier commands of its key are void. It has no events, and neither have they. */
   readonly isErasure: boolean
 }
 
@@ -73,6 +73,8 @@ export interface EventStore<Event> {
   readonly name: string
   /** The name of the aggregate in its stored rows. */
   readonly path: string
+  /** Each throws if a read model of this process could not follow an erasure. */
+  readonly erasureChecks: Set<() => void>
   open(): Promise<{ readonly database: DatabaseStore; readonly sql: Statements }>
   /** Applies further migrations. */
   migrate(schema: SqlSchema): Promise<unknown>
@@ -91,21 +93,24 @@ export interface EventStore<Event> {
   decodeAsWritten(command: Omit<Command, 'id'>): Promise<readonly unknown[]>
   /** Empty if the command has none, has no events, or was erased. */
   metadataOf(command: Omit<Command, 'id'>): EventMetadata
-  /** @returns its `seq`, or `undefined` if the revision or the id is taken. */
-  append(command: Command): Promise<string | undefined>
+  /**
+   * @param emptied for an erasure, what replaces the events of each earlier revision, in the same transaction.
+   * @returns its `seq`, or `undefined` if the revision or the id is taken.
+   */
+  append(command: Command, emptied?: readonly string[]): Promise<string | undefined>
   read(after: Cursor): Promise<CommandPage>
   /** The commands of one key that have a position, in their order. */
   readKey(key: string, afterRevision: number, throughPosition?: number): Promise<CommandPage>
   /** The latest command of a key. Without one, `revision` and `seq` are 0. */
   lastOf(
     key: string,
-  ): Promise<{ readonly revision: number; readonly seq: string; readonly isErasure: boolean }>
+  ): Promise<{ readonly revision: number; readonly seq: string; readonly id: string }>
   /** The latest position, which covers every command that has committed before the call. */
   head(): Promise<Cursor>
   /** Whether this command is at this position. */
   includes(cursor: Cursor): Promise<boolean>
   /** @returns `undefined` while the command is pending. */
-  positionOf(seq: string): Promise<number | undefined>
+  positionOf(seq: string): Promise<Pick<PositionedCommand, 'position' | 'isErasure'> | undefined>
   /** Subscribes to notifications of appends, which can be lost. Resolves with a function that unsubscribes. */
   listen(wake: () => void): Promise<() => void>
 }
@@ -163,6 +168,7 @@ export function createEventStore<Event>(
   return {
     name,
     path,
+    erasureChecks: new Set(),
     open,
     query,
     parse,
@@ -178,16 +184,19 @@ export function createEventStore<Event>(
     decode: (command) => Promise.all(parse(command).map(values.read)),
     decodeAsWritten: (command) => Promise.all(parse(command).map(readAsWritten)),
     metadataOf: (command) => parse(command)[0]?.metadata ?? {},
-    async append({ key, revision, id, events }) {
+    async append({ key, revision, id, events }, emptied) {
       const { database, sql } = await open()
       const row = [path, key, revision, id, events, Math.round(clock.wallMs())]
-      const answer = await database.run({ text: sql.append, values: row }).catch((cause) => {
+      const statement = emptied ? sql.erase(row, emptied) : { text: sql.append, values: row }
+      const answer = await database.run(statement).catch((cause) => {
         if (hasLostRace(cause)) return undefined
         if (outcomeOf(cause) !== 'unknown') throw cause
         const message = `${subject} may have stored the command; run it again with the id "${id}"`
         throw new OutcomeUnknownError(message, { cause, details: { id } })
       })
-      const seq = answer?.insertId ?? answer?.rows[0]?.seq
+      // An erasure on SQLite also returns the rows that it has emptied.
+      const added = answer?.rows.find((one) => Number(one.revision ?? revision) === revision)
+      const seq = answer?.insertId ?? added?.seq
       if (seq === undefined) return undefined
       appended.notify()
       if (!isNotifying) {
@@ -218,8 +227,7 @@ export function createEventStore<Event>(
     },
     async lastOf(key) {
       const [row = { revision: 0, seq: 0, id: '' }] = await query(readLast, path, key)
-      const isErasure = textOf(row.id).startsWith(erasurePrefix)
-      return { revision: Number(row.revision), seq: String(row.seq), isErasure }
+      return { revision: Number(row.revision), seq: String(row.seq), id: textOf(row.id) }
     },
     async head() {
       const { database, sql } = await open()
@@ -232,10 +240,12 @@ export function createEventStore<Event>(
       return row !== undefined && textOf(row.id) === id && Number(row.position) === position
     },
     async positionOf(seq) {
-      if (seq === '0') return 0
+      if (seq === '0') return { position: 0, isErasure: false }
       const [row] = await query((await open()).sql.positionOf, BigInt(seq))
-      if (row && textOf(row.aggregate) === path)
-        return row.position === null ? undefined : Number(row.position)
+      if (row && textOf(row.aggregate) === path) {
+        const isErasure = textOf(row.id).startsWith(erasurePrefix)
+        return row.position === null ? undefined : { position: Number(row.position), isErasure }
+      }
       throw new InvalidArgumentError(`position is "${seq}"; expected one that ${subject} returned`)
     },
     async listen(wake) {

@@ -6,7 +6,12 @@
  * its `position` is null. SQLite has one writer at a time, so there `seq` is the position.
  */
 
-import type { PartTables, SqlDialect } from '../../../core/ports/transaction.ts'
+import type {
+  PartStatement,
+  PartTables,
+  PartValue,
+  SqlDialect,
+} from '../../../core/ports/transaction.ts'
 import type { SqlMigration, SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline-event-store.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline-event-store.postgres.sql'
@@ -53,8 +58,11 @@ export interface Statements {
   readonly head: string
   readonly positionOf: string
   readonly deleteSnapshots: string
-  /** Takes `count` pairs of a revision and its events, the stream, and the range of the revisions without its lower end. */
-  replaceEvents(count: number): string
+  /**
+   * As `append`, and replaces the events of all earlier revisions. It changes nothing if the revision is taken.
+   * @param row the values of `append`.
+   */
+  erase(row: readonly PartValue[], emptied: readonly string[]): PartStatement
 }
 
 const insert = `INSERT INTO holdfast_event (aggregate, key, revision, id, events, at)
@@ -63,19 +71,40 @@ const columns = 'e.key, e.revision, e.id, e.events, e.at'
 const keyPage = (position: string): string =>
   `WHERE e.aggregate = ? AND e.key = ? AND e.revision > ? AND ${position} <= ? ORDER BY e.revision LIMIT ${pageMax}`
 
-const keyWrites = (
-  key: string,
-  index = '',
-): Pick<Statements, 'deleteSnapshots' | 'replaceEvents'> => ({
-  deleteSnapshots: `DELETE FROM holdfast_event_snapshot WHERE aggregate = ? AND ${key} = ?`,
-  replaceEvents: (count) => `UPDATE holdfast_event ${index}
-    SET events = CASE revision ${'WHEN ? THEN ? '.repeat(count)} END
-    WHERE aggregate = ? AND ${key} = ? AND revision > ? AND revision <= ?`,
-})
+const insertOnMysql =
+  'INSERT INTO holdfast_event (aggregate, `key`, revision, id, events, at) VALUES (?, ?, ?, ?, ?, ?)'
+const deleteSnapshots = (key: string): string =>
+  `DELETE FROM holdfast_event_snapshot WHERE aggregate = ? AND ${key} = ?`
+
+const eraseOnPostgres = `WITH added AS (${insert}, key), emptied AS (
+    UPDATE holdfast_event e SET events = body.events
+    FROM added, jsonb_array_elements_text(?::text::jsonb) WITH ORDINALITY AS body (events, revision)
+    WHERE e.aggregate = added.aggregate AND e.key = added.key AND e.revision = body.revision)
+  INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`
+
+const eraseOnSqlite = `WITH erasure (aggregate, key, revision, id, events, at) AS (VALUES (?, ?, ?, ?, ?, ?)),
+    added AS (SELECT * FROM erasure a WHERE NOT EXISTS (
+      SELECT 1 FROM holdfast_event e WHERE e.aggregate = a.aggregate AND e.key = a.key AND e.revision = a.revision))
+  INSERT INTO holdfast_event (aggregate, key, revision, id, events, at)
+  SELECT * FROM added UNION ALL
+  SELECT e.aggregate, e.key, e.revision, e.id, body.value, e.at FROM added a CROSS JOIN json_each(?) body CROSS JOIN holdfast_event e
+    WHERE e.aggregate = a.aggregate AND e.key = a.key AND e.revision = body.key + 1
+  ON CONFLICT (aggregate, key, revision) DO UPDATE SET events = excluded.events RETURNING seq, revision`
+
+/** A command that has taken the erasure's revision would get that of the one before, which fails the statement as a duplicate. */
+function eraseOnMysql(row: readonly PartValue[], emptied: readonly string[]): PartStatement {
+  const stream = row.slice(0, 2)
+  return {
+    text: `${insertOnMysql}${", (?, ?, ?, '', ?, 0)".repeat(emptied.length)}
+      ON DUPLICATE KEY UPDATE events = VALUES(events), revision = revision - (VALUES(id) <> '')`,
+    values: [...row, ...emptied.flatMap((events, at) => [...stream, at + 1, events])],
+  }
+}
 
 export const statements: Readonly<Record<SqlDialect, Statements>> = {
   postgres: {
-    ...keyWrites('key'),
+    deleteSnapshots: deleteSnapshots('key'),
+    erase: (row, emptied) => ({ text: eraseOnPostgres, values: [...row, JSON.stringify(emptied)] }),
     append: `WITH added AS (${insert})
       INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`,
     readFrom: `SELECT o.position, e.* FROM holdfast_event_order o, LATERAL
@@ -85,28 +114,29 @@ export const statements: Readonly<Record<SqlDialect, Statements>> = {
         (SELECT position FROM holdfast_event_order WHERE seq = e.seq LIMIT 1) o ${keyPage('o.position')}`,
     head: `SELECT o.position, (SELECT id FROM holdfast_event WHERE seq = o.seq) AS id
       FROM holdfast_event_order o WHERE o.aggregate = ? ORDER BY o.position DESC LIMIT 1`,
-    positionOf: `SELECT o.position, e.aggregate FROM holdfast_event e
+    positionOf: `SELECT o.position, e.aggregate, e.id FROM holdfast_event e
       LEFT JOIN holdfast_event_order o ON o.seq = e.seq WHERE e.seq = ?`,
   },
   mysql: {
-    ...keyWrites('`key`', 'FORCE INDEX (by_revision)'),
-    append:
-      'INSERT INTO holdfast_event (aggregate, `key`, revision, id, events, at) VALUES (?, ?, ?, ?, ?, ?)',
+    deleteSnapshots: deleteSnapshots('`key`'),
+    erase: eraseOnMysql,
+    append: insertOnMysql,
     readFrom: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_position)
       WHERE e.aggregate = ? AND e.position >= ? ORDER BY e.position LIMIT ${pageMax}`,
     readKey: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_revision) ${keyPage('e.position')}`,
     head: `SELECT position, id FROM holdfast_event FORCE INDEX (by_position)
       WHERE aggregate = ? AND position > 0 ORDER BY position DESC LIMIT 1`,
-    positionOf: 'SELECT position, aggregate FROM holdfast_event WHERE seq = ?',
+    positionOf: 'SELECT position, aggregate, id FROM holdfast_event WHERE seq = ?',
   },
   sqlite: {
-    ...keyWrites('key'),
+    deleteSnapshots: deleteSnapshots('key'),
+    erase: (row, emptied) => ({ text: eraseOnSqlite, values: [...row, JSON.stringify(emptied)] }),
     append: insert,
     readFrom: `SELECT seq AS position, key, revision, id, events, at FROM holdfast_event
       WHERE aggregate = ? AND seq >= ? ORDER BY seq LIMIT ${pageMax}`,
     readKey: `SELECT e.seq AS position, ${columns} FROM holdfast_event e ${keyPage('+e.seq')}`,
     head: 'SELECT seq AS position, id FROM holdfast_event WHERE aggregate = ? ORDER BY seq DESC LIMIT 1',
-    positionOf: 'SELECT seq AS position, aggregate FROM holdfast_event WHERE seq = ?',
+    positionOf: 'SELECT seq AS position, aggregate, id FROM holdfast_event WHERE seq = ?',
   },
 }
 

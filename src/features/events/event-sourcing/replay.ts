@@ -66,6 +66,7 @@ export function createReplayer<State, Event>(
     let state = structuredClone(initial)
     let revision = 0
     let replayed = 0
+    let isSnapshotErased = false
     for (let slot = snapshots?.slot ?? noSlot; ; slot = noSlot) {
       const wanted = [...stream, slot]
       const values = [...wanted, ...stream, ...wanted, revision, ...stream, id]
@@ -86,8 +87,10 @@ export function createReplayer<State, Event>(
             : fold(apply, state, await store.decode({ key, revision, events: textOf(body) }))
       }
       replayed += commands.length
+      // One that was saved during an erasure outlasts it if the erasing process then dies.
+      isSnapshotErased ||= snapshot !== undefined && commands.some(({ kind }) => kind === 'erasure')
       if (commands.length === pageMax) continue
-      if (replayed >= snapshotEvery) {
+      if (replayed >= snapshotEvery || isSnapshotErased) {
         await snapshots?.save(key, revision, state).catch((error) => reportFailure(key, error))
       }
       const repeat = rows.find(({ kind }) => kind === 'repeat')

@@ -120,7 +120,7 @@ test('CQ-1: a command without events is stored only if it has an id', async ({ n
   const accounts = aggregate(node, 'a', sum)
   const none = await accounts.run('ann', () => [])
   expect(none).toEqual({ status: 'committed', state: 0, revision: 0, position: '0' })
-  expect(await getEventStore('a', accounts).positionOf('0')).toBe(0)
+  expect(await getEventStore('a', accounts).positionOf('0')).toMatchObject({ position: 0 })
   const first = await accounts.run('ann', () => [1])
   expect(await accounts.run('ann', () => [])).toEqual(first)
   await accounts.run('ann', () => [], { id: 'once' })
@@ -278,20 +278,14 @@ test('CQ-5: a command or a snapshot that has read a key before its erasure store
   expect(ask('SELECT * FROM holdfast_event_snapshot')).toEqual([])
 })
 
-test('CQ-5: an interrupted erasure hides the events, and a repeat removes them', async ({
-  node,
-  ask,
-}) => {
+test('CQ-5: a repeat finishes an erasure of 0.6 that was interrupted', async ({ node, ask }) => {
   const accounts = aggregate(node, 'a', sum)
-  const store = getEventStore('a', accounts)
   await accounts.run('ann', () => [7])
-  const { query } = store
-  store.query = () => Promise.reject(new UnavailableError('down'))
-  expect(await code(accounts.erase('ann'))).toBe('outcome-unknown')
-  store.query = query
+  const id = 'holdfast:erasure:1'
+  await getEventStore('a', accounts).append({ key: 'ann', revision: 2, id, events: '[]' })
   expect([await accounts.get('ann'), await all(accounts.events('ann'))]).toEqual([0, []])
   await accounts.erase('ann')
-  expect(ask('SELECT events FROM holdfast_event')).toEqual([{ events: '[]' }, { events: '[]' }])
+  expect(ask('SELECT DISTINCT events FROM holdfast_event')).toEqual([{ events: '[]' }])
 })
 
 test('CQ-2: publish sends each event once to a group, also if its checkpoint is lost', async ({

@@ -96,7 +96,12 @@ export function eventStoreCases(
       store.query(`SELECT revision FROM ${table} WHERE ${body} LIKE '%secret%'`)
     expect(await stored('holdfast_event_snapshot', 'state')).toHaveLength(1)
     await node.start()
-    await notes.erase('茶')
+    // An erasure that has lost its revision to a command changes nothing.
+    const late = { key: '茶', revision: 67, id: 'holdfast:erasure:late', events: '[]' }
+    expect(await store.append(late, Array(66).fill('[]'))).toBeUndefined()
+    expect(await stored('holdfast_event', 'events')).toHaveLength(66)
+    const { position } = await notes.erase('茶')
+    expect(position).toBe((await store.lastOf('茶')).seq)
     expect(await stored('holdfast_event_snapshot', 'state')).toEqual([])
     expect(await stored('holdfast_event', 'events')).toEqual([])
     expect(await notes.run('茶', () => ['new'])).toMatchObject({ state: ['new'], revision: 69 })

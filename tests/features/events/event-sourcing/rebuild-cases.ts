@@ -155,13 +155,15 @@ export function rebuildCases(dialect, open) {
     await expect(lines.rebuild()).rejects.toThrow('row-level security')
   })
 
-  test('CQ-3: column grants and the replica identity are inherited; lost constraints and publications are named', async () => {
+  test('CQ-3: column grants and the replica identity are inherited; only a new version drops constraints and publications', async () => {
     const { started, ask, events } = await bank()
     const line = (name) => create(name).replace('cents INT', 'cents INT CHECK (cents <> 0)')
     const lines = await started('statement', { tables: { line } })
     await ask(`GRANT SELECT (owner) ON line TO pg_monitor; ALTER TABLE line REPLICA IDENTITY FULL;
       ALTER TABLE line ADD CONSTRAINT small CHECK (cents < 1000); CREATE PUBLICATION warehouse FOR TABLE line`)
-    for (const _ of [1, 2]) await lines.rebuild()
+    await expect(lines.rebuild()).rejects.toThrow('would lack constraint small')
+    const next = await started('statement', { version: 2, tables: { line } })
+    for (const _ of [1, 2]) await next.rebuild()
     const can = (column) =>
       `has_column_privilege('pg_monitor', oid, '${column}', 'SELECT') AS ${column}`
     expect(

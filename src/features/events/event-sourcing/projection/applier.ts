@@ -31,6 +31,8 @@ export interface Projector {
   readonly version: number
   readonly ttlMs: number
   readonly hasTables: boolean
+  /** It has `erase`, or tables to rebuild. */
+  readonly canErase: boolean
   readonly parksFailures: boolean
   readonly sources: readonly Source[]
   readonly model: ReadModel

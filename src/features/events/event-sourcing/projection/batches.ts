@@ -13,6 +13,7 @@ import { runIsolated } from '../../../../core/runtime/lifecycle/async-context.ts
 import { runAsReplay } from '../../../../core/runtime/lifecycle/calls/replay.ts'
 import type { EventMetadata, EventStore, PositionedCommand } from '../event-store.ts'
 import { advance, type Checkpoint, type ModelDefinition, tableNames } from './checkpoint-table.ts'
+import { canErase, cannotEraseError, noteErasure } from './erasures.ts'
 import {
   findParked,
   lacksRevision,
@@ -103,6 +104,7 @@ export function createBatches<Tx>(
       const context = { aggregate, revision, at: new Date(atMs), id, metadata, isRebuild }
       const call = (work: () => unknown): unknown =>
         isRebuild ? runAsReplay(tx as object, () => callUser(work)) : callUser(work)
+      if (isErasure && !canErase(model)) throw cannotEraseError(name)
       if (isErasure) yield call(() => model.erase?.(tx, key, names, context))
       for (const event of events) {
         yield call(() => model.apply(tx, event, key, names, context))
@@ -124,11 +126,11 @@ export function createBatches<Tx>(
     applied: readonly Decoded[],
   ): Steps<() => void> {
     const erased = role === 'live' ? applied.filter(({ command }) => command.isErasure) : []
+    if (erased.length > 0) yield* joined(tx, noteErasure(model))
     const tables = erased.length > 0 ? (yield* joined(tx, findRetiredTables(model))).join(', ') : ''
     return () => {
       for (const { command } of erased) {
         const fields = { projection: name, aggregate, key: command.key }
-        if (model.erase === undefined) node.observer.event('projectionErasureIgnored', fields)
         if (tables !== '') node.observer.event('projectionErasureIncomplete', { ...fields, tables })
       }
     }

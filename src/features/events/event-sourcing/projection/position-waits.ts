@@ -4,6 +4,7 @@
  */
 import {
   CancelledError,
+  ConfigurationError,
   DeadlineExceededError,
   InvalidArgumentError,
   isHoldfastError,
@@ -16,6 +17,7 @@ import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Projector } from './applier.ts'
 import type { Source } from './batches.ts'
 import type { Checkpoint } from './checkpoint-table.ts'
+import { cannotEraseError } from './erasures.ts'
 import type { ParkedRow } from './parked-keys.ts'
 
 const waitersMax = 10_000
@@ -24,6 +26,7 @@ const pollBackoff = { baseMs: 5, capMs: 500 }
 interface Target {
   readonly source: Source
   readonly position: number
+  readonly isErasure: boolean
 }
 
 interface Reached {
@@ -39,9 +42,9 @@ async function locate(sources: readonly Source[], seq: string): Promise<Target[]
   const targets: Target[] = []
   for (const source of sources) {
     try {
-      const position = await source.positionOf(seq)
-      if (position === undefined) return undefined
-      targets.push({ source, position })
+      const found = await source.positionOf(seq)
+      if (found === undefined) return undefined
+      targets.push({ source, ...found })
     } catch (error) {
       const isForeign = isHoldfastError(error) && error.code === 'invalid-argument'
       if (!isForeign || sources.length === 1) throw error
@@ -70,6 +73,8 @@ export function createPositionWaiter({
   node,
   name,
   sources,
+  hasTables,
+  canErase,
   model,
   stopped,
   progress,
@@ -89,10 +94,20 @@ export function createPositionWaiter({
     }
   }
 
+  async function requireNoRetiredTables(): Promise<void> {
+    const tables = await model.retiredTables()
+    if (tables.length === 0) return
+    throw new ConfigurationError(
+      `the key is erased, but its rows may remain in ${tables.join(', ')}, which ${subject} no longer writes; drop those tables, or rename them and erase from them yourself`,
+    )
+  }
+
   async function waitFor(seq: string, ended: AbortSignal): Promise<void> {
     const wakes = notifier(timers)
     let targets: readonly Target[] | undefined
     let notified: Checkpoint | undefined
+    /** Read once, so that later erasures do not prolong the wait. */
+    let unerased: number | undefined
     const isPassed = (live: Checkpoint) => (targets ?? []).every((at) => hasPassed(live, at))
     const unlisten = progress.add((live) => {
       notified = live
@@ -103,11 +118,17 @@ export function createPositionWaiter({
       try {
         targets ??= await locate(sources, seq)
         if (targets !== undefined) {
-          if (notified && !notified.hasGaps && isPassed(notified)) return
+          const isErasure = targets.some((at) => at.isErasure)
+          if (isErasure && !canErase) throw cannotEraseError(name)
+          if (!isErasure && notified && !notified.hasGaps && isPassed(notified)) return
           polling ??= poll()
           const reached = await polling
           const answers = await Promise.all(targets.map((at) => includes(reached, at, seq)))
-          if (!answers.includes(false)) return
+          if (!answers.includes(false)) {
+            if (!isErasure || !hasTables) return
+            unerased ??= await model.unerasedGeneration()
+            if (reached.live.generation > unerased) return await requireNoRetiredTables()
+          }
         }
       } catch (error) {
         // Any other failure ends in the caller's timeout, and the projector reports the outage.

@@ -42,6 +42,7 @@ import { catchUpKey, type Projector, readSettled } from './applier.ts'
 import type { Source } from './batches.ts'
 import type { Checkpoint } from './checkpoint-table.ts'
 import { createCrashGuard } from './crash-guard.ts'
+import { canErase, cannotEraseError } from './erasures.ts'
 import { findParked, type StreamName } from './parked-keys.ts'
 import { createPositionWaiter } from './position-waits.ts'
 import { presenceLease, runProjector, workLease } from './projector.ts'
@@ -200,6 +201,7 @@ function createProjectionPart<Tx>(
     version,
     ttlMs,
     hasTables: Object.keys(definition.tables).length > 0,
+    canErase: canErase(definition),
     parksFailures,
     sources,
     model,
@@ -208,6 +210,10 @@ function createProjectionPart<Tx>(
     progress: subscribers<Checkpoint>(),
     failures: new Map(),
   }
+  function requireErasable(): void {
+    if (!projector.canErase && !stopped.aborted) throw cannotEraseError(name)
+  }
+  for (const source of sources) source.erasureChecks.add(requireErasable)
   const waitForPosition = createPositionWaiter(projector)
   let leases: LeaseHolder | undefined
   let following: Promise<void> | undefined

@@ -58,6 +58,7 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
   const wakes = notifier(timers)
   const takeOver = createTakeover(projector, tenure)
   const retryParked = createParkedRetries(projector)
+  const rebuildErased = createErasureRebuilds(projector, guarded)
   const unlistens: (() => void)[] = []
   let live: Checkpoint | undefined
   let refreshedMs = 0
@@ -79,16 +80,22 @@ export async function runProjector(projector: Projector, tenure: Tenure): Promis
         }
       }
       let isIdle = true
+      let hasErased = false
       emptyPolls += 1
       for (const source of sources) {
         const page = await health.watch(source.read(live.cursors.get(source.name) ?? origin))
         live = await applyPage(projector, live, source, page.commands, guarded)
         if (page.commands.length > 0) emptyPolls = 1
+        hasErased ||= page.commands.some(({ isErasure }) => isErasure)
         isIdle &&=
           page.isLast && live !== undefined && remaining(live, source, page.commands).length === 0
         if (live === undefined) break
       }
       if (live?.hasGaps) await retryParked(live)
+      if (live && projector.hasTables && (await rebuildErased(live, hasErased))) {
+        live = undefined
+        isIdle = false
+      }
       await guarded.survived()
       health.recovered()
       tenure.onProgress()
@@ -151,6 +158,47 @@ function createTakeover(
     absentSinceMs = undefined
     hasWarned = false
     return result === 'replaced' ? pollBackoff.capMs : 0
+  }
+}
+
+/**
+ * Returns a function that takes one step of a rebuild if the live copy can have rows of an erased key, and says whether it did.
+ * A failure delays only that rebuild.
+ */
+function createErasureRebuilds(
+  projector: Projector,
+  guarded: GuardedWork,
+): (live: Checkpoint, hasErased: boolean) => Promise<boolean> {
+  const { node, model, stopped } = projector
+  const { clock } = node.runtime
+  let rebuild: Rebuild | undefined
+  let dueMs = Number.NEGATIVE_INFINITY
+
+  async function isOwed(live: Checkpoint): Promise<boolean> {
+    if ((await model.unerasedGeneration()) < live.generation) return false
+    // The rebuild of another version replaces the rows too, and must not be discarded.
+    const { next } = await model.checkpoints()
+    return next === undefined || model.isOwn(next)
+  }
+
+  return async (live, hasErased) => {
+    if (hasErased && rebuild === undefined) dueMs = Number.NEGATIVE_INFINITY
+    if (clock.monotonicMs() < dueMs) return false
+    if (!(await isOwed(live))) {
+      rebuild = undefined
+      dueMs = clock.monotonicMs() + refreshEveryMs
+      return false
+    }
+    const running = rebuild ?? createRebuild(projector)
+    rebuild = running
+    try {
+      if ((await running.step(guarded)) !== 'behind') rebuild = undefined
+      return true
+    } catch (error) {
+      if (stopped.aborted || isTooNew(error)) throw error
+      dueMs = clock.monotonicMs() + running.delayMs(error)
+      return false
+    }
   }
 }
 

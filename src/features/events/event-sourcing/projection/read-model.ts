@@ -24,6 +24,7 @@ import {
   writeCrashMark,
 } from './checkpoint-table.ts'
 import type { CrashMarks } from './crash-guard.ts'
+import { erasureNoteName, unerasedGeneration } from './erasures.ts'
 import { createOwnSignature, type OwnSignature } from './own-signature.ts'
 import {
   findParked,
@@ -40,7 +41,12 @@ import {
 import { adopt, type CopyTables, lockSettled, parseCheckpoints } from './tables/copies.ts'
 import { mysqlCopies } from './tables/mysql-copies.ts'
 import { readSignature } from './tables/signature.ts'
-import { findOtherOwners, resolveCheckpointPath, type TableOwner } from './tables/table-owners.ts'
+import {
+  findOtherOwners,
+  findRetiredTables,
+  resolveCheckpointPath,
+  type TableOwner,
+} from './tables/table-owners.ts'
 import { transactionalCopies } from './tables/transactional-copies.ts'
 import { createTransactions } from './transactions.ts'
 
@@ -66,6 +72,9 @@ export interface ReadModel extends Batches, Required<Omit<CopyTables, 'createLiv
   /** @returns the retired tables. */
   adopt(live: Checkpoint): Promise<readonly string[]>
   unpause(live: Checkpoint): Promise<unknown>
+  /** The newest generation that can have rows of an erased key, or 0. */
+  unerasedGeneration(): Promise<number>
+  retiredTables(): Promise<readonly string[]>
   parked(): Promise<readonly ParkedRow[]>
   park(stream: StreamName): Promise<void>
 }
@@ -134,6 +143,9 @@ export function createReadModel<Tx>(
     isOwn: (copy) => isOwn(model, copy),
     adopt: (live) => run(() => adopt(model, live)),
     unpause: (live) => run(() => changePhase(model, live, 'paused', 'active')),
+    unerasedGeneration: async () =>
+      unerasedGeneration(model, await query(selectCheckpoints, erasureNoteName(model))),
+    retiredTables: () => run(() => findRetiredTables(model)),
     parked: async () => parseParked(await query(selectParked, model.path)),
     park: (stream) => run(() => park(model, stream, clock.wallMs())),
   }

@@ -41,7 +41,7 @@ export interface ProjectionOptions<Tx, State, Event, Table extends string = neve
     tables: Readonly<Record<Table, string>>,
     context: ProjectionContext,
   ) => unknown
-  /** Removes the rows of a key that its aggregate has erased. It runs like `apply`. Without it, the rows stay until a rebuild. */
+  /** Removes the rows of a key that its aggregate has erased. It runs like `apply`. Without it, an erasure rebuilds the `tables`. */
   readonly erase?: (
     tx: Tx,
     key: string,

@@ -187,6 +187,16 @@ export const cases = {
     await shop.expectExact()
   },
 
+  async 'CQ-2: an erasure rebuilds a projection without erase, and sends nothing again'(shop) {
+    const { orders, lines, show } = await shop.start({ erase: undefined })
+    for (const key of ['ann', 'bob']) await show(key)
+    await lines.wait((await orders.erase('ann')).position)
+    expect(await shop.labels()).toEqual(['bob 1'])
+    await show('cy')
+    expect(await shop.sent()).toEqual(['ann 1', 'bob 1', 'cy 1'])
+    expect(shop.named('projectionRebuilt')).toHaveLength(1)
+  },
+
   async 'CQ-2: a table that has left tables is named at the swap and at each erasure'(shop) {
     const create = (name) => `CREATE TABLE ${name} ${shop.columns}`
     const extra = `${shop.line}_extra`
@@ -195,7 +205,7 @@ export const cases = {
     await old.node.stop()
     const { orders, lines, show } = await shop.start({ version: 2 })
     await shop.until(() => shop.named('projectionRebuilt').length > 0)
-    await lines.wait((await orders.erase('ann')).position)
+    await expect(lines.wait((await orders.erase('ann')).position)).rejects.toThrow(extra)
     await shop.ask(`DROP TABLE ${extra}`)
     await orders.erase('bob')
     await show('cy')

@@ -168,12 +168,39 @@ test('CQ-4: a key that is resumed during a rebuild is complete at the swap', asy
   await shop.expectExact()
 })
 
-test('CQ-2: a projection without erase reports an erasure', async (shop) => {
-  const { orders, show } = await shop.start({ erase: undefined })
-  await show('ann')
-  await orders.erase('ann')
-  await show('bob')
-  expect(shop.named('projectionErasureIgnored')).toMatchObject([{ aggregate: 'order', key: 'ann' }])
+test('CQ-2: a projection without erase and tables refuses an erasure, or waits at it', async (shop) => {
+  const first = await shop.start()
+  await first.show('ann')
+  await first.node.stop()
+  const apply = () => {}
+  const { orders, lines, node } = await shop.start({
+    version: 2,
+    tables: {},
+    erase: undefined,
+    apply,
+  })
+  await expect(orders.erase('ann')).rejects.toThrow('the option erase')
+  const { position } = await shop.define().orders.erase('ann')
+  await expect(lines.wait(position)).rejects.toThrow('the option erase')
+  await shop.until(() => shop.named('projectionBlocked').length > 0)
+  await node.stop()
+  const erased = []
+  const erase = (_tx, key) => void erased.push(key)
+  await (await shop.start({ version: 2, tables: {}, erase, apply })).lines.wait(position)
+  expect(erased).toEqual(['ann'])
+})
+
+test('CQ-2: a version without erase is rebuilt again after an erasure during its rebuild', async (shop) => {
+  const old = await shop.start()
+  for (const key of ['ann', 'bob']) await old.show(key)
+  let before = failsOn('bob 1')
+  const next = await shop.start({ version: 2, erase: undefined, before: (label) => before(label) })
+  await shop.until(() => shop.named('projectionBlocked').length > 0)
+  const { position } = await old.orders.erase('ann')
+  await old.show('bob')
+  before = failsOn()
+  await next.lines.wait(position, { timeoutMs: 120_000 })
+  expect(await shop.labels()).toEqual(['bob 1', 'bob 2'])
 })
 
 test('CQ-3: a checkpoint of 0.5 is matched with its aggregate', async (shop) => {

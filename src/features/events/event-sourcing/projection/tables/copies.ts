@@ -4,6 +4,7 @@
  */
 import { errorText } from '../../../../../core/errors/describe-error.ts'
 import {
+  ConfigurationError,
   CorruptDataError,
   InvalidArgumentError,
   StoreBusyError,
@@ -82,6 +83,22 @@ export function* lockSettled(
   const found = parseCheckpoints(model, yield* lockCopy(model, role))
   if (found.live.phase !== 'swapping') return found
   throw new StoreBusyError(`the tables of the projection "${model.path}" are being swapped`)
+}
+
+/**
+ * A new version may drop an object on purpose, and a rollback must not fail. Table changes report the loss of their own triggers.
+ * @throws {ConfigurationError} a rebuild in the live version would drop one.
+ */
+export function requireKept(
+  model: ModelDefinition,
+  live: Checkpoint,
+  dropped: readonly string[],
+): void {
+  const lost = dropped.filter((name) => !name.startsWith('trigger holdfast_'))
+  if (lost.length === 0 || live.version !== model.version) return
+  throw new ConfigurationError(
+    `the projection "${model.path}" cannot be rebuilt: the new tables would lack ${lost.join(', ')}. Create these in tables, or drop them first`,
+  )
 }
 
 /** The user's statements for each table of a copy. */

@@ -10,6 +10,7 @@ import {
   tableNames,
   withoutRebuildSuffix,
 } from '../checkpoint-table.ts'
+import { requireKept } from './copies.ts'
 import { tableExists } from './table-owners.ts'
 
 interface Shape {
@@ -94,5 +95,6 @@ export function* planMysqlInheritance(
     for (const { name, definition } of old.others)
       if (!kept.has(name) && !kept.has(definition)) dropped.push(name)
   }
+  requireKept(model, live, dropped)
   return { statements, dropped }
 }

@@ -12,6 +12,7 @@ import {
   withoutRebuildSuffix,
   withRebuildSuffix,
 } from '../checkpoint-table.ts'
+import { requireKept } from './copies.ts'
 import { quoteName } from './unique-names.ts'
 
 interface Index {
@@ -120,6 +121,7 @@ export function* inheritObjects(
     yield* inheritFullIdentity(table, built)
     dropped.push(...(yield* findLostObjects(table, built)))
   }
+  requireKept(model, live, dropped)
   return dropped
 }
 
