@@ -206,7 +206,7 @@ it(
       'a-soon': expect.stringContaining('at is "soon"; expected'),
       'a-order 1': expect.stringContaining('at is "order 1"; expected'),
       'a-1970-01-01T00:00:00': expect.stringContaining('with a time zone'),
-      'a-1': expect.stringContaining('value is "12"; expected'),
+      'a-1': expect.stringContaining('value is a string; expected'),
       '7-2': expect.stringContaining('key is 7; expected'),
     })
   }),

@@ -98,11 +98,11 @@ it(
       code: 'schema-mismatch',
       details: { file: '/in2', line: 4 },
     })
-    await expect(sums.run({ ...input, skipMax: 3 })).rejects.toThrow(
+    await expect(sums.run({ ...input, encoding: 'utf-8', skipMax: 3 })).rejects.toThrow(
       'more than 3 records are bad; the first is /in2:4',
     )
     for (const splitBytes of [1, 1_000]) {
-      const results = await sums.run({ ...input, splitBytes, skipMax: 4 })
+      const results = await sums.run({ ...input, encoding: 'utf-8', splitBytes, skipMax: 4 })
       expect(await listed(results)).toEqual([['all', 621]])
       expect(results).toMatchObject({ records: 11, skipped: 4 })
       expect(

@@ -195,7 +195,7 @@ describe('codec and compression', () => {
       expect(await caller.echo(value)).toEqual(value)
       expect([...((await caller.echo(Uint8Array.of(0, 255))) as Uint8Array)]).toEqual([0, 255])
       await expect(caller.echo('x'.repeat(4_200_000))).rejects.toMatchObject({
-        code: 'limit-exceeded',
+        code: 'invalid-argument',
       })
       await using old = another()
       expect(await client(old, echo, once).echo(value.text)).toBe(value.text)
