@@ -37,7 +37,6 @@ import { createPending } from './invalidation/pending.ts'
 import { createRemoval } from './invalidation/removal.ts'
 import { type CacheSelection, resolveSelection } from './invalidation/selection.ts'
 import { createInvalidations, type Invalidations } from './invalidations.ts'
-import { isLoadOfFollower } from './load-slots.ts'
 import { createLoader } from './loader.ts'
 import { batchKeysMax } from './loads/batches.ts'
 import { createCoherentStore } from './mesi/coherent-store.ts'
@@ -262,16 +261,14 @@ function createCachePart<Value>(
   const source = createSource(context, settings, entries.values, drop, catchUp)
   const { discard } = source
   const { stopping } = lifecycle
+  const tiers = { shared, entries, tags }
   const loads = settings.hasLoad
-    ? createLoader(context, settings, { shared, entries, tags, cleanup, source, stopping })
+    ? createLoader(context, settings, { ...tiers, cleanup, source, stopping })
     : undefined
   const pending = createPending(context, invalidateLocally)
-  const reader = createReader(context, settings, { shared, entries, tags, near, loads, pending })
   const requireOpen = (): void => lifecycle.stopping.throwIfAborted()
   const writer = createWriter(context, settings, {
-    shared,
-    entries,
-    tags,
+    ...tiers,
     cleanup,
     source,
     requireOpen,
@@ -286,6 +283,7 @@ function createCachePart<Value>(
     remove,
     clear: writer.clear,
   })
+  const reader = createReader(context, settings, { ...tiers, near, loads, pending, followers })
   const outbox: Invalidations = createInvalidations(context, pending, remove, discard)
   const stats = (): CacheStats => ({ ...counters.counts, nearEntries: near?.size() ?? 0 })
   const unpublish = observer.snapshot(
@@ -322,7 +320,7 @@ function createCachePart<Value>(
       checkSignalOption(node, getSubject, options)
       if (options?.signal?.aborted) throw abortedWaitError(options.signal)
       const key = typeof given === 'string' ? given : keyText(given)
-      if (isLoadOfFollower(mappings)) return getAll([key], options).then(([value]) => value)
+      if (followers.mustReadSource()) return getAll([key], options).then(([value]) => value)
       const mayBePlain = key.length <= 512 && key[0] !== reservedPrefix[0]
       const hit = mayBePlain ? near?.get(key) : undefined
       if (hit) return hit

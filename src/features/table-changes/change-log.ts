@@ -33,7 +33,7 @@ export interface ChangeLog {
   trim(): Promise<void>
 }
 
-const rowsMax = 1_000
+export const rowsMax = 1_000
 /** A follower that is further behind gets a reset. */
 const retainMs = 86_400_000
 /** Batches that all followers have applied are kept this long, for one that is just starting. */

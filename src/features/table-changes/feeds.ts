@@ -6,34 +6,49 @@ import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 import { textOf } from '../../core/sql/join/runner.ts'
 import { recordReset } from './change-log.ts'
 import type { Feed } from './options.ts'
+import { advanceSequence } from './sequence.ts'
 import type { Queries } from './tables.ts'
 import { tableOf } from './triggers/engine.ts'
 import { triggerEngines } from './triggers/install.ts'
 
-/** Records a reset if the triggers work and have changed. @param fingerprint empty while they do not work. @returns whether it did. */
+/**
+ * Records a reset if the triggers work, and writes may have gone unnoticed since the last call.
+ * @param fingerprint empty while they do not work.
+ * @returns whether it did.
+ */
 export async function recordFingerprint(
   queries: Queries,
   feed: Feed,
   fingerprint: string,
+  storageId?: string,
 ): Promise<boolean> {
   const [row] = await queries.read(
-    'SELECT fingerprint FROM holdfast_change_feed WHERE feed = ?',
+    'SELECT fingerprint, definition FROM holdfast_change_feed WHERE feed = ?',
     feed.id,
   )
+  // It is not in the fingerprint, because only some users can read it.
+  const knownId: string | undefined = row && JSON.parse(textOf(row.definition)).storageId
+  const definition = JSON.stringify({ ...feed, storageId: storageId ?? knownId })
+  const hadOldNumbers = await advanceSequence(queries, feed.id)
   if (row === undefined) {
     const into = `holdfast_change_feed (feed, definition, fingerprint, at) VALUES (?, ?, ?, ${queries.time})`
-    await queries.insertMissing(into, feed.id, JSON.stringify(feed), fingerprint, queries.ago(0))
+    await queries.insertMissing(into, feed.id, definition, fingerprint, queries.ago(0))
     return false
   }
-  if (textOf(row.fingerprint) === fingerprint) return false
+  const hasNewId = storageId !== undefined && storageId !== knownId
+  const hasChanged =
+    textOf(row.fingerprint) !== fingerprint || hadOldNumbers || (hasNewId && knownId !== undefined)
+  if (!hasChanged && !hasNewId) return false
+  const isReset = hasChanged && fingerprint !== ''
   // In this order, a crash can only repeat the reset.
-  if (fingerprint !== '') await recordReset(queries, feed.id)
+  if (isReset) await recordReset(queries, feed.id)
   await queries.write(
-    'UPDATE holdfast_change_feed SET fingerprint = ? WHERE feed = ?',
+    'UPDATE holdfast_change_feed SET fingerprint = ?, definition = ? WHERE feed = ?',
     fingerprint,
+    definition,
     feed.id,
   )
-  return fingerprint !== ''
+  return isReset
 }
 
 export interface UnfollowedTable {

@@ -8,6 +8,8 @@ import type { Timer } from '../../core/runtime/clock.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
 import { type Batch, createChangeLog, lastBatchSql, lastSeqSql } from './change-log.ts'
+import { isLagging, queueBatches } from './lag.ts'
+import type { TableState } from './monitor.ts'
 import type { FollowedTable } from './triggers/install.ts'
 
 export interface Follower {
@@ -20,6 +22,11 @@ export interface Follower {
   readonly hasTimeLimit?: boolean
   /** Repeated until it succeeds. */
   apply(batch: Batch): Promise<void>
+  /**
+   * For a follower whose reset is cheap. Every process is told whether there is evidence that the follower is behind, and a
+   * long backlog is replaced by one reset. An unreachable database is no evidence.
+   */
+  onLag?(isBehind: boolean): void
 }
 
 /** Neither promise rejects. */
@@ -36,12 +43,16 @@ export const claimMs = 3_000
 const renewMs = 1_000
 const standbyMs = 500
 const trimEveryMs = 4_000
+/** A follower is behind if a batch has waited this long beyond a poll. */
+const lateMs = 1_000
+/** How long a follower with `onLag` works through a backlog before it skips the rest. */
+const catchUpMs = 2_000
 /** No batch follows it, so the follower gets a reset. */
 const beforeLog = -1
 
 export async function startFollower(
-  { node, queries, feed, options }: FollowedTable,
-  { name, start, stopping, hasTimeLimit, apply }: Follower,
+  { node, queries, feed, options, state }: FollowedTable & { readonly state: TableState },
+  { name, start, stopping, hasTimeLimit, apply, onLag }: Follower,
 ): Promise<Following> {
   const { clock, timers, random } = node.runtime
   const { read, write, time, ago } = queries
@@ -57,6 +68,9 @@ export async function startFollower(
   let isHolder = false
   /** The cursor at which this process failed. Standing by is no recovery until another has moved it. */
   let stuckAt: number | undefined
+  let laggingSinceMs: number | undefined
+  /** The follower is behind until it has applied this batch. */
+  let caughtUpAt = 0
 
   const update = (assignments: string, condition: string, ...values: (string | number)[]) =>
     write(
@@ -74,25 +88,51 @@ export async function startFollower(
       ago(0),
     )
 
+  /** Tells the follower whether it is behind. @returns whether changes are queueing. */
+  async function checkLag(applied: number, head: number, hasRows: boolean): Promise<boolean> {
+    if (onLag === undefined) return false
+    const hasWork = applied !== head || hasRows
+    const hasQueue = hasWork && (await isLagging(queries, feed.id, applied, everyMs + lateMs))
+    // The end of a queue is too short to count as one, but has changes that readers have already seen in the source.
+    if (hasQueue) caughtUpAt = Number.POSITIVE_INFINITY
+    else caughtUpAt = hasWork ? Math.min(caughtUpAt, head + queueBatches) : 0
+    onLag(applied < caughtUpAt || !state.hasTriggers)
+    return hasQueue
+  }
+  /** Whether the follower should apply nothing for now, and get a reset later. */
+  function shouldSkip(applied: number, hasQueue: boolean): boolean {
+    const nowMs = clock.monotonicMs()
+    laggingSinceMs = hasQueue ? (laggingSinceMs ?? nowMs) : undefined
+    if (onLag !== undefined && !state.hasTriggers) return true
+    return hasQueue && (applied === beforeLog || nowMs - (laggingSinceMs ?? nowMs) > catchUpMs)
+  }
+
   async function claim(): Promise<boolean> {
     const isFree = `holder IN ('', ?) OR at NOT BETWEEN ${time} AND ${time}`
     const values = [holder, ago(claimMs), ago(-claimMs)]
     if (!isHolder) {
       const [row] = await read(
-        `SELECT batch, CASE WHEN ${isFree} THEN 1 ELSE 0 END AS free FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
+        `SELECT batch, CASE WHEN ${isFree} THEN 1 ELSE 0 END AS free, ${lastBatchSql} AS head, ${lastSeqSql} AS waiting
+        FROM holdfast_change_follower WHERE feed = ? AND name = ?`,
         ...values,
+        feed.id,
+        feed.id,
         feed.id,
         name,
       )
       if (Number(row?.batch) !== stuckAt) stuckAt = undefined
       if (row === undefined) await register(beforeLog)
-      else if (!Number(row.free)) return false
+      else if (!Number(row.free)) {
+        await checkLag(Number(row.batch), Number(row.head), row.waiting !== null)
+        return false
+      }
     }
     return update(`holder = ?, at = ${time}`, isFree, holder, ago(0), ...values)
   }
   async function release(): Promise<void> {
     if (!isHolder) return
     isHolder = false
+    laggingSinceMs = undefined
     await update("holder = ''", 'holder = ?', holder).catch(() => {}) // the claim expires
   }
 
@@ -119,6 +159,14 @@ export async function startFollower(
     if (row === undefined) return false
     const [applied, head] = [Number(row.batch), Number(row.head)]
     stuckAt = undefined
+    const hasQueue = await checkLag(applied, head, row.waiting !== null)
+    if (shouldSkip(applied, hasQueue)) {
+      // The stored cursor makes every process read the source, and whichever holds the claim later applies the reset.
+      if (applied !== beforeLog && (await update('batch = ?', 'batch = ?', beforeLog, applied)))
+        node.observer.event('tableChangesSkipped', { name: feed.name, follower: name })
+      if (row.waiting !== null) await log.append(head)
+      return hasQueue
+    }
     if (applied === head && row.waiting === null) return false
     const batch: Batch | undefined =
       applied === head
@@ -134,6 +182,8 @@ export async function startFollower(
     await (hasTimeLimit ? keepClaimDuring(apply(batch)) : apply(batch))
     stuckAt = undefined
     await update('batch = ?', 'batch = ?', batch.number, applied)
+    if (applied === head) caughtUpAt = log.hasBacklog() ? Math.max(caughtUpAt, head + 2) : 0
+    onLag?.(batch.number < caughtUpAt || !state.hasTriggers)
     return applied !== head || log.hasBacklog()
   }
 

@@ -1,19 +1,32 @@
 /**
- * Watches the triggers of a table while the node runs. It does not repair them, because an operator may have disabled them for an
- * import.
+ * Watches the triggers of a table while the node runs. It installs them on a table that has replaced the followed one. It does
+ * not restore them on the same table, because an operator may have removed them for an import.
  */
 import { ConfigurationError } from '../../core/errors/errors.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
 import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 import { findUnfollowed, recordFingerprint } from './feeds.ts'
-import { type FollowedTable, inspectTable, missingTriggersError } from './triggers/install.ts'
+import type { KeyComparison } from './options.ts'
+import type { Inspection } from './triggers/engine.ts'
+import {
+  type FollowedTable,
+  inspectTable,
+  installTriggers,
+  missingTriggersError,
+} from './triggers/install.ts'
 
 const checkEveryMs = 5_000
 const hourMs = 3_600_000
 
+/** What the last check found. */
+export interface TableState {
+  readonly hasTriggers: boolean
+  readonly comparison: KeyComparison | undefined
+}
+
 /** Checks once, and then in the background until `signal` aborts. */
-export async function startMonitor(table: FollowedTable, signal: AbortSignal): Promise<void> {
+export async function startMonitor(table: FollowedTable, signal: AbortSignal): Promise<TableState> {
   const { node, database, queries, feed } = table
   const { observer, runtime } = node
   const fields = { name: feed.name, table: feed.table }
@@ -22,11 +35,25 @@ export async function startMonitor(table: FollowedTable, signal: AbortSignal): P
   const triggers = trackOutage(node, { task, fields, signal, failedEvent: 'tableTriggersMissing' })
   let reportedWrites: string | undefined
   let unfollowedDueMs = 0
+  /** Of the last table whose triggers worked. */
+  let tableId: string | undefined
+  const state = { hasTriggers: true, comparison: undefined as KeyComparison | undefined }
 
-  async function readFingerprint(): Promise<string> {
+  async function inspectOrReinstall(): Promise<Inspection> {
+    const found = await inspectTable(table)
+    if (found.fingerprint !== undefined || found.tableId === tableId) return found
+    state.hasTriggers = false
+    await installTriggers(table)
+    return inspectTable(table)
+  }
+  /** @returns `undefined` if the triggers do not work. */
+  async function inspectTriggers(): Promise<Inspection | undefined> {
     try {
-      const { fingerprint, missedWrites, repairs } = await inspectTable(table)
+      const found = await inspectOrReinstall()
+      const { fingerprint, missedWrites, repairs } = found
       if (fingerprint === undefined) throw missingTriggersError(table)
+      tableId = found.tableId
+      state.comparison = found.comparison
       triggers.recovered()
       if (missedWrites !== undefined && missedWrites !== reportedWrites)
         observer.event('tableTriggersIncomplete', {
@@ -35,15 +62,17 @@ export async function startMonitor(table: FollowedTable, signal: AbortSignal): P
           statements: repairs.map((text) => inSchema(text, database.schema)),
         })
       reportedWrites = missedWrites
-      return fingerprint
+      return found
     } catch (error) {
       if (!(error instanceof ConfigurationError)) throw error
       triggers.failed(error)
-      return ''
+      return undefined
     }
   }
   async function check(): Promise<void> {
-    if (await recordFingerprint(queries, feed, await readFingerprint()))
+    const found = await inspectTriggers()
+    state.hasTriggers = found !== undefined
+    if (await recordFingerprint(queries, feed, found?.fingerprint ?? '', found?.storageId))
       observer.event('tableChangesReset', fields)
   }
   async function reportUnfollowed(): Promise<void> {
@@ -65,4 +94,5 @@ export async function startMonitor(table: FollowedTable, signal: AbortSignal): P
 
   await check()
   void run()
+  return state
 }

@@ -48,6 +48,14 @@ export interface Feed {
   readonly columns: readonly string[]
 }
 
+/** How the key columns of a table compare text. */
+export interface KeyComparison {
+  /** `007` equals `7`, and `4.50` equals `4.5`. */
+  readonly foldsNumbers: boolean
+  /** Case, accents or padding may make no difference. */
+  readonly foldsText: boolean
+}
+
 const names = optionNames<TableChangesOptions>(
   { table: true, key: true, migrate: true, acceptCascades: true, everyMs: true },
   { keys: 'key', primaryKey: 'key', schema: 'table' },

@@ -2,6 +2,7 @@
  * How caches and other features follow table changes. It imports only types, so they do not load the triggers' code.
  */
 import type { Follower, Following } from './follower.ts'
+import type { KeyComparison } from './options.ts'
 import type { TableReader } from './table-reader.ts'
 
 export const changeSource: unique symbol = Symbol.for('holdfast.changeSource')
@@ -11,6 +12,8 @@ export interface ChangeSource {
   readonly feedId: string
   /** Whether the user gets keys as lists. */
   readonly hasListKey: boolean
+  /** `undefined` until the table has been inspected. */
+  comparison(): KeyComparison | undefined
   /** Installs the triggers if necessary. Every commit after it has resolved reaches the follower. */
   follow(follower: Follower): Promise<Following>
   /** Installs the triggers if necessary. */

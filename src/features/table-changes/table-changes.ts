@@ -20,7 +20,7 @@ import { topic } from '../messaging/topic/topic.ts'
 import type { GroupOptions } from '../messaging/topic/types.ts'
 import { recordReset, type TableChange } from './change-log.ts'
 import { startFollower } from './follower.ts'
-import { startMonitor } from './monitor.ts'
+import { startMonitor, type TableState } from './monitor.ts'
 import { defineFeed, type Feed, type TableChangesOptions } from './options.ts'
 import { createPublisher } from './publisher.ts'
 import { type ChangeSource, changeSource } from './source.ts'
@@ -75,16 +75,18 @@ function createTableChanges<Key>(
   const subject = `the table changes "${name}"`
   const calls = trackCalls(node, subject)
   const { running, stopping } = createLifecycle(subject, { drain: calls.drain })
-  const open = openOnce(async (): Promise<FollowedTable> => {
+  let state: TableState | undefined
+  const open = openOnce(async (): Promise<FollowedTable & { readonly state: TableState }> => {
     const database = await node.port('database')
     const table = { node, database, queries: createQueries(node.runtime, database), feed, options }
     await installTriggers(table)
-    await startMonitor(table, stopping)
-    return table
+    state = await startMonitor(table, stopping)
+    return { ...table, state }
   })
   const source: ChangeSource = {
     feedId: feed.id,
     hasListKey: typeof options.key !== 'string',
+    comparison: () => state?.comparison,
     follow: async (follower) => startFollower(await open(), follower),
     reader: async () => createTableReader(await open()),
   }

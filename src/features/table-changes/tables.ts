@@ -10,13 +10,14 @@ import { serverClocks } from '../messaging/outbox/outbox-table.ts'
 import { statements as mysql } from './migrations/001-baseline.mysql.sql'
 import { statements as postgres } from './migrations/001-baseline.postgres.sql'
 import { statements as sqlite } from './migrations/001-baseline.sqlite.sql'
+import { statements as rowOrigin } from './migrations/002-row-origin.postgres.sql'
 
 export const changeTables: PartTables = { postgres, mysql, sqlite }
 
 export const changeSchema: SqlSchema = {
   name: 'table-changes',
   baseline: changeTables,
-  migrations: [],
+  migrations: [{ name: 'row-origin', altersTable: 'holdfast_change', postgres: rowOrigin }],
 }
 
 export interface Queries {

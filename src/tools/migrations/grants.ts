@@ -71,7 +71,7 @@ END IF;
 FOR found IN SELECT oid FROM pg_class
   WHERE relkind = 'S' AND starts_with(relname, 'holdfast_') AND pg_table_is_visible(oid)
 LOOP
-  EXECUTE format('GRANT USAGE, SELECT ON SEQUENCE %s TO %I', found, '${role}');
+  EXECUTE format('GRANT USAGE, SELECT, UPDATE ON SEQUENCE %s TO %I', found, '${role}');
 END LOOP;
 END $holdfast$`
 

@@ -84,7 +84,7 @@ export function commonCases(place: Place): void {
     ])
   })
 
-  it('catches up on a backlog after a restart, without DDL or a reset', async () => {
+  it('serves nothing stale after a restart behind a backlog, and runs no DDL', async () => {
     const table = await createTable(place)
     await place.run(
       `INSERT INTO ${table} VALUES ${Array.from({ length: 2_501 }, (_, id) => `(${id}, 1)`)}`,
@@ -94,10 +94,44 @@ export function commonCases(place: Place): void {
     await first.node.stop()
     await place.run(`UPDATE ${table} SET cents = 2 WHERE id > 0`)
     const { prices, named } = await startPrices(place, table)
-    await eventually(() => prices.getAll([1, 1_001, 2_500])).toEqual([2, 2, 2])
-    const { loads } = prices.stats()
-    await prices.get(0)
-    expect([prices.stats().loads, named('migrationApplied')]).toEqual([loads, []])
+    expect(await prices.getAll([1, 1_001, 2_500])).toEqual([2, 2, 2])
+    await eventually(async () => {
+      await prices.get(2_500)
+      return prices.stats().nearHits
+    }).toBeGreaterThan(0)
+    expect([await prices.get(2_500), named('migrationApplied')]).toEqual([2, []])
+  })
+
+  it('removes the entries of every spelling that finds the row', async () => {
+    const { postgres, mysql, sqlite } = {
+      postgres: ['CHAR(6)', 'soap', ['soap  ', 'soap ']],
+      mysql: ['VARCHAR(6)', 'Soap', ['soap', 'SOAP', 'sOAP', 'söap']],
+      sqlite: ['TEXT COLLATE NOCASE', 'Soap', ['soap', 'SOAP', 'sOAP']],
+    }
+    const isMysql = place.url.startsWith('mysql') || place.url.startsWith('mariadb')
+    const text = isMysql ? mysql : place.connect ? postgres : sqlite
+    const number = [isMysql ? 'INT(6) ZEROFILL' : 'INT', '42', ['0042', '+42', '42', ' 42']]
+    for (const [type, own, others] of [text, number]) {
+      const table = await createTable(place, `id ${type} PRIMARY KEY, cents INT`)
+      await place.run(`INSERT INTO ${table} VALUES ('${own}', 1)`)
+      const { prices } = await startPrices(place, table)
+      const keys = [own, ...others]
+      expect(await prices.getAll(keys)).toEqual(keys.map(() => 1))
+      await place.run(`UPDATE ${table} SET cents = 2`)
+      await eventually(() => prices.getAll(keys)).toEqual(keys.map(() => 2))
+    }
+  })
+
+  it('gives a reset for a key that is too long for a message', async () => {
+    const table = await createTable(place, 'n INT PRIMARY KEY, id TEXT')
+    const { node, consume } = define(place, table)
+    const seen = consume()
+    await node.start()
+    await place.run(`INSERT INTO ${table} VALUES (1, '${'a'.repeat(50_000)}'), (2, 'later')`)
+    await eventually(() => seen.map(({ kind, key }) => key ?? kind).sort()).toEqual([
+      'later',
+      'reset',
+    ])
   })
 
   it('names what is missing, and starts with the triggers of sql()', async () => {
@@ -167,6 +201,18 @@ export function serverCases(place: Place): void {
     await tx.query('COMMIT')
     tx.release()
     await eventually(() => prices.get(1)).toBe(1)
+  })
+
+  it('lets writers go on after the key column is renamed, and resets for their rows', async () => {
+    const table = await createTable(place)
+    const { node, consume } = define(place, table)
+    const seen = consume()
+    await node.start()
+    await place.run(`ALTER TABLE ${table} RENAME COLUMN id TO product`)
+    await place.run(`INSERT INTO ${table} VALUES (1, 1)`)
+    await place.run(`UPDATE ${table} SET cents = 2`)
+    await place.run(`DELETE FROM ${table}`)
+    await eventually(() => seen.slice(0, 3)).toEqual(Array(3).fill({ kind: 'reset' }))
   })
 
   it('lets writers through while its installation waits for a lock', async () => {

@@ -40,7 +40,7 @@ export function define(place: Place, table: string, options = {}, engines = plac
         near: lru({ entriesMax: 100 }),
         follows: [changes],
         load: async (id) =>
-          (await place.run(`SELECT cents FROM ${table} WHERE id = ${id}`))[0]?.cents ?? null,
+          (await place.run(`SELECT cents FROM ${table} WHERE id = '${id}'`))[0]?.cents ?? null,
       }),
     consume() {
       const seen: unknown[] = []

@@ -77,7 +77,7 @@ it(
 )
 
 it(
-  'reports a missing trigger, and resets even a store that cannot be cleared when it is back',
+  'reads the source while a trigger is missing, and resets even a store that cannot be cleared when it is back',
   inShop(async ({ db, start, pass, events }) => {
     const engines = { cache: changed(sqlite('/cache.db'), 'cache', () => ({ clear: undefined })) }
     const { prices, read } = await start({ engines })
@@ -86,10 +86,15 @@ it(
     db.exec(`DROP TRIGGER ${name}; UPDATE products SET cents = 2`)
     await pass(6_000)
     expect(events).toContain('tableTriggersMissing')
-    expect(await read()).toEqual([1, 1, 1])
+    expect(await read()).toEqual([2, 2, 2])
     db.exec(sql)
     await pass(6_000)
-    expect(await read()).toEqual([2, 2, 2])
+    const { loads } = prices.stats()
+    expect([await read(), await read()]).toEqual([
+      [2, 2, 2],
+      [2, 2, 2],
+    ])
+    expect(prices.stats().loads).toBe(loads + 3)
   }),
 )
 
@@ -196,3 +201,84 @@ it.for(['get', 'getAll'])(
       expect([await prices.get('a'), await pages.get('a')]).toEqual([1, 'costs 2'])
     })(),
 )
+
+it(
+  'installs the triggers on a table that has replaced the followed one',
+  inShop(async ({ db, start, pass }) => {
+    const { prices, read } = await start()
+    db.exec(`CREATE TABLE next (sku TEXT PRIMARY KEY, brand TEXT, cents INT); INSERT INTO next SELECT sku, brand, 2 FROM products;
+      DROP TABLE products; ALTER TABLE next RENAME TO products`)
+    await pass(6_000)
+    expect(await read()).toEqual([2, 2, 2])
+    const { loads } = prices.stats()
+    db.exec("UPDATE products SET cents = 3 WHERE sku = 'a'")
+    await pass(1_000)
+    expect([await read(), prices.stats().loads]).toEqual([[3, 2, 2], loads + 1])
+  }),
+)
+
+it(
+  'reads the source in every process behind a backlog, which a slow cache replaces by one reset',
+  inShop(async ({ db, start, pass, events }) => {
+    const drop = (store) => async (name, keys) => pass(50).then(() => store.drop(name, keys))
+    const slow = changed(sqlite('/test.db'), 'cache', (store) => ({ drop: drop(store) }))
+    const apps = [await start({ engines: { cache: slow } }), await start()]
+    db.exec(`WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers LIMIT 12000)
+      INSERT INTO products SELECT n, 'z', 1 FROM numbers; UPDATE products SET cents = 2 WHERE brand = 'x'`)
+    for (let seconds = 1; seconds <= 4; seconds++) {
+      await pass(1_000)
+      for (const { read } of apps) expect(await read()).toEqual([2, 2, 1])
+    }
+    expect(events.filter((event) => event === 'tableChangesSkipped')).toHaveLength(1)
+    const loads = () => apps.map(({ prices }) => prices.stats().loads)
+    const before = loads()
+    for (const { read } of apps) await read()
+    expect(loads()).toEqual(before)
+  }),
+)
+
+it(
+  'keeps its other entries after a backlog that it can work through',
+  inShop(async ({ db, start, pass }) => {
+    const { prices, read } = await start()
+    db.exec(`WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers LIMIT 3000)
+      INSERT INTO products SELECT n, 'z', 1 FROM numbers`)
+    await pass(3_000)
+    expect([await read(), prices.stats().loads]).toEqual([[1, 1, 1], 3])
+  }),
+)
+
+it(
+  'serves its entries while the database is unreachable',
+  inShop(async ({ db, start, pass }) => {
+    let isDown = false
+    const database = changed(sqlite(db), 'database', (store) => ({
+      run: (statement) => (isDown ? down() : store.run(statement)),
+    }))
+    const { prices, read } = await start({ engines: { database } })
+    isDown = true
+    await pass(20_000)
+    expect([await read(), prices.stats().loads]).toEqual([[1, 1, 1], 3])
+    isDown = false
+  }),
+)
+
+it('does not store a value in another spelling whose row changed during the load', () =>
+  inVirtualTime(async (world, runtime) => {
+    const db = new DatabaseSync(':memory:')
+    db.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, cents INT); INSERT INTO t VALUES (7, 1)')
+    await using node = world.node(runtime, { database: sqlite(db), otherwise: sqlite('/test.db') })
+    const prices = cache(node, 'prices', {
+      freshMs: 3_600_000,
+      follows: [tableChanges(node, 't', { table: 't', key: 'id' })],
+      async load(id) {
+        const { cents } = db.prepare('SELECT cents FROM t WHERE id = ?').get(id)
+        db.exec('UPDATE t SET cents = 2 WHERE cents = 1')
+        await sleep(runtime.timers, 1_000)
+        return cents
+      },
+    })
+    await node.start()
+    await prices.get('007')
+    expect(await prices.get('007')).toBe(2)
+  }))

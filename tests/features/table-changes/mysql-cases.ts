@@ -74,6 +74,43 @@ export function mysqlCases(startServer: typeof mariadbServer): void {
     expect(await waiting).toMatchObject({ affectedRows: 2 })
   })
 
+  it('refuses a table without transactions, and leaves no trigger on it', async () => {
+    const table = await createTable(place)
+    await place.run(`ALTER TABLE ${table} ENGINE=MyISAM`)
+    await expect(define(place, table).node.start()).rejects.toThrow('its engine is MyISAM')
+    expect(await place.run(`SHOW TRIGGERS LIKE '${table}'`)).toEqual([])
+  })
+
+  it('notices a TRUNCATE', async () => {
+    await createTable(place)
+    const table = '商品-list'
+    await place.run(`CREATE TABLE "${table}" (id INT PRIMARY KEY)`)
+    const { node, consume } = define(place, table)
+    const seen = consume()
+    await node.start()
+    await place.run(`TRUNCATE "${table}"`)
+    // A start checks at once.
+    await define(place, table).node.start()
+    await eventually(() => seen[0]).toEqual({ kind: 'reset' })
+  })
+
+  it('keeps one trigger for each event after a tool has copied them under other names', async () => {
+    const table = await createTable(place)
+    await define(place, table).node.start()
+    const triggers = () => place.run(`SHOW TRIGGERS LIKE '${table}'`)
+    for (const { Trigger, Event, Statement } of await triggers()) {
+      await place.run(
+        `CREATE TRIGGER ${Trigger}_v2 AFTER ${Event} ON ${table} FOR EACH ROW ${Statement}`,
+      )
+      if (Event !== 'DELETE') await place.run(`DROP TRIGGER ${Trigger}`)
+    }
+    await define(place, table).node.start()
+    const names = (await triggers()).map(({ Trigger }) =>
+      Trigger.replace(/^holdfast_change_\w{16}_/, ''),
+    )
+    expect(names.sort()).toEqual(['delete', 'insert_v2', 'update_v2'])
+  })
+
   it('refuses a cascade unless it is accepted by name', async () => {
     const parent = await createTable(place)
     const table = await createTable(

@@ -116,6 +116,22 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'on Postgres', () =>
     },
   )
 
+  it('lets a new owner add partitions, and refuses an unlogged table', async () => {
+    const table = await createTable(place)
+    await place.run(`ALTER TABLE ${table} SET UNLOGGED`)
+    await expect(startPrices(place, table)).rejects.toThrow('SET LOGGED')
+    await place.run('CREATE TABLE owned (id int, cents int) PARTITION BY RANGE (id)')
+    await startPrices(place, 'owned')
+    await place.run(
+      'CREATE ROLE heir; GRANT CREATE ON SCHEMA public TO heir; ALTER TABLE owned OWNER TO heir',
+    )
+    await startPrices(place, 'owned')
+    await place.run(
+      'BEGIN; SET LOCAL ROLE heir; CREATE TABLE rest PARTITION OF owned DEFAULT; COMMIT',
+    )
+    expect(await place.run('SELECT * FROM rest')).toEqual([])
+  })
+
   it('follows partitions, and notices afterwards what fired no trigger', async () => {
     await createTable(place)
     await place.run(

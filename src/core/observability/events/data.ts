@@ -150,7 +150,10 @@ export const caches: Section = {
     '{name}: the triggers of {table} miss {missedWrites}; restart a process that may install them, or run the statements in this event',
   ),
   tableChangesReset: warn(
-    '{name}: the triggers or partitions of {table} have changed, so its caches and groups get a reset',
+    '{name}: {table}, its triggers or its partitions have changed, so its caches and groups get a reset',
+  ),
+  tableChangesSkipped: info(
+    '{name}: {follower} is far behind or gets no changes, so it reads the source and is cleared afterwards',
   ),
   tableUnfollowed: warn(
     '{name}: no process has followed the table {table} for an hour, and its changes pile up; start a follower, or run: {removal}',

@@ -10,7 +10,8 @@ const reference = /\bpg_(?:table|function)_is_visible\(oid\)|(?<![\w.$])holdfast
 /** These are followed by a name that belongs to no schema, or to that of its table. */
 const unqualified =
   /\b(?:create (?:unique )?index(?: concurrently)?(?: if not exists)?|as|constraint|listen|notify|of|publication|release|savepoint|to|trigger(?: if (?:not )?exists)?)\s+$/i
-const takesName = /\b(?:nextval|setval|to_regclass|to_regproc|pg_get_serial_sequence)\($/i
+const takesName =
+  /\b(?:nextval|setval|to_regclass|to_regproc|pg_get_serial_sequence|pg_sequence_last_value)\($/i
 
 /**
  * Qualifies every table, sequence, function and row type whose name begins with `holdfast_`, also in function bodies,

@@ -8,6 +8,8 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 
 export const reservedPrefix = '\u001fholdfast:'
 export const tagPrefix: string = `${reservedPrefix}tag:`
+/** See `invalidation/spellings.ts`. A load reads such a tag first, so its deletion needs no log. */
+export const spellingTagPrefix: string = `${tagPrefix}key:`
 export const keyLengthMax = 16_384
 const tagsMax = 100
 const digestKey = new Uint8Array(32)
@@ -47,6 +49,9 @@ export function toStoredKey(runtime: Runtime, key: string): string {
 
 export const toNoticeKey = (runtime: Runtime, storedKey: string): string =>
   `${reservedPrefix}failed:${digest(runtime, storedKey)}`
+
+export const toSpellingTagKey = (runtime: Runtime, foldedKey: string): string =>
+  spellingTagPrefix + digest(runtime, foldedKey)
 
 export function toTagKey(runtime: Runtime, name: string, tag: string): string {
   requireLength(`tag of the cache "${name}"`, tag, keyLengthMax)

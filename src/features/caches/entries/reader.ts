@@ -7,8 +7,8 @@ import type { CacheAnswer } from '../../../core/ports/data/cache-store.ts'
 import { abortedWaitError, untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import type { CacheContext } from '../context.ts'
 import { type Entry, type EntryCodec, hasTags } from '../entry.ts'
+import type { Followers } from '../invalidation/follows.ts'
 import type { Pending } from '../invalidation/pending.ts'
-import { isLoadOfFollower } from '../load-slots.ts'
 import type { Loader } from '../loader.ts'
 import type { LoadResult } from '../loads/fills.ts'
 import type { NearTier } from '../near-tier.ts'
@@ -34,6 +34,7 @@ interface ReaderParts<Value> {
   readonly near: NearTier<Value> | undefined
   readonly loads: Loader | undefined
   readonly pending: Pending
+  readonly followers: Followers
 }
 
 type Finder = Pick<Loader, 'find' | 'bypass'>
@@ -43,8 +44,8 @@ const ageSampling = 64
 
 export function createReader<Value>(
   { node, name, stopped, calls, counters, tick }: CacheContext,
-  { concurrency, loadAll, coherence, mappings, version = 1 }: Settings<Value>,
-  { shared, entries, tags, near, loads, pending }: ReaderParts<Value>,
+  { concurrency, loadAll, coherence, version = 1 }: Settings<Value>,
+  { shared, entries, tags, near, loads, pending, followers }: ReaderParts<Value>,
 ): Reader<Value> {
   const { runtime, observer } = node
   const select = (answer: CacheAnswer): VersionAnswer => selectVersion(answer, version)
@@ -156,7 +157,7 @@ export function createReader<Value>(
   }
 
   const readPage: Reader<Value>['readAll'] = (keys, signal) => {
-    if (isLoadOfFollower(mappings)) return readSource(keys, signal)
+    if (followers.mustReadSource()) return readSource(keys, signal)
     const hits = keys.map(([, storedKey]) => near?.get(storedKey))
     const missing = keys.flatMap(([, storedKey], index) => (hits[index] ? [] : [storedKey]))
     if (missing.length === 0) return Promise.all(hits)

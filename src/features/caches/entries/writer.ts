@@ -15,6 +15,7 @@ import type { CacheAnswer } from '../../../core/ports/data/cache-store.ts'
 import type { CacheContext } from '../context.ts'
 import type { EncodedEntry, EntryCodec } from '../entry.ts'
 import { resetTagsOf } from '../invalidation/follows.ts'
+import { spellingTags } from '../invalidation/spellings.ts'
 import { type CacheSetOptions, retainMaxMs, type Settings } from '../options.ts'
 import { rethrowInvalid, type SharedTier } from '../shared-tier.ts'
 import type { Source } from '../source.ts'
@@ -124,7 +125,10 @@ export function createWriter<Value>(
         const setting = inOrder(
           storedKey,
           'set',
-          encoding.then((entry) => () => put(storedKey, entry, tagKeys)),
+          encoding.then(
+            (entry) => () =>
+              put(storedKey, entry, [...tagKeys, ...spellingTags(node.runtime, mappings, key)]),
+          ),
         )
         storing.set(setting, tagKeys)
         return setting.finally(() => storing.delete(setting))

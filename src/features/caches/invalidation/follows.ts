@@ -1,18 +1,22 @@
 /**
- * Removes the entries of a cache whose rows have changed. Nothing is skipped: a batch is repeated until the engine has taken it.
+ * Removes the entries of a cache whose rows have changed. A batch is repeated until the engine has taken it.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { Batch } from '../../table-changes/change-log.ts'
 import type { CacheContext } from '../context.ts'
-import { tagPrefix, toKeyText, toStoredKey, toTagKey } from '../entries/keys.ts'
+import { tagPrefix, toKeyText, toTagKey } from '../entries/keys.ts'
+import { isLoadOfFollower } from '../load-slots.ts'
 import type { SharedTier } from '../shared-tier.ts'
 import type { Mapping } from './follow-option.ts'
 import type { Remove } from './removal.ts'
+import { keysToRemove } from './spellings.ts'
 
 export interface Followers {
   start(): Promise<void>
+  /** Whether there is evidence that entries are stale, or the caller must not see one that is about to be removed. */
+  mustReadSource(): boolean
   /** Resolves after `stopping`, once other processes can take over. Never rejects. */
   drain(): Promise<unknown>
 }
@@ -39,11 +43,14 @@ export function createFollowers(
   const { runtime, observer } = node
   const keySubject = `key from follows of the cache "${name}"`
 
-  function storedKeysOf({ source, key, tag }: Mapping, columns: readonly string[]): string[] {
+  function storedKeysOf(mapping: Mapping, columns: readonly string[]): string[] {
+    const { source, key, tag } = mapping
     const rowKey = source.hasListKey ? columns : (columns[0] as string)
     return [
       ...(key
-        ? [key(rowKey)].flat().map((one) => toStoredKey(runtime, toKeyText(keySubject, one)))
+        ? [key(rowKey)]
+            .flat()
+            .flatMap((one) => keysToRemove(runtime, mapping, toKeyText(keySubject, one)))
         : []),
       ...(tag ? [tag(rowKey)].flat().map((one) => toTagKey(runtime, name, one)) : []),
     ]
@@ -62,19 +69,29 @@ export function createFollowers(
     await (tagKeys.length > 0 ? remove(tagKeys) : clear())
   }
 
+  const behind = new Set<unknown>()
   const followers = [...new Set(mappings.map(({ source }) => source))].map((source) => {
     const own = mappings.filter((mapping) => mapping.source === source)
     function apply(batch: Batch): Promise<void> {
       const stale = findStale(own, batch)
       return stale === 'all' ? reset() : remove(stale)
     }
+    const onLag = (isBehind: boolean): void =>
+      void (isBehind ? behind.add(source) : behind.delete(source))
     // Entries that were cached before the first start may be stale already.
     return openOnce(() =>
-      source.follow({ name: `cache ${node.namespace}/${name}`, start: 'reset', stopping, apply }),
+      source.follow({
+        name: `cache ${node.namespace}/${name}`,
+        start: 'reset',
+        stopping,
+        apply,
+        onLag,
+      }),
     )
   })
 
   return {
+    mustReadSource: () => behind.size > 0 || isLoadOfFollower(mappings),
     async start() {
       if (followers.length === 0) return
       const started = await Promise.all(followers.map((start) => start()))

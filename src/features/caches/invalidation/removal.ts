@@ -1,7 +1,7 @@
 /**
  * Removes the keys and tags that a committed transaction has invalidated. After an error, the caller repeats all of them.
  */
-import { tagPrefix } from '../entries/keys.ts'
+import { spellingTagPrefix, tagPrefix } from '../entries/keys.ts'
 import type { Tags } from '../entries/tags.ts'
 
 /** Takes stored keys, of entries or of tags. */
@@ -15,7 +15,9 @@ export function createRemoval(tags: Tags, drop: Remove): Remove {
     const distinct = [...new Set(storedKeys)]
     for (let from = 0; from < distinct.length; from += dropMax) {
       const keys = distinct.slice(from, from + dropMax)
-      const tagKeys = keys.filter((key) => key.startsWith(tagPrefix))
+      const tagKeys = keys.filter(
+        (key) => key.startsWith(tagPrefix) && !key.startsWith(spellingTagPrefix),
+      )
       if (tagKeys.length > 0) await Promise.all(tagKeys.map((key) => tags.logDeletion(key)))
       await drop(keys)
     }

@@ -11,6 +11,7 @@ import type { Tags } from '../entries/tags.ts'
 import { mayHaveOtherVersions, withOtherVersions } from '../entries/versions.ts'
 import type { EntryCodec } from '../entry.ts'
 import { resetTagsOf } from '../invalidation/follows.ts'
+import { spellingTags } from '../invalidation/spellings.ts'
 import type { Unstored } from '../near-tier.ts'
 import type { Settings } from '../options.ts'
 import type { SharedTier } from '../shared-tier.ts'
@@ -108,11 +109,15 @@ export function createFills<Value>(
       const lease = claim.answer?.right
       const position = lease && (await tags.position())
       const resetTags = lease && mappings.length > 0 ? await resetTagsOf(shared) : []
+      const keyTags = spellingTags(runtime, mappings, key)
+      // After a failure, which the shared tier reports, the value is not stored.
+      const before =
+        lease && keyTags.length > 0 ? await tags.versions(keyTags, timeoutMs).catch(() => []) : []
       const request: LoadRequest = {
         key,
         flight,
         isRefresh,
-        tagKeys: resetTags,
+        tagKeys: [...resetTags, ...keyTags],
         freshMs: undefined,
       }
       const loadedAt = tick()
@@ -135,8 +140,12 @@ export function createFills<Value>(
       const filledAt = tick()
       try {
         if (tagKeys.length > 0) {
-          text = withTags(await tags.versions(tagKeys, retainMs))
-          if (await tags.mayBeDeletedSince(position, tagKeys)) {
+          const versions = await tags.versions(tagKeys, retainMs)
+          text = withTags(versions)
+          const hasRowChanged = versions.some(
+            ([tag, version]) => tag === keyTags[0] && version !== before[0]?.[1],
+          )
+          if (hasRowChanged || (await tags.mayBeDeletedSince(position, tagKeys))) {
             // A version that no tag has makes this a miss, which shows the waiters that a load was discarded.
             const discarded = withTags([[tagKeys[0] as string, random.id('cache-tag')]])
             await (isRefresh ? release(lease) : fill(lease, discarded, timeoutMs))

@@ -2,7 +2,7 @@
  * What each SQL engine supplies to capture the changes of a table.
  */
 import type { SqlDialect } from '../../../core/ports/transaction.ts'
-import type { Feed } from '../options.ts'
+import type { Feed, KeyComparison } from '../options.ts'
 import type { Queries } from '../tables.ts'
 
 export interface TriggerEngine {
@@ -26,6 +26,11 @@ export interface Inspection {
   readonly refusal?: string | undefined
   /** Changes whenever writes may have gone unnoticed. `undefined` if a trigger is missing or disabled. */
   readonly fingerprint: string | undefined
+  /** Differs for another table of the same name. */
+  readonly tableId: string
+  /** Changes when the table is emptied without a trigger, where the fingerprint does not show that. */
+  readonly storageId?: string | undefined
+  readonly comparison: KeyComparison
   /** Rare writes that the triggers miss until `repairs` have run. */
   readonly missedWrites?: string | undefined
   /** The statements that bring the triggers up to date. */

@@ -1,6 +1,7 @@
 /**
- * The triggers on MySQL and MariaDB. Each has one statement, so that migration tools need no `DELIMITER`.
+ * The triggers on MySQL and MariaDB.
  */
+import { hasErrorCode } from '../../../core/errors/client-error.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Feed } from '../options.ts'
 import type { Queries } from '../tables.ts'
@@ -19,10 +20,21 @@ import {
 export const mysqlKeyText = (value: string): string =>
   `CONVERT(IF(CHARSET(CONCAT(${value})) = 'binary', LOWER(HEX(${value})), CONCAT(${value})) USING utf8mb4)`
 
-const namesOf = (feed: Feed): string[] => rowEvents.map((event) => `${prefixOf(feed)}_${event}`)
-const dropTrigger = (name: string): string => `DROP TRIGGER IF EXISTS ${name}`
+const dropTrigger = (name: string): string => `DROP TRIGGER IF EXISTS ${quote('mysql', name)}`
+const numericTypes = /int$|^(?:decimal|float|double|year|date|datetime|time)$/
 
-function create(feed: Feed): readonly string[] {
+/** A reset is all that can be said after a key column was renamed or dropped. */
+const withHandler = ({ id }: Feed, body: string): string => `BEGIN
+  DECLARE EXIT HANDLER FOR 1054 INSERT INTO holdfast_change (feed) VALUES ('${id}');
+  ${body};
+END`
+
+/** @param wrap is left out for migration tools, which would need a `DELIMITER` for a body with several statements. */
+function create(
+  feed: Feed,
+  events: readonly (typeof rowEvents)[number][] = rowEvents,
+  wrap = (_: Feed, body: string): string => body,
+): readonly string[] {
   const table = tableOf('mysql', feed)
   const columns = feed.columns.map((column) => quote('mysql', column))
   const keyOf = (row: string): string =>
@@ -31,11 +43,11 @@ function create(feed: Feed): readonly string[] {
     checkInsertPrivilege,
     // The creator also needs SELECT to read OLD and NEW.
     `SELECT ${columns.join(', ')} FROM ${table} WHERE 1 = 0`,
-    ...rowEvents.map(
+    ...events.map(
       (
         event,
       ) => `CREATE TRIGGER IF NOT EXISTS ${prefixOf(feed)}_${event} AFTER ${event.toUpperCase()} ON ${table} FOR EACH ROW
-  ${recordChange(feed, event, keyOf)}`,
+  ${wrap(feed, recordChange(feed, event, keyOf))}`,
     ),
   ]
 }
@@ -50,9 +62,41 @@ async function findCascades({ read }: Queries, feed: Feed): Promise<string[]> {
   )
 }
 
+/**
+ * InnoDB gives a table or partition a new id at each `TRUNCATE` or rebuild. It encodes unusual characters of names.
+ * @returns `undefined` without the privilege `PROCESS`.
+ */
+async function readStorageId(
+  { read }: Queries,
+  path: string,
+  isMariadb: boolean,
+): Promise<string | undefined> {
+  const pattern = path.toLowerCase().replace(/[^\w/]+/g, '%')
+  try {
+    const rows = await read(
+      `SELECT table_id AS id FROM information_schema.innodb_${isMariadb ? 'sys_' : ''}tables
+      WHERE LOWER(name) LIKE ? OR LOWER(name) LIKE ? ORDER BY 1`,
+      pattern,
+      `${pattern}#p#%`,
+    )
+    return rows.map(({ id }) => id).join()
+  } catch (error) {
+    if (hasErrorCode(error, /^1227$/)) return undefined
+    throw error
+  }
+}
+
 export const mysqlTriggers: TriggerEngine = {
-  create,
-  drop: async (_, feed) => namesOf(feed).map(dropTrigger),
+  create: (feed) => create(feed),
+  async drop({ read }, feed) {
+    const found = await read(
+      'SELECT trigger_name AS name FROM information_schema.triggers WHERE trigger_schema = DATABASE() AND trigger_name LIKE ?',
+      `${prefixOf(feed)}%`,
+    )
+    // The server hides triggers from a user without the privilege.
+    const usual = rowEvents.map((event) => `${prefixOf(feed)}_${event}`)
+    return [...new Set([...usual, ...found.map(({ name }) => textOf(name))])].map(dropTrigger)
+  },
   privileges: 'grant TRIGGER and SELECT on the table, and INSERT on holdfast_change',
   async inspect(queries, feed, acceptCascades) {
     const columns = await queries.read(
@@ -62,6 +106,12 @@ export const mysqlTriggers: TriggerEngine = {
       feed.table,
     )
     if (columns.length === 0) return undefined
+    const [table = {}] = await queries.read(
+      `SELECT engine AS storage, CONCAT(UNIX_TIMESTAMP(create_time)) AS id, CONCAT(table_schema, '/', table_name) AS path, VERSION() AS server
+      FROM information_schema.tables WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ?`,
+      feed.schema ?? null,
+      feed.table,
+    )
     const triggers = await queries.read(
       `SELECT trigger_name AS name, CONCAT(UNIX_TIMESTAMP(created)) AS version FROM information_schema.triggers
       WHERE event_object_schema = DATABASE() AND event_object_table = ? ORDER BY 1`,
@@ -69,30 +119,54 @@ export const mysqlTriggers: TriggerEngine = {
     )
     const triggerNames = triggers.map(({ name }) => textOf(name))
     const own = triggers.filter(({ name }) => textOf(name).startsWith(prefixOf(feed)))
-    const missing = namesOf(feed).filter((name) => !triggerNames.includes(name))
-    const missingAmong = (rows: typeof columns): string[] =>
-      findMissingColumns(
-        feed,
-        rows.map(({ name }) => textOf(name)),
+    // gh-ost adds a suffix to the names of the triggers that it copies.
+    const namesFor = (event: string): string[] =>
+      triggerNames.filter((name) => name.startsWith(`${prefixOf(feed)}_${event}`))
+    const missing = rowEvents.filter((event) => namesFor(event).length === 0)
+    // A table that was renamed has taken the triggers, and their names, with it.
+    const toDrop = rowEvents.flatMap((event) =>
+      missing.includes(event) ? [`${prefixOf(feed)}_${event}`] : namesFor(event).slice(1),
+    )
+    const keyTypes = columns
+      .filter(({ name }) =>
+        feed.columns.some((key) => key.toLowerCase() === textOf(name).toLowerCase()),
       )
+      .map(({ type }) => textOf(type))
 
     async function findRefusal(): Promise<string | undefined> {
       if (!Number(columns[0]?.own))
         return "it is in another database than the node's; follow it from a node whose URL names that database"
-      if (missingAmong(columns.filter(({ type }) => textOf(type) !== 'timestamp')).length > 0)
+      if (table.storage !== null && textOf(table.storage) !== 'InnoDB')
+        return `its engine is ${textOf(table.storage)}, whose writes cannot share a transaction with holdfast_change; run ALTER TABLE … ENGINE=InnoDB`
+      if (keyTypes.includes('timestamp'))
         return "the text of a TIMESTAMP depends on each writer's time zone; leave that column out of key"
       const cascades = await findCascades(queries, feed)
       if (cascades.every((name) => acceptCascades.includes(name))) return undefined
       return `a foreign key can change its rows by a cascade, which fires no trigger; remove the cascade, or follow the parent table too and set acceptCascades: ${JSON.stringify(cascades)}`
     }
     return {
-      missingColumns: missingAmong(columns),
+      missingColumns: findMissingColumns(
+        feed,
+        columns.map(({ name }) => textOf(name)),
+      ),
       triggerNames,
       refusal: await findRefusal(),
       fingerprint:
         missing.length > 0 ? undefined : own.map(({ version }) => textOf(version)).join(),
-      // A table that was renamed has taken the triggers, and their names, with it.
-      repairs: missing.length > 0 ? [...missing.map(dropTrigger), ...create(feed)] : [],
+      tableId: textOf(table.id),
+      storageId: await readStorageId(
+        queries,
+        textOf(table.path),
+        /mariadb/i.test(textOf(table.server)),
+      ),
+      comparison: {
+        foldsNumbers: keyTypes.some((type) => numericTypes.test(type)),
+        foldsText: keyTypes.some((type) => !numericTypes.test(type)),
+      },
+      repairs: [
+        ...toDrop.map(dropTrigger),
+        ...(missing.length > 0 ? create(feed, missing, withHandler) : []),
+      ],
     }
   },
 }

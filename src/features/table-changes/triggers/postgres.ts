@@ -2,16 +2,10 @@
  * The triggers on Postgres. They send no `NOTIFY`, which would make the writers commit one at a time, and forbid
  * `PREPARE TRANSACTION`.
  */
+import type { Rows } from '../../../core/runtime/migrations/sql-schema.ts'
 import { cancelAutovacuum, lockedBlock } from '../../../core/runtime/migrations/sql-statements.ts'
 import type { Feed } from '../options.ts'
-import {
-  checkInsertPrivilege,
-  prefixOf,
-  quote,
-  recordChange,
-  type TriggerEngine,
-  tableOf,
-} from './engine.ts'
+import { checkInsertPrivilege, prefixOf, quote, type TriggerEngine, tableOf } from './engine.ts'
 
 const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
 
@@ -26,8 +20,32 @@ const treeOf = (table: string): string => `(WITH RECURSIVE tree (relid) AS (SELE
 const withPlanDependency = (value: string): string =>
   `CASE WHEN '0'::regclass IS NOT NULL THEN ${value} END`
 const oidConstant = (table: string): string => `quote_literal(${table}::oid) || '::regclass'`
-const hasPlanDependency = (table: string): string =>
-  `bool_and(strpos(pg_get_functiondef(tgfoid), ${oidConstant(table)}) > 0)`
+
+/** Whether the function has the present body, and the table's owner may execute it, which a new partition needs. */
+const isCurrent = (table: string): string =>
+  `bool_and(strpos(pg_get_functiondef(tgfoid), ${oidConstant(table)}) > 0 AND strpos(pg_get_functiondef(tgfoid), 'pg_subscription_rel') > 0
+    AND has_function_privilege((SELECT relowner FROM pg_class WHERE oid = ${table}), tgfoid, 'EXECUTE'))`
+
+/**
+ * A subscriber that receives `holdfast_change` gets the publisher's rows, and needs none of its own.
+ * OLD is null in an INSERT and NEW in a DELETE, and a key with a null gives no change. A row without keys is a reset, which is
+ * all that can be said after a key column was renamed or dropped.
+ */
+const bodyOf = (
+  { id }: Feed,
+  keyOf: (row: string) => string,
+): string => `DECLARE old_text text; new_text text; BEGIN
+  IF current_setting('session_replication_role') = 'replica' THEN
+    IF EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = 'holdfast_change'::regclass) THEN RETURN NULL; END IF;
+  END IF;
+  IF TG_OP <> 'TRUNCATE' THEN BEGIN
+    old_text := ${withPlanDependency(keyOf('OLD'))};
+    new_text := ${withPlanDependency(keyOf('NEW'))};
+  EXCEPTION WHEN undefined_column THEN NULL;
+  END; END IF;
+  INSERT INTO holdfast_change (feed, old_key, new_key) VALUES ('${id}', old_text, new_text);
+  RETURN NULL;
+END`
 
 function create(feed: Feed): readonly string[] {
   const name = prefixOf(feed)
@@ -41,18 +59,13 @@ function create(feed: Feed): readonly string[] {
   CREATE TRIGGER ${name}_${suffix} AFTER ${events} ON ${table} FOR EACH ${each} EXECUTE FUNCTION ${name}();
 END IF;
 ALTER TABLE ${table} ENABLE ALWAYS TRIGGER ${name}_${suffix};`
-  // OLD is null in an INSERT and NEW in a DELETE, and a key with a null gives no change.
   return [
-    lockedBlock(`IF (SELECT count(DISTINCT tgname) = 2 AND bool_and(tgenabled = 'A') AND ${hasPlanDependency(oid)} FROM pg_trigger
+    lockedBlock(`IF (SELECT count(DISTINCT tgname) = 2 AND bool_and(tgenabled = 'A') AND ${isCurrent(oid)} FROM pg_trigger
   WHERE starts_with(tgname, '${name}') AND tgrelid IN ${treeOf(oid)}) THEN RETURN; END IF;
 ${checkInsertPrivilege};
 ${cancelAutovacuum(table)}PERFORM ${keyOf('followed')} FROM ${table} AS followed WHERE false;
-CREATE OR REPLACE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $holdfast_body$ BEGIN
-  IF TG_OP = 'TRUNCATE' THEN INSERT INTO holdfast_change (feed) VALUES ('${feed.id}');
-  ELSE ${recordChange(feed, 'update', (row) => withPlanDependency(keyOf(row)))};
-  END IF;
-  RETURN NULL;
-END $holdfast_body$;
+CREATE OR REPLACE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $holdfast_body$
+${bodyOf(feed, keyOf)} $holdfast_body$;
 EXECUTE replace(pg_get_functiondef(to_regproc('${name}')), ${oidConstant('0')}, ${oidConstant(oid)});
 EXECUTE format('ALTER FUNCTION %s() SET search_path = pg_catalog, %s, pg_temp', to_regproc('${name}'),
   (SELECT relnamespace::regnamespace FROM pg_class WHERE oid = 'holdfast_change'::regclass));
@@ -68,6 +81,20 @@ ${trigger('truncate', 'TRUNCATE', 'STATEMENT')}`),
   ]
 }
 
+/** Numbers, dates and times. */
+const isNumeric = ({ category }: Rows[number]): boolean => category === 'N' || category === 'D'
+
+function findRefusal(keyColumns: Rows): string | undefined {
+  const virtual = keyColumns.find(({ computed }) => Number(computed))
+  if (virtual !== undefined)
+    return `triggers cannot read the virtual column "${virtual.name}"; make it STORED, or use another key`
+  if (Number(keyColumns[0]?.unlogged))
+    return 'it is unlogged, so a crash empties it without a trigger; run ALTER TABLE … SET LOGGED'
+  return Number(keyColumns[0]?.inherited)
+    ? 'other tables inherit from it, and their rows do not fire its triggers; follow each of those, or use declarative partitioning'
+    : undefined
+}
+
 export const postgresTriggers: TriggerEngine = {
   create,
   drop: async (_, feed) => [`DROP FUNCTION IF EXISTS ${prefixOf(feed)}() CASCADE`],
@@ -75,7 +102,10 @@ export const postgresTriggers: TriggerEngine = {
   async inspect({ read }, feed) {
     const table = tableOf('postgres', feed)
     const columns = await read(
-      `SELECT attname::text AS name, (relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = attrelid))::int AS inherited
+      `SELECT attname::text AS name, (relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = attrelid))::int AS inherited,
+        attrelid::text AS id, (relpersistence = 'u')::int AS unlogged, (attgenerated = 'v')::int AS computed,
+        (SELECT typcategory::text FROM pg_type WHERE oid = atttypid) AS category,
+        (atttypid IN ('text'::regtype, 'varchar'::regtype) AND (SELECT collisdeterministic FROM pg_collation WHERE oid = attcollation))::int AS exact
       FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid
       WHERE attrelid = to_regclass(?) AND relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped`,
       table,
@@ -83,12 +113,14 @@ export const postgresTriggers: TriggerEngine = {
     if (columns.length === 0) return undefined
     // Disabling a trigger changes its xmin. Each partition has a copy of the row trigger, and a new file after a TRUNCATE.
     const triggers = await read(
-      `SELECT tgname::text AS name, tgenabled::text AS state, ${hasPlanDependency('to_regclass(?)')}::int AS replans,
+      `SELECT tgname::text AS name, tgenabled::text AS state, ${isCurrent('to_regclass(?)')}::int AS fresh,
         md5(string_agg(concat_ws(' ', t.oid, t.xmin, CASE WHEN relispartition THEN relfilenode END), ',' ORDER BY t.oid)) AS version
       FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid WHERE tgrelid IN ${treeOf('to_regclass(?)')} GROUP BY 1, 2 ORDER BY 1, 2`,
       table,
       table,
+      table,
     )
+    const keyColumns = columns.filter(({ name }) => feed.columns.includes(String(name)))
     const own = triggers.filter(({ name }) => String(name).startsWith(prefixOf(feed)))
     const allAre = (states: string): boolean =>
       new Set(own.map(({ name }) => name)).size === 2 &&
@@ -96,12 +128,15 @@ export const postgresTriggers: TriggerEngine = {
     return {
       missingColumns: feed.columns.filter((column) => !columns.some(({ name }) => name === column)),
       triggerNames: triggers.map(({ name }) => String(name)),
-      refusal: Number(columns[0]?.inherited)
-        ? 'other tables inherit from it, and their rows do not fire its triggers; follow each of those, or use declarative partitioning'
-        : undefined,
+      refusal: findRefusal(keyColumns),
+      tableId: String(columns[0]?.id),
+      comparison: {
+        foldsNumbers: keyColumns.some(isNumeric),
+        foldsText: keyColumns.some((column) => !isNumeric(column) && !Number(column.exact)),
+      },
       fingerprint: allAre('AO') ? own.map(({ version }) => version).join() : undefined,
       missedWrites: allAre('A') ? undefined : 'writes with session_replication_role = replica',
-      repairs: allAre('A') && own.every(({ replans }) => Number(replans)) ? [] : create(feed),
+      repairs: allAre('A') && own.every(({ fresh }) => Number(fresh)) ? [] : create(feed),
     }
   },
 }

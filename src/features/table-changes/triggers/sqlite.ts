@@ -127,7 +127,20 @@ export const sqliteTriggers: TriggerEngine = {
     const wanted = [...required, ...replaceTriggers(feed, await readOtherIndexes(queries, feed))]
     const current = wanted.map(find)
     const missing = wanted.filter((trigger) => !find(trigger))
+    const [table = {}] = await queries.read(
+      "SELECT rowid || ' ' || rootpage AS id, sql FROM sqlite_master WHERE name = ? COLLATE NOCASE",
+      feed.table,
+    )
+    // A column without the affinity of text compares numbers.
+    const textColumns = await readNames(
+      "SELECT name FROM pragma_table_xinfo(?, 'main') WHERE type LIKE '%text%' OR type LIKE '%char%' OR type LIKE '%clob%'",
+    )
     return {
+      tableId: String(table.id),
+      comparison: {
+        foldsNumbers: findMissingColumns(feed, textColumns).length > 0,
+        foldsText: /\bcollate\b/i.test(String(table.sql)),
+      },
       missingColumns: findMissingColumns(feed, columns),
       triggerNames: await readNames(
         "SELECT name FROM sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE",
