@@ -17,7 +17,7 @@ import type { Timer } from '../core/runtime/clock.ts'
 import { lazyModule } from '../core/runtime/lazy-module.ts'
 import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
 import { sharedAbortController } from '../core/runtime/lifecycle/shared-signal.ts'
-import { isProduction, reportWorkToAgent } from '../core/runtime/nodejs/environment.ts'
+import { isTest, reportWorkToAgent, signOfDeployment } from '../core/runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../core/runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../core/runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../core/runtime/nodejs/observers/standard-error.ts'
@@ -29,7 +29,7 @@ import { createNodeEncryption } from './encryption/stores.ts'
 import { createNodeEvents } from './events.ts'
 import { checkNames, checkOptions, type HoldfastOptions, stopNames } from './options.ts'
 import { createPartRegistry, type PartRegistry, type SingletonContext } from './parts.ts'
-import { createPortOpener, type PortOpener } from './port-opener.ts'
+import { createPortOpener, type PortOpener, type PortOpenerOptions } from './port-opener.ts'
 import { registerProfileCommands } from './profile-commands.ts'
 import { shutDown } from './shutdown.ts'
 import {
@@ -59,17 +59,23 @@ export function holdfast(options: HoldfastOptions): HoldfastNode {
   return options.singleton ? getSingleton(options, create) : create().node
 }
 
-function createNode(options: HoldfastOptions): ProcessNode {
+/** The node of an operator's command, which opens any store from any folder. */
+export function commandNode(options: HoldfastOptions): HoldfastNode {
+  checkOptions(options)
+  return createNode(options, { isCommand: true }).node
+}
+
+function createNode(options: HoldfastOptions, { isCommand = false } = {}): ProcessNode {
   const { namespace, listen = '127.0.0.1:0', advertise, strict, singleton } = options
   const published: Publications = publications(() => runtime)
   const observer = createObserver(options, published)
   checkNames({ observer, strict }, options)
-  const { runtime, production, closeRuntime } = createRuntime(options, observer)
+  const { runtime, closeRuntime } = createRuntime(options, observer)
   const callGate = createCallGate(runtime.timers)
   const tasks = trackBackgroundTasks({ ...runtime, callGate })
   const { ports, encryption } = createPorts(
     { runtime, namespace, observer, strict },
-    { ...options, production },
+    { ...options, ...describeSurroundings(options, isCommand) },
     tasks.runtime,
   )
   const events = createNodeEvents<Events>(observer)
@@ -207,10 +213,18 @@ function createParts(
   )
 }
 
+type Surroundings = Pick<PortOpenerOptions, 'deployment' | 'succeedsDefaultFile'>
+
+/** A custom runtime belongs to a test, which has its own machines. */
+function describeSurroundings({ runtime }: HoldfastOptions, isCommand: boolean): Surroundings {
+  if (runtime !== undefined) return { succeedsDefaultFile: false }
+  return { deployment: signOfDeployment(), succeedsDefaultFile: !isCommand && !isTest() }
+}
+
 /** @param trackedRuntime the runtime whose tasks the node waits for when it stops. */
 function createPorts(
   context: DriverContext,
-  options: HoldfastOptions & { readonly production: boolean },
+  options: HoldfastOptions & Surroundings,
   trackedRuntime: Runtime,
 ): { readonly ports: PortOpener; readonly encryption: HoldfastNode['encryption'] } {
   const keys = keyring(context.runtime, context.namespace, options.secrets)
@@ -240,15 +254,14 @@ function createRuntime(
   observer: Observer,
 ): {
   readonly runtime: Runtime
-  readonly production: boolean
   closeRuntime(): Promise<void>
 } {
   if (options.runtime !== undefined) {
-    return { runtime: options.runtime, production: false, closeRuntime: async () => {} }
+    return { runtime: options.runtime, closeRuntime: async () => {} }
   }
   const { process } = options
   const runtime = nodeRuntime({ observer, ...(process === undefined ? {} : { process }) })
-  return { runtime, production: isProduction(), closeRuntime: () => runtime.close() }
+  return { runtime, closeRuntime: () => runtime.close() }
 }
 
 /** Keeps a process with a consumer, a service or a schedule alive until the node stops, even while it is idle. */

@@ -20,7 +20,7 @@ export interface HoldfastOptions extends PortDrivers {
    */
   readonly namespace: string
   /**
-   * The driver for every port that is not named. The default is refused when `NODE_ENV` is `production`.
+   * The driver for every port that is not named. The default is refused in production, and beside an engine that machines share.
    * @defaultValue the SQLite file `.holdfast/<namespace>.db`
    */
   readonly otherwise?: Driver<never>

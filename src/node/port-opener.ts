@@ -3,21 +3,25 @@
  * serves.
  */
 
-import { errorFields, errorMessage } from '../core/errors/describe-error.ts'
+import { errorMessage } from '../core/errors/describe-error.ts'
 import {
   CapabilityMissingError,
   ClosedError,
-  ConfigurationError,
   outcomeOf,
   UnavailableError,
 } from '../core/errors/errors.ts'
 import { silentObserver } from '../core/observability/observer.ts'
 import { requireText } from '../core/options/arguments.ts'
-import { reportMisuse } from '../core/options/misuse.ts'
-import type { Driver, DriverContext, Port, PortDrivers, Stores } from '../core/ports/driver.ts'
+import type { Driver, DriverContext, Port, Stores } from '../core/ports/driver.ts'
 import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
 import { openOnce } from '../core/runtime/lifecycle/open-once.ts'
-import { isLoopback } from '../core/runtime/tls/credentials.ts'
+import {
+  createDefaultDriver,
+  type FallbackOptions,
+  refuseFallback,
+  requireNoStrandedWork,
+  signOfOtherMachines,
+} from './default-file.ts'
 import type { WrapStore } from './encryption/stores.ts'
 import { createNameClaims, type NameClaims } from './name-claims/name-claims.ts'
 
@@ -37,10 +41,10 @@ export interface PortOpener {
   close(): Promise<readonly unknown[]>
 }
 
-export interface PortOpenerOptions extends PortDrivers {
+export interface PortOpenerOptions extends FallbackOptions {
   readonly otherwise?: Driver<never>
-  readonly production: boolean
-  readonly listen?: string
+  /** Whether the node takes over from one that used the default file. A test or an operator's command does not. */
+  readonly succeedsDefaultFile: boolean
   readonly wrap: WrapStore | undefined
 }
 
@@ -56,7 +60,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
   const getDefaultDriver = openOnce(() => createDefaultDriver(context))
   const claims = createNameClaims(context, { driverOf: configuredDriver, open })
   let closed = false
-  let defaultFileCheck: Promise<void> | undefined
+  const checkDefaultFile = openOnce(() => requireNoStrandedWork(context, configuredDriver))
   /** The name of the driver behind each opened port. */
   const engines: Partial<Record<Port, string>> = {}
   const capabilities: Partial<Record<Port, unknown>> = {}
@@ -72,7 +76,8 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
   async function resolveDriver(name: Port): Promise<Driver<never>> {
     const configured = configuredDriver(name)
     if (configured !== undefined) return configured
-    checkFallback(context, options, name)
+    const sign = signOfOtherMachines(options, name)
+    if (sign !== undefined) return refuseFallback(context, options, name, sign)
     return getDefaultDriver()
   }
 
@@ -95,9 +100,10 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       ports: portsServedBy(driver),
       records: () => opener.port('records'),
     }
-    const opening = withoutContext(context.runtime.timers, async () =>
-      driver.open(openContext),
-    ).catch((error: unknown) => {
+    const opening = withoutContext(context.runtime.timers, async () => {
+      if (options.succeedsDefaultFile) await checkDefaultFile()
+      return driver.open(openContext)
+    }).catch((error: unknown) => {
       opened.delete(driver)
       if (outcomeOf(error) !== 'unknown') throw error
       // The caller's operation has not been sent, so its outcome is `not-applied`.
@@ -127,7 +133,6 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
         { details: { driver: driver.name, port: name } },
       )
     }
-    if (isServer(driver)) defaultFileCheck ??= warnOfDefaultFile(context, configuredDriver)
     const stores = await open(driver)
     let store = stores[name] as Stores[typeof name] | undefined
     if (store !== undefined && stores.moveMark !== undefined) {
@@ -156,7 +161,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     async sharedPort(name) {
       requireOpen(name)
       const configured = configuredDriver(name)
-      // The default file counts only if the registry is in it, which reports the fallback by itself.
+      // The default file counts only if the registry is in it.
       const isShared = configured !== undefined && configured.name !== 'sqlite'
       if (!isShared && configured !== configuredDriver('registry')) return undefined
       const driver = configured ?? (await resolveDriver('registry'))
@@ -166,7 +171,8 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       requireOpen('registry')
       requireText('namespace', namespace, 100)
       const registry = configuredDriver('registry')
-      if (registry === undefined) checkFallback(context, options, 'registry')
+      const sign = registry === undefined ? signOfOtherMachines(options, 'registry') : undefined
+      if (sign !== undefined) return refuseFallback(context, options, 'registry', sign)
       const other = foreign.get(namespace) ?? foreignOpener(context, namespace, registry)
       foreign.set(namespace, other)
       return other.port('registry')
@@ -176,7 +182,6 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       for (const dispose of disposers ?? []) dispose()
       const claiming = claims.close()
       if (claiming) await claiming
-      if (defaultFileCheck) await defaultFileCheck
       const results = await Promise.allSettled(
         [...opened.values()].map(async (opening) => {
           const stores = await opening.catch(() => undefined)
@@ -204,87 +209,6 @@ function foreignOpener(
   const drivers = registry && { registry: registry as Driver<'registry'> }
   return createPortOpener(
     { ...context, namespace, observer },
-    { ...drivers, production: false, wrap: undefined },
+    { ...drivers, succeedsDefaultFile: false, wrap: undefined },
   )
-}
-
-/** The features that use each port, for error messages. */
-const usedFor: Readonly<Record<Port, string>> = {
-  leases: 'locks, semaphores and elections',
-  registry: 'service discovery and membership',
-  records: 'sagas, schedules, idempotency keys and counters',
-  queues: 'queues',
-  logs: 'topics',
-  cache: 'caches',
-  rates: 'rate limits',
-  search: 'search indexes',
-  database: 'outboxes and inboxes',
-  jobs: 'jobs and workflows',
-}
-
-/**
- * A port without an engine falls back to a local file. Beside an engine that several machines share, that is rarely
- * meant: each machine would have locks or schedules of its own.
- */
-function checkFallback(context: DriverContext, options: PortOpenerOptions, port: Port): void {
-  const shared = (Object.keys(usedFor) as Port[]).find(
-    (name) => options[name] !== undefined && options[name].name !== 'sqlite',
-  )
-  if (shared === undefined) {
-    if (!options.production) {
-      warnIfReachable(context, options, port)
-      return
-    }
-    throw new ConfigurationError(
-      "NODE_ENV is production, and no engine is named. SQLite serves the processes of one machine only, so name an engine or the file explicitly: holdfast({ otherwise: sqlite('data/shop.db') })",
-    )
-  }
-  const engine = options[shared]?.name
-  const message = `${shared} are on ${engine}, but no engine is named for ${port} (${usedFor[port]}), and a local SQLite file is not shared between machines. Set the option ${port} or otherwise; otherwise: sqlite(path) chooses a local file on purpose`
-  if (options.production) throw new ConfigurationError(`NODE_ENV is production: ${message}`)
-  reportMisuse(context, { event: 'portFellBack', key: port, message, fields: { port, engine } })
-}
-
-/** A node that listens beyond loopback has peers on other machines, which may have found it without a registry. */
-function warnIfReachable(
-  { observer }: DriverContext,
-  { listen }: PortOpenerOptions,
-  port: Port,
-): void {
-  if (listen === undefined || isLoopback(listen) || port === 'registry') return
-  const message = `services listen at "${listen}", but no engine is named for ${port} (${usedFor[port]}), and a local SQLite file is not shared between machines. Set the option ${port} or otherwise; otherwise: sqlite(path) chooses a local file on purpose`
-  reportMisuse({ observer }, { event: 'portFellBack', key: port, message, fields: { port } })
-}
-
-const defaultPath = (namespace: string): string => `.holdfast/${encodeURIComponent(namespace)}.db`
-
-/** Whether `holdfast move` can move the default file to this driver. */
-const isServer = (driver: Driver<never> | undefined): boolean =>
-  driver?.transfer !== undefined && driver.name !== 'sqlite'
-
-/** Warns if the default file holds unfinished work for ports that now use a server. Never rejects. */
-async function warnOfDefaultFile(
-  context: DriverContext,
-  configuredDriver: (name: Port) => Driver<never> | undefined,
-): Promise<void> {
-  const { runtime, namespace, observer } = context
-  const path = defaultPath(namespace)
-  const ports = (['jobs', 'queues', 'logs', 'records'] as const).filter((name) =>
-    isServer(configuredDriver(name)),
-  )
-  try {
-    // An unreadable working directory counts as having no file.
-    if (ports.length === 0 || !(await runtime.disk.stat(path).catch(() => undefined))) return
-    const { findUnfinishedWork } = await import('../drivers/sqlite/transfer/unfinished-work.ts')
-    const work = (await findUnfinishedWork(context, path, ports)).join(', and ')
-    if (work !== '') observer.event('workLeftBehind', { path, work, namespace })
-  } catch (error) {
-    observer.event('defaultFileNotChecked', { path, ...errorFields(error) })
-  }
-}
-
-async function createDefaultDriver({ runtime, namespace }: DriverContext): Promise<Driver<never>> {
-  const { sqlite } = await import('../drivers/sqlite/driver.ts')
-  await runtime.disk.makeDirectory('.holdfast')
-  return sqlite(defaultPath(namespace))
 }

@@ -41,40 +41,35 @@ describe('a port without an engine', () => {
   const shared = () => ({ ...sqlite('/shared.db'), name: 'redis' })
 
   it(
-    'counts as shared only in the same file as the registry, and asking reports nothing about it',
+    'counts as shared only in the same file as the registry',
     withNode(async ({ another }) => {
-      const { events, observer } = eventRecorder()
-      const options = { otherwise: undefined, observe: [observer] }
-      const apart = another({ ...options, registry: shared() })
-      const together = another({ ...options, queues: shared() })
+      await using apart = another({ otherwise: undefined, registry: shared() })
+      await using together = another({ otherwise: undefined, queues: sqlite('/q.db') })
       expect(await apart.sharedPort('records')).toBeUndefined()
       expect(await together.sharedPort('records')).toHaveProperty('put')
-      expect(events).toMatchObject([{ name: 'portFellBack', port: 'registry' }])
-      await Promise.all([apart.stop(), together.stop()])
     }),
   )
 
   it(
-    'warns once beside a shared engine, and is refused on a strict node',
+    'is refused beside a shared engine, with the line to add',
     withNode(async ({ another }) => {
-      const { events, observer } = eventRecorder()
-      const node = another({ otherwise: undefined, queues: shared(), observe: [observer] })
-      for (const port of ['queues', 'leases', 'leases']) await node.port(port)
-      expect(events).toMatchObject([{ name: 'portFellBack', port: 'leases', engine: 'redis' }])
-      const strict = another({ otherwise: undefined, queues: shared(), strict: true })
-      await expect(strict.port('leases')).rejects.toThrow(/no engine is named for leases \(locks/)
-      await Promise.all([node.stop(), strict.stop()])
+      await using node = another({ otherwise: undefined, queues: shared(), strict: false })
+      await node.port('queues')
+      const before = await node.port('leases').catch((error) => error)
+      expect(before.code).toBe('configuration')
+      expect(before.message).toMatch(/named for leases \(locks.*"leases: redis\(…\)"/)
+      expect(before.message).not.toContain('holdfast move')
     }),
   )
 
   it(
-    'is quiet if the local file was chosen, or nothing is shared',
+    'is accepted if the local file was chosen, or nothing is shared',
     withNode(async ({ another }) => {
       for (const options of [
         { queues: shared() },
         { otherwise: undefined, queues: sqlite('/q.db') },
       ]) {
-        const node = another({ ...options, strict: true })
+        const node = another(options)
         await expect(node.port('leases')).resolves.toBeDefined()
         await node.stop()
       }

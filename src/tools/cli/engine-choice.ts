@@ -10,7 +10,8 @@ import { shownValue } from '../../core/options/arguments.ts'
 import type { Driver, Port } from '../../core/ports/driver.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { sqlite } from '../../drivers/sqlite/driver.ts'
-import { type HoldfastOptions, holdfast } from '../../node/index.ts'
+import { commandNode } from '../../node/holdfast.ts'
+import type { HoldfastOptions } from '../../node/index.ts'
 import { defaultFile } from './store/sqlite-store.ts'
 
 export interface EngineChoice {
@@ -53,7 +54,7 @@ export const readEnvSecrets = (): string[] | undefined =>
 
 export async function createNode(target: NodeTarget): Promise<HoldfastNode> {
   const secrets = readEnvSecrets()
-  return holdfast({ namespace: target.namespace, secrets, ...(await loadEngines(target)) })
+  return commandNode({ namespace: target.namespace, secrets, ...(await loadEngines(target)) })
 }
 
 /** Runs `work` with a node on an existing store, and then stops the node. */

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { type ChannelModel, type ConfirmChannel, connect, type GetMessage } from 'amqplib'
 import { afterAll, beforeAll, describe, expect, onTestFinished } from 'vitest'
 import { type RabbitmqOptions, rabbitmq } from '../../../src/api/drivers/rabbitmq.ts'
+import { sqlite } from '../../../src/api/drivers/sqlite.ts'
 import type { DeadLetter, Queue } from '../../../src/api/messaging.ts'
 import {
   engineSuiteWith,
@@ -66,6 +67,10 @@ function definitionsOf({ users, policies = {} }: SetUp): object {
   }
 }
 
+const recordsFolder = mkdtempSync(join(tmpdir(), 'holdfast-records-'))
+const records = sqlite(join(recordsFolder, 'records.db'))
+afterAll(() => rmSync(recordsFolder, { recursive: true, force: true }))
+
 export function onBothVersions(title: string, setUp: SetUp, body: (rabbit: Rabbit) => void): void {
   for (const engine of ['rabbitmq', 'rabbitmq4'] as const) {
     engineSuiteWith(describe, { controlled: true })(engine, `${title} (${engine})`, () => {
@@ -112,7 +117,12 @@ function observedNode(url: string, options: RabbitmqOptions | undefined) {
   const event = (name: string, fields?: Readonly<Record<string, unknown>>): void => {
     if (name === 'backgroundFailed') failures.push(`${fields?.task}: ${fields?.error}`)
   }
-  const node = holdfast({ namespace: 'shop', queues: rabbitmq(url, options), observe: [{ event }] })
+  const node = holdfast({
+    namespace: 'shop',
+    queues: rabbitmq(url, options),
+    records,
+    observe: [{ event }],
+  })
   onTestFinished(() => node.stop({ drainMs: 0 }))
   return { node, failures }
 }

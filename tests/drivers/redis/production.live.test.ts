@@ -195,9 +195,8 @@ engineSuite('redis', 'Redis in production', () => {
 
     test('on a full Redis a new worker starts, takes locks, retries and drains', async () => {
       await using full = await redisProfile('memory-full')
-      const options = { backoff: { baseMs: 10, capMs: 10 } }
       await using sender = nodeOn(full.url)
-      const [orders, events] = [queue(sender.node, 'orders', options), topic(sender.node, 'events')]
+      const [orders, events] = [queue(sender.node, 'orders'), topic(sender.node, 'events')]
       const records = await sender.node.port('records')
       await orders.send('due', { delayMs: 1 })
       await orders.send('keyed', { key: 'a' })
@@ -217,7 +216,8 @@ engineSuite('redis', 'Redis in production', () => {
         seen.add(body)
         throw new Error('the first attempt fails')
       }
-      queue(worker.node, 'orders', { ...options, lengthMax: 100 }).consume(handle, {
+      queue(worker.node, 'orders', { lengthMax: 100 }).consume(handle, {
+        backoff: { baseMs: 10, capMs: 10 },
         concurrency: 4,
       })
       topic(worker.node, 'events')

@@ -236,7 +236,7 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
     })
   })
 
-  test('a node on another engine warns of work in the default file, until it has moved', async ({
+  test('a node on another engine is refused until the work in the default file has moved', async ({
     expect,
   }) => {
     const to = await newStore('postgres')
@@ -248,26 +248,23 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
       const node = holdfast({ namespace: 'shop', otherwise: postgres(process.argv[1]) })
       await Promise.all([job(node, 'mail').find('one'), node.port('records')])
       await node.stop()`
-    const warnings = async () =>
-      (
-        await promisify(execFile)(
-          process.execPath,
-          ['--input-type=module', '-e', script, to.store],
-          { cwd },
-        )
-      ).stderr
+    const start = () =>
+      promisify(execFile)(process.execPath, ['--input-type=module', '-e', script, to.store], {
+        cwd,
+        env: { ...process.env, NODE_ENV: '' },
+      })
     const file = { ...(await newStore('sqlite')), store: join(cwd, '.holdfast/shop.db') }
     await withNode(file, async (node) => {
       await job(node, 'mail').begin('ended', { id: 'ended' })
       await job(node, 'mail').cancel('ended')
     })
-    expect(await warnings()).not.toContain('.holdfast')
+    await start()
     await withNode(file, (node) => job(node, 'mail').begin('hello'))
-    expect((await warnings()).match(/still holds jobs or workflow runs/g)).toHaveLength(1)
+    await expect(start()).rejects.toThrow('still holds jobs or workflow runs')
     const { code, stderr } = await command(['--to', to.store, '--namespace', 'shop', '--replace'], {
       cwd,
     })
     expect(code, stderr).toBe(0)
-    expect(await warnings()).not.toContain('.holdfast')
+    await start()
   })
 })

@@ -34,12 +34,6 @@ export const node: Section = {
   optionUnknown: warn('an option is ignored[: {message}]'),
   listenerUnused: warn('a listener will not be called[: {message}]'),
   portFellBack: warn('a local file is used[: {message}]'),
-  workLeftBehind: warn(
-    'this node uses another engine, but {path} still holds {work}; stop the service and run "npx holdfast move --from {path} --to URL --namespace {namespace}", or let a process that uses the file finish that work',
-  ),
-  defaultFileNotChecked: warn(
-    'this node uses another engine, and could not check whether {path} still holds work: {error}',
-  ),
   namespacesCollided: error(
     'the {kind} "{name}" is refused, because it would share its data with "{otherName}" of the namespace "{otherNamespace}"; give it another name',
   ),

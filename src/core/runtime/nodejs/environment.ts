@@ -9,6 +9,35 @@ export function isProduction(): boolean {
   return Reflect.get(process.env, 'NODE_ENV') === 'production'
 }
 
+/** Variables that hosting platforms set. Each instance there has a disk of its own, which a deploy discards. */
+const platformVariables: readonly string[] = [
+  'KUBERNETES_SERVICE_HOST',
+  'ECS_CONTAINER_METADATA_URI_V4',
+  'AWS_LAMBDA_FUNCTION_NAME',
+  'K_SERVICE',
+  'CONTAINER_APP_NAME',
+  'NOMAD_ALLOC_ID',
+  'DYNO',
+  'FLY_APP_NAME',
+  'RENDER_SERVICE_ID',
+  'RAILWAY_REPLICA_ID',
+]
+
+/** Whether a test runner started this process. Node's own sets no `NODE_ENV`. */
+export function isTest(): boolean {
+  return (
+    Reflect.get(process.env, 'NODE_ENV') === 'test' || process.env.NODE_TEST_CONTEXT !== undefined
+  )
+}
+
+/** @returns the sign that this process is deployed, if there is one. A container alone is none, because developers work in them too. */
+export function signOfDeployment(): string | undefined {
+  if (isProduction()) return 'NODE_ENV is production'
+  if (isTest() || Reflect.get(process.env, 'NODE_ENV') === 'development') return undefined
+  const variable = platformVariables.find((name) => process.env[name])
+  return variable && `${variable} is set and NODE_ENV is not development`
+}
+
 /** In a replica of a workload, tells the agent how much work is in flight until `signal` aborts. Elsewhere it does nothing. */
 export function reportWorkToAgent(tasks: Tasks, count: () => number, signal: AbortSignal): void {
   const port = process.env.HOLDFAST_AGENT_PORT

@@ -35,9 +35,22 @@ const searches = [
       WHERE l.namespace = ?1 AND ?2 <> ''`,
   },
   {
+    port: 'logs',
+    table: 'holdfast_log',
+    what: 'entries of topics without a group',
+    from: `holdfast_log l WHERE l.namespace = ?1 AND ?2 <> '' AND EXISTS (SELECT 1 FROM holdfast_log_entry e WHERE e.log = l.id)
+      AND NOT EXISTS (SELECT 1 FROM holdfast_log_group g WHERE g.log = l.id)`,
+  },
+  {
+    port: 'database',
+    table: 'holdfast_outbox',
+    what: 'unsent outbox messages',
+    from: `holdfast_outbox WHERE ?2 <> '' AND substr(outbox, 1, length(?1) + 1) = ?1 || '/'`,
+  },
+  {
     port: 'records',
     table: 'holdfast_document',
-    what: 'schedules or sagas',
+    what: 'schedules, sagas, webhooks or other due work',
     from: `holdfast_document WHERE ?1 <> '' AND substr(space, 1, length(?2)) = ?2 AND (due_ms IS NOT NULL OR space = ?2 || 'schedule')`,
   },
 ] as const

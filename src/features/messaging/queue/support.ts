@@ -23,7 +23,7 @@ export function requireSupport(
 ): void {
   if (capabilities[property] !== 'refused') return
   throw new CapabilityMissingError(
-    `queue "${queue}" uses ${feature}, which needs ${property}, and its engine lacks that; leave it out, or use an engine that has it: holdfast({ queues: … })`,
+    `queue "${queue}" uses ${feature}, which needs ${property}, and its engine lacks that; leave it out, or use an engine that has it: holdfast({ queues: … }). On a broker, ids, coalesce and cancel need holdfast({ records: … })`,
     { details: { queue, feature, capability: property } },
   )
 }

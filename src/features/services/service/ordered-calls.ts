@@ -1,9 +1,7 @@
 /** What a node adds for a service with ordered procedures: the leases of its keys, and the default balancer. */
 
-import { ConfigurationError } from '../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { leaseHolder } from '../../../core/primitives/lease/lease-holder.ts'
-import { isLoopback } from '../../../core/runtime/tls/credentials.ts'
 import { type Balancer, consistentHash, powerOfTwo } from '../balancing/balancer.ts'
 import type { KeyLeases } from '../rpc/ordering/key-lock.ts'
 import type { Procedures, Service } from '../rpc/service.ts'
@@ -38,11 +36,8 @@ export async function keyLeases(
 }
 
 /** Clients can find servers without a registry, so nothing else shows that each server has leases of its own. */
-function checkDefaultFile({ endpoint, observer }: HoldfastNode, service: string): void {
-  const message = `the ordered calls of "${service}" take their leases in the default SQLite file, so they can overlap with those of a server on another machine or in another folder. Name an engine that all servers share: holdfast({ leases: redis(url) }), or on one machine holdfast({ leases: sqlite(path) })`
-  if (!isLoopback(endpoint.listen)) {
-    throw new ConfigurationError(`services listen at "${endpoint.listen}", but ${message}`)
-  }
+function checkDefaultFile({ observer }: HoldfastNode, service: string): void {
+  const message = `the ordered calls of "${service}" take their leases in the default SQLite file, so they can overlap with those of a server in another folder. Name an engine that all servers share: holdfast({ leases: redis(url) }), or on one machine holdfast({ leases: sqlite(path) })`
   observer.event('portFellBack', { port: 'leases', message })
 }
 

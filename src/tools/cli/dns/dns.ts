@@ -3,7 +3,7 @@
  */
 import process from 'node:process'
 import { dnsServer } from '../../../features/services/dns/dns-server.ts'
-import { holdfast } from '../../../node/index.ts'
+import { commandNode } from '../../../node/holdfast.ts'
 import { type EngineChoice, loadEngines } from '../engine-choice.ts'
 import { stopRequested } from '../stop-request.ts'
 
@@ -17,7 +17,7 @@ export interface DnsRequest extends EngineChoice {
 /** @returns the exit code. */
 export async function serveDns(request: DnsRequest): Promise<number> {
   const { zone, namespace, listen, ttlMs } = request
-  const node = holdfast({ namespace, ...(await loadEngines(request)) })
+  const node = commandNode({ namespace, ...(await loadEngines(request)) })
   const server = dnsServer(node, zone, { listen, ttlMs })
   const stopping = stopRequested()
   try {

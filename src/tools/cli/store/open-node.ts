@@ -9,7 +9,7 @@ import type { Driver } from '../../../core/ports/driver.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { nodeRuntime } from '../../../core/runtime/nodejs/node-runtime.ts'
 import { sqlite } from '../../../drivers/sqlite/driver.ts'
-import { holdfast } from '../../../node/index.ts'
+import { commandNode } from '../../../node/holdfast.ts'
 import { loadEngines, readEnvSecrets } from '../engine-choice.ts'
 import { brokerDriver, schemeOf, serverDriver } from './drivers.ts'
 import { chooseNamespace, defaultFile, listSqliteNamespaces } from './sqlite-store.ts'
@@ -68,7 +68,7 @@ export async function openNode(values: StoreValues): Promise<HoldfastNode> {
     Object.assign(drivers, { [port]: driver })
   }
   const namespace = chooseNamespace(values.namespace, [...allNamespaces])
-  return holdfast({ namespace, secrets: readEnvSecrets(), ...drivers })
+  return commandNode({ namespace, secrets: readEnvSecrets(), ...drivers })
 }
 
 /** Who runs this command, for the action log. */

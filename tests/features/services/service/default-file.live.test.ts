@@ -18,7 +18,7 @@ function inEmptyFolder(options: Partial<HoldfastOptions>) {
   const event = (name: string, fields: unknown) => {
     if (name === 'portFellBack') warned.push(Object(fields).port)
   }
-  const node = holdfast({ namespace: 'shop', strict: true, observe: [{ event }], ...options })
+  const node = holdfast({ namespace: 'shop', observe: [{ event }], ...options })
   onTestFinished(async () => {
     await node.stop()
     process.chdir(before)
@@ -38,12 +38,12 @@ it('ordered calls warn on loopback', async () => {
 
 it('ordered calls are refused beyond loopback', async () => {
   const { node } = inEmptyFolder(reachable)
-  await expect(keyLeases(node, 'orders', 5_000)).rejects.toThrow('leases: sqlite(path)')
+  await expect(keyLeases(node, 'orders', 5_000)).rejects.toThrow('no engine is named for leases')
 })
 
-it('a named file is accepted, and other ports warn once', async () => {
-  const { node, warned } = inEmptyFolder({ ...reachable, leases: sqlite('leases.db') })
+it('a named file is accepted, and other ports but the registry are refused', async () => {
+  const { node } = inEmptyFolder({ ...reachable, leases: sqlite('leases.db') })
   await keyLeases(node, 'orders', 5_000)
-  for (const port of ['records', 'records', 'registry'] as const) await node.port(port)
-  expect(warned).toEqual(['records'])
+  await node.port('registry')
+  await expect(node.port('records')).rejects.toThrow('services listen at "0.0.0.0:0"')
 })
