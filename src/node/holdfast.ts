@@ -17,7 +17,12 @@ import type { Timer } from '../core/runtime/clock.ts'
 import { lazyModule } from '../core/runtime/lazy-module.ts'
 import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
 import { sharedAbortController } from '../core/runtime/lifecycle/shared-signal.ts'
-import { isTest, reportWorkToAgent, signOfDeployment } from '../core/runtime/nodejs/environment.ts'
+import {
+  isProduction,
+  isTest,
+  reportWorkToAgent,
+  signOfDeployment,
+} from '../core/runtime/nodejs/environment.ts'
 import { nodeRuntime } from '../core/runtime/nodejs/node-runtime.ts'
 import { diagnosticsChannels } from '../core/runtime/nodejs/observers/diagnostics-channels.ts'
 import { standardErrorEvents } from '../core/runtime/nodejs/observers/standard-error.ts'
@@ -213,12 +218,16 @@ function createParts(
   )
 }
 
-type Surroundings = Pick<PortOpenerOptions, 'deployment' | 'succeedsDefaultFile'>
+type Surroundings = Pick<PortOpenerOptions, 'production' | 'deployment' | 'succeedsDefaultFile'>
 
 /** A custom runtime belongs to a test, which has its own machines. */
 function describeSurroundings({ runtime }: HoldfastOptions, isCommand: boolean): Surroundings {
-  if (runtime !== undefined) return { succeedsDefaultFile: false }
-  return { deployment: signOfDeployment(), succeedsDefaultFile: !isCommand && !isTest() }
+  if (runtime !== undefined) return { production: false, succeedsDefaultFile: false }
+  return {
+    production: isProduction(),
+    deployment: signOfDeployment(),
+    succeedsDefaultFile: !isCommand && !isTest(),
+  }
 }
 
 /** @param trackedRuntime the runtime whose tasks the node waits for when it stops. */

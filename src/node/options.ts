@@ -4,7 +4,12 @@
 
 import { InvalidArgumentError } from '../core/errors/errors.ts'
 import type { Observer } from '../core/observability/observer.ts'
-import { requireBoolean, requireRuntime, requireText } from '../core/options/arguments.ts'
+import {
+  requireBoolean,
+  requireRuntime,
+  requireText,
+  shownValue,
+} from '../core/options/arguments.ts'
 import type { MisuseContext } from '../core/options/misuse.ts'
 import { checkOptionNames, type OptionNames, optionNames } from '../core/options/option-names.ts'
 import type { Driver, Port, PortDrivers } from '../core/ports/driver.ts'
@@ -160,7 +165,7 @@ export function checkOptions(options: HoldfastOptions): void {
       `holdfast() got ${options === null ? 'null' : `a ${typeof options}`}; expected { namespace: 'shop' }`,
     )
   }
-  requireText('namespace', options.namespace, 100)
+  requireNamespace(options.namespace)
   for (const [name, replacement] of Object.entries(removedOptions)) {
     if (Reflect.get(options, name) === undefined) continue
     throw new InvalidArgumentError(`holdfast() has no option "${name}"; use ${replacement}`)
@@ -187,6 +192,22 @@ export function checkOptions(options: HoldfastOptions): void {
   }
   if (options.secrets !== undefined) requireSecrets(options.secrets)
   checkTls(options)
+}
+
+/**
+ * Refuses a namespace that continues another with the start of a stored key, and so could reach its data: an idempotency key
+ * (`shop/3:pay`), or a closed hash tag of Redis (`shop:rates}`).
+ */
+function requireNamespace(namespace: string): void {
+  requireText('namespace', namespace, 100)
+  const hasResponseKey = Array.from(namespace.matchAll(/(?<=.)\/(\d+):/g)).some(
+    ({ 0: prefix, 1: length, index }) =>
+      `${namespace}/`[index + prefix.length + Number(length)] === '/',
+  )
+  if (!hasResponseKey && !/.:(rates|queue:.*|log:.*)\}/s.test(namespace)) return
+  throw new InvalidArgumentError(
+    `namespace is ${shownValue(namespace)}, which looks like a stored key of a shorter namespace; expected another name`,
+  )
 }
 
 function checkTls({ tls, listen, runtime }: HoldfastOptions): void {

@@ -43,6 +43,7 @@ export interface PortOpener {
 
 export interface PortOpenerOptions extends FallbackOptions {
   readonly otherwise?: Driver<never>
+  readonly production: boolean
   /** Whether the node takes over from one that used the default file. A test or an operator's command does not. */
   readonly succeedsDefaultFile: boolean
   readonly wrap: WrapStore | undefined
@@ -209,6 +210,6 @@ function foreignOpener(
   const drivers = registry && { registry: registry as Driver<'registry'> }
   return createPortOpener(
     { ...context, namespace, observer },
-    { ...drivers, succeedsDefaultFile: false, wrap: undefined },
+    { ...drivers, production: false, succeedsDefaultFile: false, wrap: undefined },
   )
 }

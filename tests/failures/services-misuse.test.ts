@@ -177,6 +177,7 @@ it(
     const prices = coordination.configuration(node, 'prices', { initial, codec: lossless })
     const spoil = (value) => [value.tiers.push(9), value.by.get('a').push(9)]
     spoil(initial)
+    await prices.ready()
     spoil(prices.current())
     spoil(await prices.update((present) => ({ ...present, tiers: [...present.tiers, 2] })))
     spoil(prices.current())

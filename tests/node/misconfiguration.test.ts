@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { schedule } from '../../src/api/compute.ts'
 import { sqlite } from '../../src/api/drivers/sqlite.ts'
 import { retry } from '../../src/api/resilience.ts'
 import { eventRecorder } from '../../src/testing/event-recorder.ts'
@@ -36,6 +37,24 @@ describe('an unknown option', () => {
 it('a function without a node refuses an unknown option when it is called', () => {
   expect(() => retry({ attemptsMax: 2, idempotant: true })).toThrow('did you mean "idempotent"?')
 })
+
+it(
+  'a namespace that imitates a stored key is refused',
+  withNode(async ({ another }) => {
+    for (const namespace of ['shop/3:pay', 'shop/3:pay/a', 'shop:rates}:a', 'shop:queue:a}'])
+      expect(() => another({ namespace }), namespace).toThrow('stored key')
+    for (const namespace of ['shop/42:eu', '{shop}:eu', 'shop:log'])
+      await another({ namespace }).stop()
+  }),
+)
+
+it(
+  'a schedule whose weekday Quartz reads differently is refused',
+  withNode(async ({ node }) => {
+    const options = { cron: '0 0 9 ? * 2', timeZone: 'UTC', run() {} }
+    expect(() => schedule(node, 'payroll', options)).toThrow('write names, such as MON-FRI')
+  }),
+)
 
 describe('a port without an engine', () => {
   const shared = () => ({ ...sqlite('/shared.db'), name: 'redis' })

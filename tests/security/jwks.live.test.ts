@@ -196,6 +196,8 @@ it.each([
 
 it.each<[object, string]>([
   [{ issuer: 'login' }, 'or the option url or keys'],
+  [{ issuer: 'http://login.example' }, 'issuer of jwks does not use TLS'],
+  [{ url: 'http://login.example/keys' }, 'url of jwks does not use TLS'],
   [{ audience: undefined }, 'audience of jwks'],
   [{ audience: [] }, 'audience of jwks'],
   [{ algorithms: ['HS256'] }, 'an algorithm of jwks'],
@@ -208,6 +210,10 @@ it.each<[object, string]>([
   const create = () => jwks({ issuer: 'https://login.example', audience: 'shop', ...more })
   expect(create).toThrow(message)
   expect(create).not.toThrow('secret')
+})
+
+it('tls: false accepts a URL without TLS', () => {
+  expect(() => jwks({ issuer: 'http://login.example', audience: 'shop', tls: false })).not.toThrow()
 })
 
 it('a service reports the outage of its issuer, and the recovery', async () => {

@@ -80,7 +80,7 @@ export function Consume(
 /**
  * Runs a cron job on only one replica. Put it above `@Cron(…)` of `@nestjs/schedule`. The job becomes a `schedule` of this
  * name and leaves the `SchedulerRegistry`. The method gets `{ due, id, signal }`. If its replica crashes, another runs it
- * again with the same id. As in NestJS, `missed` defaults to `skip`.
+ * again with the same id. A run that was missed while no replica ran is made up once.
  */
 export function RunOnce(name: string, options?: RunOnceOptions): MethodDecorator {
   requireText('name of the schedule', name, 100)
@@ -102,7 +102,7 @@ export function RunOnce(name: string, options?: RunOnceOptions): MethodDecorator
     Reflect.deleteMetadata('SCHEDULER_TYPE', method)
     const worker: MethodMark = ({ application: { node, runsCronJobs, workers }, call: run }) => {
       if (runsCronJobs && !cronOptions.disabled)
-        workers.push(schedule(node, name, { missed: 'skip', ...options, cron, timeZone, run }))
+        workers.push(schedule(node, name, { ...options, cron, timeZone, run }))
     }
     markMethod(worker)(target, key, descriptor)
   }

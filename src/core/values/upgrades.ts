@@ -3,7 +3,6 @@
  */
 import { InvalidArgumentError } from '../errors/errors.ts'
 import { shownValue } from '../options/arguments.ts'
-import type { MisuseContext } from '../options/misuse.ts'
 import type { Versioned } from './schema.ts'
 
 type Upgrade = (old: unknown) => unknown
@@ -27,6 +26,11 @@ export function requireUpgrade(subject: string, version: number, upgrade: unknow
     if (isOlder && typeof read === 'function') continue
     throw new InvalidArgumentError(`upgrade of ${subject} has ${shownValue(older)}; ${expected}`)
   }
+  // Nothing shows whether the first function gives the next version or the present one.
+  if (Object.keys(upgrade).length <= 1) return
+  throw new InvalidArgumentError(
+    `upgrade of ${subject} is an object with several functions; expected a list in which each leads to the next version, such as [oneToTwo, twoToThree]`,
+  )
 }
 
 /** `upgrade` must have passed `requireUpgrade`, and `version` must be older than the present one. */
@@ -34,29 +38,15 @@ export const canUpgrade = (upgrade: object | undefined, version: number): boolea
   upgrade !== undefined && (isChain(upgrade) || version in upgrade)
 
 /** For each older version that can be read, the function that gives the present form. */
-export function resolveUpgrades(
-  { observer }: MisuseContext,
-  subject: string,
-  { upgrade = {}, schema }: Versioned<unknown>,
-): ReadonlyMap<number, Upgrade> {
+export function resolveUpgrades({
+  upgrade = {},
+}: Versioned<unknown>): ReadonlyMap<number, Upgrade> {
   if (isChain(upgrade)) {
     const from = (index: number) => (old: unknown) =>
       upgrade.slice(index).reduce((value, step) => step(value), old)
     return new Map(upgrade.map((_, index) => [index + 1, from(index)]))
   }
-  const direct = new Map(Object.entries(upgrade).map(([older, read]) => [Number(older), read]))
-  const newest = Math.max(...direct.keys())
-  // A function that was written as one step of a chain cannot be told from a direct one, except by a schema.
-  let isChecked = schema !== undefined
-  for (const [version, read] of direct) {
-    if (version === newest) continue
-    direct.set(version, (old: unknown) => {
-      if (!isChecked) observer.event('upgradeUnchecked', { subject, version })
-      isChecked = true
-      return read(old)
-    })
-  }
-  return direct
+  return new Map(Object.entries(upgrade).map(([older, read]) => [Number(older), read]))
 }
 
 /** An array with nothing at index 0 holds functions by version. */

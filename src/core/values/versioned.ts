@@ -108,7 +108,7 @@ export function versionedValues(
   options: ValueOptions<unknown, unknown>,
 ): VersionedValues<unknown> {
   const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
-  const upgrades = resolveUpgrades(context, subject, options)
+  const upgrades = resolveUpgrades(options)
   const values = createSerializer(context, subject, codec)
   const encode = checkedEncoder(context, subject, options)
   const encodeOlder = checkedEncoder(context, subject, { codec })

@@ -19,8 +19,8 @@ const startReminderMs = 10_000
  * Lets operators override this node's policies, limiters, upstreams and instance weights at run time, with `holdfast rules`, the
  * console or the returned methods. Call it before or after you define them.
  *
- * `node.start()` reads the overrides before it starts anything else. While the store is unavailable, the last ones stay in
- * effect until they expire.
+ * `node.start()` reads the overrides before it starts anything else, and fails if it cannot. During a later outage, the last ones
+ * stay in effect until they expire.
  *
  * @example
  * const rules = dynamicRules(node)

@@ -1,7 +1,7 @@
 /**
  * The background work of a node that has opted in: it follows the stored rules, and keeps its report stored.
  */
-import { isHoldfastError } from '../../core/errors/errors.ts'
+import { isHoldfastError, UnavailableError } from '../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
@@ -16,8 +16,8 @@ import type { DynamicRules } from './types.ts'
 export interface Follower {
   readonly rules: DynamicRules
   /**
-   * Resolves when the rules are applied. If the store fails or is silent, it resolves without them, and keeps trying.
-   * @throws if the node can have no store for them.
+   * Resolves when the rules are applied.
+   * @throws if the store fails or is silent, because the code's values may be what an operator has switched off.
    */
   start(): Promise<void>
   /** Call it after the signal has aborted. */
@@ -48,6 +48,7 @@ export function createFollower(node: HoldfastNode, signal: AbortSignal): Followe
   })
   const read = (): Promise<void> => untilAborted(firstRead.track(stored.ready()), signal)
   const startReporter = openOnce(reporter.start)
+  let isFollowing = false
 
   async function follow(): Promise<void> {
     while (!signal.aborted) {
@@ -63,21 +64,32 @@ export function createFollower(node: HoldfastNode, signal: AbortSignal): Followe
     for await (const rules of stored.watch({ signal })) applied.adopt(rules)
   }
 
+  function startFollowing(): void {
+    if (!isFollowing) tasks.spawn('dynamic rules', follow)
+    isFollowing = true
+  }
+
   async function start(): Promise<void> {
     if (signal.aborted) return
-    let setupError: unknown
+    let isApplied = false
+    let failure: unknown = new UnavailableError(
+      `the dynamic rules were not read within ${startWaitMs} ms`,
+    )
     const first = read().then(
       () => {
         adopt()
+        isApplied = true
         return startReporter()
       },
       (error: unknown) => {
-        if (isHoldfastError(error) && setupCodes.has(error.code)) setupError = error
+        failure = error
       },
     )
     await settledWithin(timers, startWaitMs, first)
-    if (setupError !== undefined) throw setupError
-    tasks.spawn('dynamic rules', follow)
+    // It follows after a failure too, because nobody repeats the start of rules that were defined on a running node.
+    const isSetupError = isHoldfastError(failure) && setupCodes.has(failure.code)
+    if (!isSetupError) startFollowing()
+    if (!isApplied && !signal.aborted) throw failure
   }
 
   return {

@@ -9,16 +9,15 @@ const stored = [{ euros: 2 }, { amount: 2 }, { cents: 200 }].map((value, index) 
   value,
 }))
 
-it.each([
-  ['a list is a chain', [toTwo, toThree], []],
-  ['an object is direct', { 1: (old) => toThree(toTwo(old)), 2: toThree }, ['upgradeUnchecked']],
-])('%s', async (_, upgrade, warnings) => {
-  const { events, observer } = eventRecorder()
-  const values = versionedValues({ observer }, 'x', { version: 3, upgrade })
-  expect(await Promise.all([...stored, ...stored].map(values.read))).toEqual(
-    Array(6).fill({ cents: 200 }),
-  )
-  expect(events.map(({ name }) => name)).toEqual(warnings)
+it('a list is a chain', async () => {
+  const values = versionedValues(eventRecorder(), 'x', { version: 3, upgrade: [toTwo, toThree] })
+  expect(await Promise.all(stored.map(values.read))).toEqual(Array(3).fill({ cents: 200 }))
+})
+
+it('refuses an object with several functions, which may be meant as a chain', () => {
+  const upgrade = { 1: toTwo, 2: toThree }
+  expect(() => requireVersioned('x', { version: 3, upgrade })).toThrow('expected a list')
+  requireVersioned('x', { version: 3, upgrade: { 2: toThree } })
 })
 
 it('refuses a list that does not lead to the present version', () => {

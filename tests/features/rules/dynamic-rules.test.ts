@@ -83,7 +83,7 @@ describe('dynamic rules', () => {
   )
 
   it(
-    'let a node start without its store, and apply when that returns',
+    'fail the start without their store, and apply when that returns',
     withRules(async ({ join, pass }) => {
       const [first, late, stuck] = [join(), join(), join()]
       login(first.node)
@@ -91,13 +91,13 @@ describe('dynamic rules', () => {
       const limit = login(late.node)
       late.store = 'failing'
       stuck.store = 'silent'
-      await Promise.all([late.node.start(), stuck.node.start()])
-      expect(limit.rate.rule.count).toBe(100)
-      for (const { events } of [late, stuck]) expect(events('configurationUnread')).not.toEqual([])
+      await expect(late.node.start()).rejects.toThrow('connection refused')
+      await expect(stuck.node.start()).rejects.toMatchObject({ outcome: 'not-applied' })
       late.store = 'working'
       await pass(2_000)
       expect(limit.rate.rule.count).toBe(5)
       expect((await first.rules.list())[0]?.processes).toHaveLength(2)
+      await late.node.start()
     }),
   )
 

@@ -38,7 +38,6 @@ export const leases: Section = {
   leaderFailed: error(
     '{name}: the function of the leader failed[: {error}]; the process resigns and becomes a candidate again',
   ),
-  scheduleAmbiguous: warn('{name}: the schedule may run at other times than meant[: {message}]'),
   scheduleNeverDue: warn(
     '{name}: the schedule[ {key}] has no due time left, because its endAtMs is {end}',
   ),

@@ -40,9 +40,6 @@ export const node: Section = {
   namespacesNotCompared: warn(
     'could not check whether another namespace shares rows with this one[: {error}]; the node continues',
   ),
-  upgradeUnchecked: warn(
-    '{subject}: the function for version {version} in upgrade must return the present version; give a list to chain the functions, or a schema to check the result',
-  ),
   valueNotJson: warn('a value loses data as JSON[: {message}]'),
   backgroundFailed: warn('{task} is failing[: {error}][; {next}]'),
   backgroundRecovered: recovery('{task} works again[ after {afterMs}]'),
@@ -157,7 +154,6 @@ export const node: Section = {
   drainIgnored: warn(
     '{service}: dynamic rules drain every instance, so they are ignored until another one can take the calls',
   ),
-  configurationNotReady: warn('{message}'),
   configurationUnread: warn(
     '{name}: the configuration could not be read[: {error}]; keeping the last known value and retrying',
   ),

@@ -16,7 +16,6 @@ import {
   requireOptions,
   requireText,
 } from '../../../core/options/arguments.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkSignalOption } from '../../../core/options/signal-option.ts'
 import type { HoldfastNode, Observed, Part } from '../../../core/ports/node.ts'
@@ -130,7 +129,7 @@ export function configuration<Value>(
 /**
  * Defines a shared configuration, such as settings or feature flags, which every process reads from memory.
  *
- * The value is durable, and concurrent updates do not overwrite each other. `current()` returns `initial` until the
+ * The value is durable, and concurrent updates do not overwrite each other. `current()` throws until the
  * stored value has been read, so define the configuration before `node.start()`, or await `ready()`.
  *
  * Values are stored as JSON, so after the first update a `Date` is a string unless you set `codec`.
@@ -309,7 +308,7 @@ export function createConfiguration<Value>(
 
   const part: Configuration<Value> & Part = {
     current() {
-      if (!hasRead) reportUnread(node, name)
+      if (!hasRead) throw unreadError(subject)
       return deepCopy(current)
     },
     ready: () => start(),
@@ -337,14 +336,16 @@ export function createConfiguration<Value>(
       }
     },
     ...lifecycle.running,
+    startsFirst: true,
     start: () => start(),
   }
   return part
 }
 
-function reportUnread(node: HoldfastNode, name: string): void {
-  const message = `current() of the configuration "${name}" returned initial, because the stored value has not been read yet; await node.start(), or ready() if it is defined later`
-  reportMisuse(node, { event: 'configurationNotReady', key: name, message, fields: { name } })
+function unreadError(subject: string): InvalidArgumentError {
+  return new InvalidArgumentError(
+    `current() of ${subject} was called, but the stored value has not been read yet; await node.start(), or ready() if it is defined later`,
+  )
 }
 
 function applyChange<Value>(

@@ -63,7 +63,7 @@ export function createConsumer(
     : undefined
   const handler = threads ?? (handlerOrUrl as JobHandler<unknown, unknown>)
   const timeouts = createDeadlines(clock, timers, { areFixed: true })
-  const upgrades = resolveUpgrades(client.options.node, `input of ${client.subject}`, definition)
+  const upgrades = resolveUpgrades(definition)
   const config: ConsumerConfig = {
     client,
     definition,

@@ -89,7 +89,7 @@ function createJob(
 
   function upgrade(input: unknown, version: number): unknown {
     if (version === (options.version ?? 1)) return input
-    upgrades ??= resolveUpgrades(node, `input of ${client.subject}`, options)
+    upgrades ??= resolveUpgrades(options)
     const convert = upgrades.get(version)
     if (convert !== undefined) return convert(input)
     throw new SchemaMismatchError(

@@ -6,6 +6,7 @@
  * clock shifts a run but does not duplicate it.
  */
 
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireHandler,
   requireInteger,
@@ -14,7 +15,6 @@ import {
   requireOneOf,
   requireText,
 } from '../../../core/options/arguments.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import {
@@ -124,10 +124,9 @@ export function schedule(node: HoldfastNode, name: string, options: ScheduleOpti
     dueTimes(cron, timeZone, node.runtime.clock.wallMs(), `cron ${of}`),
     line,
   )
+  const ambiguity = describeAmbiguity(cron, timeZone)
+  if (ambiguity) throw new InvalidArgumentError(`the schedule "${name}" is refused: ${ambiguity}`)
   warnIfNeverDue(node, times, line, { name })
-  const message = describeAmbiguity(cron, timeZone)
-  if (message)
-    reportMisuse(node, { event: 'scheduleAmbiguous', key: name, message, fields: { name } })
   return node.part('schedule', name, options, () =>
     createSchedulePart(node, {
       name,

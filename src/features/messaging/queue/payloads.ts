@@ -117,7 +117,7 @@ export function createPayloads<Payload>(
     const json = jsonEncoders(context, subject, { ...options, codec: undefined })
     return {
       ...byteEncoders(subject, json, codec, options),
-      ...decoders(context, owner, { ...options, codec: undefined }, (body) =>
+      ...decoders(owner, { ...options, codec: undefined }, (body) =>
         readBytes(subject, codec, body),
       ),
     }
@@ -126,7 +126,7 @@ export function createPayloads<Payload>(
   const parse = codec === undefined ? readJson : (body: string) => codec.decode(readJson(body))
   return {
     ...jsonEncoders(context, subject, jsonOptions),
-    ...decoders(context, owner, jsonOptions, parse),
+    ...decoders(owner, jsonOptions, parse),
   }
 }
 
@@ -217,7 +217,6 @@ function byteEncoders(
 
 /** @param parse returns a promise only for an asynchronous byte codec. */
 function decoders<Payload>(
-  context: MisuseContext,
   owner: string,
   options: VersionedOptions<Payload>,
   parse: (body: string) => unknown,
@@ -225,7 +224,7 @@ function decoders<Payload>(
   const { schema, codec, version = 1 } = options
   const currentVersion = String(version)
   const subject = `payload of ${owner}`
-  const upgrades = resolveUpgrades(context, subject, options)
+  const upgrades = resolveUpgrades(options)
   const lacksCodec = (message: EncodedMessage): boolean =>
     codec === undefined && needsCodec(message)
 

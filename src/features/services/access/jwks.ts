@@ -5,6 +5,7 @@
 import type { JWTPayload } from 'jose'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
+  requireBoolean,
   requireInteger,
   requireList,
   requireObject,
@@ -17,7 +18,7 @@ import { optionNames, requireKnownOptions } from '../../../core/options/option-n
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { BearerTokens, TokenIdentity } from './bearer-tokens.ts'
 import { type KeyCache, keyCache } from './key-cache.ts'
-import { downloadKeySet, requireHttpUrl } from './key-download.ts'
+import { downloadKeySet, requireKeyUrl } from './key-download.ts'
 import { asymmetricAlgorithms, staticKeys, toIdentity, verifyClaims } from './verify-jwt.ts'
 
 export interface JwksOptions {
@@ -71,6 +72,11 @@ export interface JwksOptions {
    * @defaultValue 5_000
    */
   readonly timeoutMs?: number
+  /**
+   * Whether keys must come over `https:`, except from loopback. `false` is for a network that you trust, such as a service mesh.
+   * @defaultValue true
+   */
+  readonly tls?: boolean
 }
 
 export interface JwksIdentity extends TokenIdentity {
@@ -101,6 +107,7 @@ const names = optionNames<JwksOptions>(
     cooldownMs: true,
     staleMs: true,
     timeoutMs: true,
+    tls: true,
   },
   {
     jwksUri: 'url',
@@ -183,7 +190,8 @@ function requiredClaims(claims: NonNullable<JwksOptions['claims']>): [string, un
 
 function keySource(options: JwksOptions): KeyCache {
   const { issuer, keys, cacheMs = 600_000, cooldownMs = 30_000 } = options
-  const { staleMs = 3_600_000, timeoutMs = 5_000 } = options
+  const { staleMs = 3_600_000, timeoutMs = 5_000, tls = true } = options
+  requireBoolean('tls of jwks', tls)
   const url = options.url instanceof URL ? options.url.href : options.url
   requireInteger('cacheMs of jwks', cacheMs, 1_000, 86_400_000)
   requireInteger('cooldownMs of jwks', cooldownMs, 0, 3_600_000)
@@ -195,9 +203,9 @@ function keySource(options: JwksOptions): KeyCache {
     const find = staticKeys('keys of jwks', keys, '{ keys: [jwk] }')
     return () => find
   }
-  if (url === undefined) requireHttpUrl('issuer of jwks', issuer, ', or the option url or keys')
-  else requireHttpUrl('url of jwks', url)
-  const download = () => downloadKeySet(issuer, url, timeoutMs)
+  if (url === undefined) requireKeyUrl('issuer of jwks', issuer, tls, ', or the option url or keys')
+  else requireKeyUrl('url of jwks', url, tls)
+  const download = () => downloadKeySet({ issuer, url, timeoutMs, tls })
   return keyCache({ issuer, cacheMs, cooldownMs, staleMs, download })
 }
 

@@ -54,6 +54,7 @@ const readCommands: Commands = {
       '../../../features/coordination/configuration/configuration.ts'
     )
     const part = requirePart<Configuration<unknown>>(node, 'configuration', name)
+    await part.ready()
     return { value: part.current(), history: seenValuesOf(part) }
   },
 }

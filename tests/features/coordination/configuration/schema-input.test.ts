@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import { queue } from '../../../../src/api/messaging.ts'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { configuration } from '../../../../src/features/coordination/configuration/configuration.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
@@ -110,15 +112,29 @@ describe('a configuration with a schema', () => {
 
   it(
     'does not pass initial off as the stored value',
-    withNode(
-      async ({ node }) => {
-        await node.start()
-        const flags = configuration(node, 'flags', { initial: { isOn: true } })
-        expect(() => flags.current()).toThrow('has not been read yet')
-        await flags.ready()
-        expect(flags.current()).toEqual({ isOn: true })
-      },
-      { strict: true },
-    ),
+    withNode(async ({ node }) => {
+      await node.start()
+      const flags = configuration(node, 'flags', { initial: { isOn: true } })
+      expect(() => flags.current()).toThrow('has not been read yet')
+      await flags.ready()
+      expect(flags.current()).toEqual({ isOn: true })
+    }),
+  )
+
+  it(
+    'is read before a consumer gets its first message',
+    withNode(async ({ node }) => {
+      const orders = queue(node, 'orders')
+      await orders.send(1)
+      const { port } = node
+      node.port = (name) =>
+        sleep(node.runtime.timers, name === 'records' ? 500 : 0).then(() => port(name))
+      const attempts = []
+      orders.consume((_, { attempt }) => void attempts.push([flags.current(), attempt]))
+      const flags = configuration(node, 'flags', { initial: 'on' })
+      await node.start()
+      await sleep(node.runtime.timers, 5_000)
+      expect(attempts).toEqual([['on', 1]])
+    }),
   )
 })
