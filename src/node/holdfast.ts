@@ -76,11 +76,12 @@ function createNode(options: HoldfastOptions, { isCommand = false } = {}): Proce
   const observer = createObserver(options, published)
   checkNames({ observer, strict }, options)
   const { runtime, closeRuntime } = createRuntime(options, observer)
+  const surroundings = describeSurroundings(options, isCommand)
   const callGate = createCallGate(runtime.timers)
   const tasks = trackBackgroundTasks({ ...runtime, callGate })
   const { ports, encryption } = createPorts(
     { runtime, namespace, observer, strict },
-    { ...options, ...describeSurroundings(options, isCommand) },
+    { ...options, ...surroundings },
     tasks.runtime,
   )
   const events = createNodeEvents<Events>(observer)
@@ -127,7 +128,7 @@ function createNode(options: HoldfastOptions, { isCommand = false } = {}): Proce
     strict,
     singleton,
     runtime: tasks.runtime,
-    isProduction: production,
+    isProduction: surroundings.production,
     observer,
     publications: published,
     ask: (...request) => sendCommand(node, ...request),
