@@ -21,7 +21,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The queue {{ $labels.queue }} has dead letters. Fix the cause, then redrive them.
+          summary: The queue {{ $labels.queue }} has dead letters, which hold back their keys. Fix the cause, then redrive them.
 
       # Workers may be scraped under another `job` than the processes that begin jobs, so only the name is matched.
       - alert: HoldfastJobWorkersMissing

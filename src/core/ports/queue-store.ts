@@ -171,7 +171,7 @@ export type Settlement =
       readonly reason: string
       /**
        * With `true`, all current and future messages of the key are dead-lettered in order, with the same reason, until
-       * `redrive` restores the whole key. It needs `orderByKey`. Default `false`.
+       * this one is redriven or discarded. It needs `orderByKey`. Default `false`.
        */
       readonly parksKey?: boolean
     }
@@ -240,8 +240,8 @@ export interface QueueInspection {
 
   /**
    * Moves dead letters back to the queue with their ids and keys, and resets their attempts. Messages with the same key return
-   * in publish order, and redriving one message of a parked key redrives the whole key. It is safe to retry, because each dead
-   * letter is moved once.
+   * in publish order, and a parked key gets its letters back from the one that parked it, or from an older one among the
+   * `ids`. It is safe to retry, because each dead letter is moved once.
    * @param ids 1 to 1_000 message ids, or `all` for the current dead letters. If two share an id, both are moved.
    * @returns how many were moved.
    */

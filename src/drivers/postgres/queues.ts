@@ -19,7 +19,7 @@ import type { PostgresArgument, PostgresConnection } from './client.ts'
 import { isLockTimeout } from './connection/local-settings.ts'
 import { createScanPositions, watchHorizon } from './positions/scan-positions.ts'
 import {
-  discardStatement,
+  discardOldestStatement,
   findStatement,
   isPausedStatement,
   listStatements,
@@ -56,7 +56,8 @@ const statements = {
   lastPosition: withQueueCheck(lastPositionStatement),
   pause: withQueueCheck(pauseStatement),
   resume: withQueueCheck(resumeStatement),
-  discard: withQueueCheck(discardStatement),
+  discardOldest: withQueueCheck(discardOldestStatement),
+  discard: withQueueCheck('select holdfast_queue_discard($1::int, $2::text[]) as deleted'),
   redrive: withQueueCheck(
     'select holdfast_queue_redrive($1::int, $2::text[], $3::bigint) as moved',
   ),
@@ -156,7 +157,9 @@ export function postgresQueues(
     isPaused: async (name) => (await connection.query(isPausedStatement, [name])).length > 0,
     pause: (queue, isPaused) => query(isPaused ? statements.pause : statements.resume, queue),
     async discard(queue, ids, position) {
-      const [row] = await query<{ deleted: number }>(statements.discard, queue, ids, position)
+      const [row] = ids
+        ? await query<{ deleted: number }>(statements.discard, queue, ids)
+        : await query<{ deleted: number }>(statements.discardOldest, queue, position)
       return row?.deleted ?? 0
     },
     close: wakeUps.end,

@@ -5,7 +5,7 @@
  * hints get lost.
  *
  * The checkers, the first two at once and the others after healing:
- *   ahead         no checkpoint passes a message that has no effect yet
+ *   ahead         no checkpoint passes a message that has no effect yet, unless the group's queue has taken it
  *   two-owners    no commit of an old owner is accepted after the next one has begun
  *   no-loss       every message whose `send` returned has its effect
  *   no-phantom    no effect without a message that was sent
@@ -25,6 +25,7 @@ import { openDatabase } from '../../../src/drivers/sqlite/sql-database.ts'
 import { markerTable } from '../../../src/features/transactions/participant/batch-marker.ts'
 import { participant } from '../../../src/features/transactions/participant/participant.ts'
 import { holdfast } from '../../../src/node/index.ts'
+import { changedQueues } from '../../../src/testing/changed-queues.ts'
 import type { Process, World } from '../../../src/testing/simulator/world.ts'
 import { untilSuccess } from '../retries.sim.ts'
 
@@ -35,6 +36,8 @@ export interface TopicScenarioOptions {
   readonly returnsFirst?: boolean
   /** A bug to plant in the handler: the effect has no note beside it. */
   readonly noNote?: boolean
+  /** The queues have no keys, like those of brokers. */
+  readonly hasBroker?: boolean
 }
 
 interface Numbered {
@@ -51,6 +54,8 @@ interface ScenarioContext {
   readonly progress: Map<string, number>
   /** By partition, who was the last to begin. */
   readonly owners: Map<number, object>
+  /** The ids that the group's queue has stored. */
+  readonly queued: Set<string>
 }
 
 const ledgerTables = `
@@ -71,6 +76,7 @@ export function topicScenario(options: TopicScenarioOptions = {}): (world: World
       world,
       options,
       owners: new Map(),
+      queued: new Set(),
       sent: byKey(() => new Set()),
       tried: byKey(() => new Set()),
       progress: byKey(() => 0),
@@ -131,8 +137,18 @@ async function consume(
 ): Promise<void> {
   const { world, options } = shared
   const ledger = await openLedger(runtime)
-  const node = await startNode(runtime, (store) =>
-    watched(options.breakStore?.(store) ?? store, ledger, shared, stopSometimes),
+  const queues = changedQueues(path, (store) => ({
+    capabilities: { ...store.capabilities, orderByKey: options.hasBroker ? 'refused' : 'native' },
+    async publish(queue, message) {
+      const published = await store.publish(queue, message)
+      shared.queued.add(message.id)
+      return published
+    },
+  }))
+  const node = await startNode(
+    runtime,
+    (store) => watched(options.breakStore?.(store) ?? store, ledger, shared, stopSometimes),
+    queues,
   )
   async function handle({ key, number }: Numbered, { id }: Delivery): Promise<void> {
     const isLong = runtime.random.fraction('long') < 0.1
@@ -168,6 +184,8 @@ function watched(
 ): LogStore {
   const { world, owners } = shared
   const isHandled = async (id: string): Promise<boolean> => {
+    // With a broker, a message may also wait in a record.
+    if (shared.queued.has(id) || shared.options.hasBroker) return true
     const [key = '', number] = id.split('-')
     const effects = await effectsOf(ledger)
     return effects.some((effect) => effect[0] === key && effect[1] === Number(number))
@@ -250,11 +268,12 @@ function changedLogs(change: (store: LogStore) => LogStore): Driver<'logs'> {
 function startNode(
   runtime: Runtime,
   change = (store: LogStore): LogStore => store,
+  queues: Driver<'queues'> = sqlite(path),
 ): Promise<HoldfastNode> {
   return untilSuccess(
     runtime,
     async () => {
-      const drivers = { logs: changedLogs(change), otherwise: sqlite(path) }
+      const drivers = { logs: changedLogs(change), queues, otherwise: sqlite(path) }
       const node = holdfast({ namespace: 'trial', ...drivers, runtime })
       await node.port('logs')
       await node.port('records')

@@ -6,7 +6,7 @@ import { debug, error, info, type Section, warn } from './description.ts'
 export const messages: Section = {
   messageFailed: {
     ...warn(
-      '{queue}: message {id} failed[ on attempt {attempt}[ of {attemptsMax}]][: {error}][; {next}]',
+      '{queue}: message {id} failed[ on attempt {attempt}[ of {attemptsMax}]][: {error}][; {next}][; later messages of its key {followers} until it is redriven or discarded]',
     ),
     except: { field: 'next', value: 'dead letter', level: 'error' },
   },
@@ -82,7 +82,7 @@ export const outboxes: Section = {
     'outbox {outbox}: {to} did not accept message {id}[: {error}][; {next}]; other keys continue',
   ),
   outboxMessageParked: error(
-    'outbox {outbox}: {to} permanently rejected message {id}[: {error}]; it is a dead letter of the outbox',
+    'outbox {outbox}: {to} permanently rejected message {id}[: {error}]; it is a dead letter of the outbox[; later messages of its key {followers} until it is redriven or discarded]',
   ),
   cancelledMessageSkipped: info(
     '{queue}: message {id} is not relayed again, because it was cancelled after it was written',

@@ -18,7 +18,8 @@ export interface QueueAdmin {
   find(queue: string, id: string): Promise<readonly ListedMessage[]>
 
   /**
-   * Deletes dead letters. A parked key is released with its last one. Safe to repeat.
+   * Deletes dead letters. If the letter that parked a key is among the `ids`, the messages behind it return to the queue.
+   * Safe to repeat.
    * @param ids 1 to 1_000, or `all` for those that are dead now.
    * @returns how many were deleted.
    */

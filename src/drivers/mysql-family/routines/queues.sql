@@ -687,7 +687,8 @@ end
 ;
 
 -- Redrives at most 500 dead letters up to a position. If `in_ids` is set, it takes only those with one of these ids.
--- The dead letters of a parked key return together, so that they keep their order.
+-- A parked key gets its letters back from the one that parked it, which is its newest with an attempt, or from an older
+-- one that is chosen.
 create procedure if not exists holdfast_queue_redrive(
   in_queue int,
   in_ids longtext character set utf8mb4 collate utf8mb4_0900_bin,
@@ -697,6 +698,7 @@ create procedure if not exists holdfast_queue_redrive(
 begin
   declare t bigint default timestampdiff(microsecond, '1970-01-01', utc_timestamp(6));
   declare locked, is_dead, is_used int;
+  declare first_position bigint;
   declare why longtext character set utf8mb4 collate utf8mb4_0900_bin;
   declare moved int default 0;
   declare exit handler for sqlexception begin rollback; resignal; end;
@@ -746,9 +748,14 @@ begin
           from holdfast_queue_key
           where queue = in_queue and name = letter_lane;
         if is_used = 0 then insert into holdfast_queue_key (queue, name) values (in_queue, letter_lane); end if;
+        select least(max(if(attempts > 0, position, 0)), max(if(row_id = letter_row_id, position, 0)))
+          into first_position
+          from holdfast_queue_message
+          where why is not null and queue = in_queue and lane = letter_lane and state = 'd';
         update holdfast_queue_message
           set state = 'b', attempts = 0, since = t, reason = null, position = null
-          where queue = in_queue and lane = letter_lane and state = 'd' and (why is not null or row_id = letter_row_id);
+          where queue = in_queue and lane = letter_lane and state = 'd'
+            and (position >= first_position or row_id = letter_row_id);
         set moved = moved + row_count();
         update holdfast_queue_key set parked = null where queue = in_queue and name = letter_lane;
         if is_used = 0 or why is not null then call holdfast_queue_release(in_queue, letter_lane); end if;
@@ -762,8 +769,8 @@ begin
 end
 ;
 
--- Deletes the dead letters with these ids, and at most 500 up to a position. A key is no longer parked once its last
--- dead letter is gone.
+-- Deletes the dead letters with these ids, and at most 500 up to a position. A key continues once its last dead
+-- letter is gone, or the one that parked it is deleted by its id.
 create procedure if not exists holdfast_queue_discard(
   in_queue int,
   in_ids longtext character set utf8mb4 collate utf8mb4_0900_bin,
@@ -779,40 +786,47 @@ begin
   start transaction;
   select id into locked from holdfast_queue where id = in_queue for update;
   begin
-    declare letter_row_id bigint;
+    declare letter_row_id, letter_position bigint;
     declare letter_lane varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
     declare letter_is_over boolean default false;
+    -- Newest first, so that no message is restored before it is deleted.
     declare letter_cursor cursor for
-      select m.row_id, m.lane
+      select m.row_id, m.lane, if(m.attempts > 0, m.position, 0)
       from json_table(
         coalesce(in_ids, '[]'), '$[*]' columns (i varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$')
       ) as ids
       straight_join holdfast_queue_message m force index (holdfast_queue_id)
-        on m.queue = in_queue and m.id = ids.i and m.state = 'd';
+        on m.queue = in_queue and m.id = ids.i and m.state = 'd'
+      order by m.position desc;
     open letter_cursor;
     letter_loop: loop
       begin
         declare continue handler for not found set letter_is_over = true;
-        fetch letter_cursor into letter_row_id, letter_lane;
+        fetch letter_cursor into letter_row_id, letter_lane, letter_position;
       end;
-      if letter_is_over then leave letter_loop; end if;
-      if in_bytes > 0 then
-        select in_bytes - (200 + length(body) + coalesce(length(headers), 0) + coalesce(length(reason), 0))
-          into in_bytes
-          from holdfast_queue_message
-          where row_id = letter_row_id;
-        delete from holdfast_queue_message where row_id = letter_row_id;
-        set gone = gone + row_count();
-      end if;
+      if letter_is_over or in_bytes <= 0 then leave letter_loop; end if;
+      select in_bytes
+          - coalesce(max(200 + length(body) + coalesce(length(headers), 0) + coalesce(length(reason), 0)), 0)
+        into in_bytes
+        from holdfast_queue_message
+        where row_id = letter_row_id;
+      delete from holdfast_queue_message where row_id = letter_row_id and state = 'd';
+      set gone = gone + row_count();
 
-      if letter_lane is not null then
-        set other = (
-          select row_id
-          from holdfast_queue_message
-          where queue = in_queue and lane = letter_lane and state = 'd' limit 1
-        );
-        delete from holdfast_queue_key
-          where other is null and queue = in_queue and name = letter_lane and parked is not null;
+      set other = (
+        select row_id
+        from holdfast_queue_message
+        where queue = in_queue and lane = letter_lane and state = 'd' and attempts > 0 and position > letter_position
+        limit 1
+      );
+      update holdfast_queue_key set parked = null
+        where other is null and queue = in_queue and name = letter_lane and parked is not null;
+      if row_count() = 1 then
+        update holdfast_queue_message
+          set state = 'b', since = timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)), reason = null,
+            position = null
+          where queue = in_queue and lane = letter_lane and state = 'd' and attempts = 0;
+        call holdfast_queue_release(in_queue, letter_lane);
       end if;
     end loop;
     close letter_cursor;

@@ -89,20 +89,17 @@ select ${columns('0')} from holdfast_queue_message m where m.row_id = any(array(
 order by m.row_id limit ${matchesMax}`
 
 /**
- * Parameters: queue, ids or null, position. A publisher that adds a dead letter to a parked key updates the key's row, so
+ * Parameters: queue, position. A publisher that adds a dead letter to a parked key updates the key's row, so
  * the comparison of `xmin` keeps that key parked.
  */
-export const discardStatement: string = `
+export const discardOldestStatement: string = `
 with oldest as (
   select d.row_id, d.position, octet_length(d.body) as bytes from holdfast_queue_message d
-  where d.queue = $1::int and d.state = 'd' and d.position <= $3::bigint order by d.position limit 1000),
+  where d.queue = $1::int and d.state = 'd' and d.position <= $2::bigint order by d.position limit 1000),
 gone as (
   delete from holdfast_queue_message m where m.state = 'd' and m.row_id = any(array(
-    select d.row_id from holdfast_queue_message d
-      where d.queue = $1::int and d.state = 'd' and d.id = any($2::text[])
-    union all
-    (select row_id from oldest order by position
-      limit (select case when max(bytes) >= ${largeMessages.bytesMin} then ${largeMessages.countMax} end from oldest))))
+    select row_id from oldest order by position
+      limit (select case when max(bytes) >= ${largeMessages.bytesMin} then ${largeMessages.countMax} end from oldest)))
   returning m.row_id, m.key),
 released as (
   delete from holdfast_queue_key k using holdfast_queue_key seen

@@ -643,13 +643,15 @@ end $cancel$
 ;
 
 -- Requeues the dead letters with these `ids`, or without them up to 500 whose position is at most `up_to`. A parked key
--- gets all its letters back, so that their order holds. Returns how many were moved.
+-- gets its letters back from the one that parked it, which is its newest with an attempt, or from an older one that is
+-- chosen. Returns how many were moved.
 create or replace function holdfast_queue_redrive(in_queue int, ids text[], up_to bigint) returns int
 language plpgsql set enable_seqscan = off set jit = off as $redrive$
 declare
   chosen bigint[];
   one_key text;
   order_of record;
+  first_position bigint;
   moved int;
   total int := 0;
 begin
@@ -674,10 +676,16 @@ begin
       values (in_queue, one_key)
       on conflict (queue, key) do update set parked = k.parked
       returning k.parked, xmax = 0 as is_free into order_of;
+    select least(
+        coalesce(max(m.position) filter (where m.attempts > 0), 0),
+        min(m.position) filter (where m.row_id = any(chosen))
+      ) into first_position
+      from holdfast_queue_message m
+      where order_of.parked is not null and m.queue = in_queue and m.key = one_key and m.state = 'd';
     update holdfast_queue_message m
       set state = 'b', attempts = 0, since = clock_timestamp(), reason = null, position = null
       where m.queue = in_queue and m.key = one_key and m.state = 'd'
-        and (order_of.parked is not null or m.row_id = any(chosen));
+        and (order_of.parked is not null and m.position >= first_position or m.row_id = any(chosen));
     get diagnostics moved = row_count;
     total := total + moved;
     if order_of.parked is not null then
@@ -692,4 +700,36 @@ begin
   get diagnostics moved = row_count;
   return total + moved;
 end $redrive$
+;
+
+-- Deletes the dead letters with these `ids`. A key continues if the letter that parked it is among them. Returns how
+-- many were deleted.
+create or replace function holdfast_queue_discard(in_queue int, ids text[]) returns int
+language plpgsql set enable_seqscan = off set jit = off as $discard$
+declare
+  gone record;
+  total int := 0;
+begin
+  for gone in
+    with deleted as (
+      delete from holdfast_queue_message m where m.queue = in_queue and m.state = 'd' and m.id = any(ids)
+      returning m.key, m.position, m.attempts
+    )
+    select d.key, count(*) as letters, coalesce(max(d.position) filter (where d.attempts > 0), 0) as position
+    from deleted d group by d.key order by d.key
+  loop
+    total := total + gone.letters;
+    perform from holdfast_queue_key k where k.queue = in_queue and k.key = gone.key and k.parked is not null for update;
+    continue when not found or exists (
+      select from holdfast_queue_message m
+      where m.queue = in_queue and m.key = gone.key and m.state = 'd' and m.attempts > 0 and m.position > gone.position
+    );
+    update holdfast_queue_message m
+      set state = 'b', since = clock_timestamp(), reason = null, position = null
+      where m.queue = in_queue and m.key = gone.key and m.state = 'd' and m.attempts = 0;
+    update holdfast_queue_key k set parked = null where k.queue = in_queue and k.key = gone.key;
+    perform holdfast_queue_release(in_queue, gone.key);
+  end loop;
+  return total;
+end $discard$
 ;

@@ -120,11 +120,35 @@ local function oldestDead(upTo)
   return tokens
 end`
 
+const letters = `
+local function positionOf(token) return tonumber(call('ZSCORE', DEAD, token)) end
+local function isParked(key) return key ~= '' and (call('HGET', ORDER, key) or 'open') ~= 'open' end
+-- The letters of a key, and the position of the one that parked it: the newest with an attempt.
+local function lettersOf(key)
+  local tokens, head = {}, 0
+  for i, member in ipairs(membersOf(LETTER_INDEX, 'k' .. key, -1)) do
+    tokens[i] = tokenOf(member)
+    if attemptsOf(call('HGET', MARKS, tokens[i])) > 0 then head = math.max(head, positionOf(tokens[i])) end
+  end
+  return tokens, head
+end
+local function restore(token)
+  local id, key = parts(call('HGET', MESSAGES, token))
+  call('ZREM', DEAD, token)
+  call('HDEL', LETTERS, token)
+  call('ZREM', LETTER_INDEX, 'i' .. id .. '\\0' .. token, 'k' .. key .. '\\0' .. token)
+  call('HSET', MARKS, token, '0:' .. now)
+  index(id, token)
+  if key ~= '' and call('HSETNX', ORDER, key, 'open') == 0 then
+    call('ZADD', BLOCKED, 0, key .. '\\0' .. token)
+  else call('RPUSH', listOf(token), token) end
+end`
+
 /**
  * ARGV: `ids` and ids; or `all` and the last position, which is absent at first.
  * @returns how many were deleted, and the last position. With `all`, call it until it deletes none.
  */
-export const discardScript: string = allowOom(`${prelude}${oldestDead}
+export const discardScript: string = allowOom(`${prelude}${oldestDead}${letters}
 local count, upTo = 0, ARGV[2]
 local function discard(token)
   local id, key = parts(call('HGET', MESSAGES, token))
@@ -140,8 +164,26 @@ if ARGV[1] == 'all' then
   upTo = upTo or call('ZRANGE', DEAD, -1, -1, 'WITHSCORES')[2] or '0'
   for _, token in ipairs(oldestDead(upTo)) do discard(token) end
 else
+  local keys, heads = {}, {}
   for i = 2, #ARGV do
-    for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. ARGV[i], -1)) do discard(tokenOf(member)) end
+    for _, member in ipairs(membersOf(LETTER_INDEX, 'i' .. ARGV[i], -1)) do
+      local _, key = parts(call('HGET', MESSAGES, tokenOf(member)))
+      if not heads[key] and isParked(key) then
+        keys[#keys + 1] = key
+        heads[key] = select(2, lettersOf(key))
+      end
+      discard(tokenOf(member))
+    end
+  end
+  for _, key in ipairs(keys) do
+    local tokens, head = lettersOf(key)
+    if head == 0 or head < heads[key] then
+      call('HDEL', ORDER, key)
+      for _, token in ipairs(tokens) do
+        if attemptsOf(call('HGET', MARKS, token)) == 0 then restore(token) end
+      end
+      wake()
+    end
   end
 end
 return { count, upTo }`)
@@ -156,7 +198,7 @@ return call('HGET', ORDER, '') and 1 or 0`)
  * ARGV: `ids` and ids; or `all` and the last position, which is absent at first.
  * @returns how many were moved, and the last position. With `all`, call it until it moves none.
  */
-export const redriveScript: string = `${prelude}${oldestDead}
+export const redriveScript: string = `${prelude}${oldestDead}${letters}
 local found, upTo = {}, ARGV[2]
 if ARGV[1] == 'all' then
   upTo = upTo or call('ZRANGE', DEAD, -1, -1, 'WITHSCORES')[2]
@@ -175,26 +217,20 @@ local function choose(token)
   isChosen[token] = true
   chosen[#chosen + 1] = token
 end
+table.sort(found)
 for _, token in ipairs(found) do
   choose(token)
   local _, key = parts(call('HGET', MESSAGES, token))
-  local order = key ~= '' and call('HGET', ORDER, key)
-  if order and order ~= 'open' then
+  if isParked(key) then
     call('HDEL', ORDER, key)
-    for _, member in ipairs(membersOf(LETTER_INDEX, 'k' .. key, -1)) do choose(tokenOf(member)) end
+    local tokens, head = lettersOf(key)
+    local first = math.min(head, positionOf(token))
+    for _, other in ipairs(tokens) do
+      if positionOf(other) >= first then choose(other) end
+    end
   end
 end
 table.sort(chosen)
-for _, token in ipairs(chosen) do
-  local id, key = parts(call('HGET', MESSAGES, token))
-  call('ZREM', DEAD, token)
-  call('HDEL', LETTERS, token)
-  call('ZREM', LETTER_INDEX, 'i' .. id .. '\\0' .. token, 'k' .. key .. '\\0' .. token)
-  call('HSET', MARKS, token, '0:' .. now)
-  index(id, token)
-  if key ~= '' and call('HSETNX', ORDER, key, 'open') == 0 then
-    call('ZADD', BLOCKED, 0, key .. '\\0' .. token)
-  else call('RPUSH', listOf(token), token) end
-end
+for _, token in ipairs(chosen) do restore(token) end
 if #chosen > 0 then wake() end
 return { #chosen, upTo or '0' }`

@@ -21,6 +21,13 @@ export function sqlQueueAdmin(
     return total
   }
 
+  async function discardIds(queue: SqlQueue, ids: readonly string[]): Promise<number> {
+    const count = await engine.discard(queue, ids, '0')
+    // A parked key may continue.
+    if (count > 0) engine.wake(queue)
+    return count
+  }
+
   return queueAdmin({
     // The semicolon follows the colon in byte order.
     names: async () =>
@@ -29,7 +36,7 @@ export function sqlQueueAdmin(
     find: async (queue, id) => (await engine.find(prefix + queue, id)).map(toListedMessage),
     discard: (name, ids) =>
       withQueue(name)((queue) =>
-        ids === 'all' ? discardAll(queue) : engine.discard(queue, ids, '0'),
+        ids === 'all' ? discardAll(queue) : discardIds(queue, ids),
       ),
     async pause(name, isPaused) {
       await withQueue(name)((queue) => engine.pause(queue, isPaused))

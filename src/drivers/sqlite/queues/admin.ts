@@ -3,12 +3,12 @@
  * have.
  */
 import type { QueueAdmin } from '../../../core/ports/data/queue-admin.ts'
-import type { SqlRow, SqlValue } from '../../../core/runtime/sql.ts'
+import type { SqlRow, SqlStatement, SqlValue } from '../../../core/runtime/sql.ts'
 import { matchesMax, namesMax, queueAdmin, type Segment } from '../../shared/queue-admin/admin.ts'
 import { type ListedRow, readMessagePage, toListedMessage } from '../../shared/queue-admin/rows.ts'
-import { clockParameters, nowForReads } from '../due-clock.ts'
+import { advanceCounter, clockParameters, nowForReads } from '../due-clock.ts'
 import { limitBySize } from './claim.ts'
-import { LAST_POSITION, type SqliteInspectionOptions } from './inspection.ts'
+import { LAST_POSITION, RESTORE, type SqliteInspectionOptions } from './inspection.ts'
 
 // Statements that list begin with the three parameters of the clock, the namespace and the queue.
 const queueIdByName = '(SELECT id FROM holdfast_queue WHERE namespace = ?4 AND name = ?5)'
@@ -81,21 +81,39 @@ const RESUME = `DELETE FROM holdfast_queue_parked WHERE queue = ?1 AND key = ''`
 const oldestDead =
   'SELECT number FROM holdfast_queue_dead WHERE queue = ?1 AND position <= ?3 ORDER BY position'
 
-/** Parameters: queue, ids as JSON, position. The last statement changes one row for each discarded dead letter. */
-const DISCARD: readonly string[] = [
-  `UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
-     SELECT m.number FROM json_each(?2) e CROSS JOIN holdfast_queue_message m ON m.queue = ?1 AND m.id = e.value
-     UNION ALL SELECT number FROM (${oldestDead} LIMIT ${limitBySize(`${oldestDead} LIMIT 1000`, '1000')}))`,
-  `DELETE FROM holdfast_queue_parked AS p WHERE queue = ?1 AND key IN (
-       SELECT m.key FROM holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number
-       WHERE d.queue = ?1 AND d.returns = 1)
-     AND NOT EXISTS (
-       SELECT 1 FROM holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number
-       WHERE d.queue = ?1 AND d.returns = 0 AND m.key = p.key)`,
+const deadMessages =
+  'holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number'
+const markedKeys = `SELECT m.key FROM ${deadMessages} WHERE d.queue = ?1 AND d.returns = 1`
+
+/** Parameters: queue, ids as JSON, position. */
+const CHOOSE = `
+  UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
+    SELECT m.number FROM json_each(?2) e CROSS JOIN holdfast_queue_message m ON m.queue = ?1 AND m.id = e.value
+    UNION ALL SELECT number FROM (${oldestDead} LIMIT ${limitBySize(`${oldestDead} LIMIT 1000`, '1000')}))`
+
+/** The last statement changes one row for each marked letter. */
+const DELETE_MARKED: readonly string[] = [
   `DELETE FROM holdfast_queue_message WHERE number IN (
      SELECT number FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1)`,
   'DELETE FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1',
 ]
+
+const UNPARK_EMPTY = `
+  DELETE FROM holdfast_queue_parked AS p WHERE queue = ?1 AND key IN (${markedKeys})
+    AND NOT EXISTS (SELECT 1 FROM ${deadMessages} WHERE d.queue = ?1 AND d.returns = 0 AND m.key = p.key)`
+
+/** Unparks the keys that keep no head: their newest letter with an attempt is marked, or they have none. */
+const UNPARK_HEADLESS = `
+  DELETE FROM holdfast_queue_parked WHERE queue = ?1 AND key IN (
+    SELECT m.key FROM ${deadMessages} WHERE d.queue = ?1 AND m.key IN (${markedKeys}) GROUP BY m.key
+    HAVING max(CASE WHEN m.attempts > 0 AND d.returns = 1 THEN d.position ELSE 0 END)
+      = max(CASE WHEN m.attempts > 0 THEN d.position ELSE 0 END))`
+
+/** Only a parked key has letters without an attempt. */
+const CHOOSE_FOLLOWERS = `
+  UPDATE holdfast_queue_dead SET returns = 1 WHERE position IN (
+    SELECT d.position FROM ${deadMessages} WHERE d.queue = ?1 AND m.attempts = 0 AND m.key IS NOT NULL
+      AND m.key NOT IN (SELECT key FROM holdfast_queue_parked WHERE queue = ?1))`
 
 export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: string): QueueAdmin {
   const { file, durability, readClock, queueId, topic } = options
@@ -110,17 +128,27 @@ export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: st
     return rows as readonly unknown[] as readonly ListedRow[]
   }
 
-  async function discard(
-    queue: number,
-    ids: readonly string[],
-    position: SqlValue,
-  ): Promise<number> {
-    const chosen = [queue, JSON.stringify(ids), position]
-    const statements = DISCARD.map((sql, index) => ({
-      sql,
-      parameters: index === 0 ? chosen : [queue],
-    }))
+  const forQueue = (queue: number, queries: readonly string[]): SqlStatement[] =>
+    queries.map((sql) => ({ sql, parameters: [queue] }))
+
+  async function discardOldest(queue: number, position: SqlValue): Promise<number> {
+    const statements = [
+      { sql: CHOOSE, parameters: [queue, '[]', position] },
+      ...forQueue(queue, [UNPARK_EMPTY, ...DELETE_MARKED]),
+    ]
     return (await file.run({ statements, durability })).results.at(-1)?.changes ?? 0
+  }
+
+  async function discardIds(name: string, ids: readonly string[]): Promise<number> {
+    const queue = await queueId(name)
+    const deletion = [
+      advanceCounter(readClock()),
+      { sql: CHOOSE, parameters: [queue, JSON.stringify(ids), 0] },
+      ...forQueue(queue, [UNPARK_HEADLESS, ...DELETE_MARKED]),
+    ]
+    const statements = [...deletion, ...forQueue(queue, [CHOOSE_FOLLOWERS, ...RESTORE])]
+    const { results } = await file.run({ statements, durability, hints: [topic(name)] })
+    return results[deletion.length - 1]?.changes ?? 0
   }
 
   return queueAdmin({
@@ -131,12 +159,12 @@ export function sqliteQueueAdmin(options: SqliteInspectionOptions, namespace: st
       ),
     find: async (queue, id) => (await readMessages(FIND, queue, [id])).map(toListedMessage),
     async discard(name, ids) {
+      if (ids !== 'all') return discardIds(name, ids)
       const queue = await queueId(name)
-      if (ids !== 'all') return discard(queue, ids, 0)
       const last = (await read(LAST_POSITION, [queue]))[0]?.last ?? 0
       let total = 0
       for (let deleted = -1; deleted !== 0; total += deleted)
-        deleted = await discard(queue, [], last)
+        deleted = await discardOldest(queue, last)
       return total
     },
     async pause(queue, isPaused) {

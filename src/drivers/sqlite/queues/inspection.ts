@@ -41,15 +41,20 @@ const deadMessages = `
   holdfast_queue_dead d CROSS JOIN holdfast_queue_message m ON m.number = d.number`
 const isChosen = 'd.queue = ?1 AND d.returns = 1'
 
-const REDRIVE: readonly string[] = [
-  // Redriving one message of a parked key redrives all messages of that key.
-  `UPDATE holdfast_queue_dead SET returns = 1 WHERE number IN (
-     SELECT o.number FROM (
-       SELECT DISTINCT p.key FROM ${deadMessages}
-       CROSS JOIN holdfast_queue_parked p ON p.queue = m.queue AND p.key = m.key
-       WHERE ${isChosen}) k
-     CROSS JOIN holdfast_queue_dead a ON a.queue = ?1
-     CROSS JOIN holdfast_queue_message o ON o.number = a.number AND o.key = k.key)`,
+/** Marks a parked key's letters from the one that parked it, or from an older one that is marked. */
+const CHOOSE_PARKED = `
+  WITH letters AS MATERIALIZED (
+    SELECT d.position, max(CASE WHEN m.attempts > 0 THEN d.position ELSE 0 END) OVER same AS head,
+      min(CASE WHEN d.returns = 1 THEN d.position END) OVER same AS chosen
+    FROM ${deadMessages} WHERE d.queue = ?1 AND m.key IN (
+      SELECT p.key FROM ${deadMessages} CROSS JOIN holdfast_queue_parked p ON p.queue = m.queue AND p.key = m.key
+      WHERE ${isChosen})
+    WINDOW same AS (PARTITION BY m.key))
+  UPDATE holdfast_queue_dead SET returns = 1
+  WHERE position IN (SELECT position FROM letters WHERE position >= min(head, chosen))`
+
+/** Moves the marked letters back to the queue. The last statement changes one row for each. */
+export const RESTORE: readonly string[] = [
   `DELETE FROM holdfast_queue_parked WHERE (queue, key) IN (
      SELECT m.queue, m.key FROM ${deadMessages} WHERE ${isChosen} AND m.key IS NOT NULL)`,
   `INSERT INTO holdfast_queue_ready (queue, class, number, since_ms)
@@ -77,7 +82,7 @@ export function sqliteQueueInspection(options: SqliteInspectionOptions): QueueIn
     const statements = [
       advanceCounter(readClock()),
       choose,
-      ...REDRIVE.map((sql) => ({ sql, parameters: [id] })),
+      ...[CHOOSE_PARKED, ...RESTORE].map((sql) => ({ sql, parameters: [id] })),
     ]
     const { results } = await file.run({ statements, durability, hints: [topic(queue)] })
     return results.at(-1)?.changes ?? 0

@@ -1,7 +1,8 @@
 /**
- * Checks the paging options of `deadLetters()`, for each feature that has dead letters.
+ * Checks the arguments of `deadLetters()` and `discard()`, for each feature that has dead letters.
  */
-import { requirePage } from '../../../core/options/arguments.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireInteger, requirePage, requireText, shownValue } from '../../../core/options/arguments.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Page } from '../../../core/ports/node.ts'
@@ -35,4 +36,12 @@ export async function* listDeadLetters<Item>(
     if (next.done) return
     yield next.value
   }
+}
+
+/** @throws {InvalidArgumentError} */
+export function checkDiscard(ids: readonly string[]): void {
+  if (!Array.isArray(ids))
+    throw new InvalidArgumentError(`discard got ${shownValue(ids)}; expected a list of ids`)
+  requireInteger('number of ids to discard', ids.length, 0, 1_000)
+  for (const id of ids) requireText('id of a dead letter', id, 200)
 }

@@ -20,6 +20,7 @@ import {
   requireInteger,
   requireList,
   requireNode,
+  requireOneOf,
   requireOptions,
   requireText,
   shownValue,
@@ -40,11 +41,11 @@ import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { SqlOutcome, SqlStatement } from '../../../core/runtime/sql.ts'
 import type { StoredId } from '../../../core/sql/database-identity/stored-id.ts'
 import { statementRunner } from '../../../core/sql/join/statement-runner.ts'
-import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
 import { requireOpenSender } from '../dispatch/open-sender.ts'
 import { messageId } from '../queue/message-options.ts'
 import type { EntryOptions } from '../topic/topic-sender.ts'
 import { toBatchStatement, toDatabaseStore } from './batch-database.ts'
+import { createDeadLetterMethods, type OutboxDeadLetter } from './dead-letters.ts'
 import {
   addressOf,
   type Destination,
@@ -52,7 +53,7 @@ import {
   type SentLater,
 } from './destination.ts'
 import { applyOptionalMigrations } from './optional-migrations.ts'
-import { insertRow, moveRow, outboxSchema, parseRow, selectDead } from './outbox-table.ts'
+import { insertRow, outboxSchema } from './outbox-table.ts'
 import { createRelayLeases, type RelayLeases, readLeasePrefix } from './relay-lease.ts'
 import { type RemoteRoute, relayLoop } from './relay-loop.ts'
 import { remoteDestination } from './remote-destination.ts'
@@ -112,13 +113,18 @@ export interface Outbox {
     payload: NoInfer<Payload>,
     options?: [Options] extends [never] ? RemoteSendOptions : NoInfer<SentLater<Options>>,
   ): Promise<SqlOutcome>
-  /** Lists messages that their destination rejected permanently, for example because of its schema. */
+  /** Lists messages that their destination rejected permanently, and those of their keys that wait behind them. */
   deadLetters(page?: Page): AsyncIterable<OutboxDeadLetter>
   /**
-   * Sends dead letters again.
+   * Sends dead letters again, each followed by the messages of its key that wait behind it.
    * @returns how many were moved.
    */
   redrive(ids: readonly string[] | 'all'): Promise<number>
+  /**
+   * Deletes the dead letters with up to 1_000 ids. The messages that wait behind them continue in order.
+   * @returns how many were deleted.
+   */
+  discard(ids: readonly string[]): Promise<number>
 }
 
 export interface OutboxOptions {
@@ -143,20 +149,20 @@ export interface OutboxOptions {
    * @defaultValue 0
    */
   readonly everyMs?: number
+  /**
+   * What happens to later messages of a key after one becomes a dead letter of the outbox. With `park` they wait among the
+   * dead letters until it is redriven or discarded. With `continue` they are sent, so a redrive changes the order.
+   * @defaultValue 'park'
+   */
+  readonly followers?: 'continue' | 'park'
 }
 
-export interface OutboxDeadLetter {
-  readonly id: string
-  /** The destination, such as `queue/orders`. */
-  readonly to: string
-  readonly reason: string
-}
+export type { OutboxDeadLetter }
 
 const outboxNames = optionNames<OutboxOptions>(
-  { to: true, from: true, database: true, everyMs: true },
+  { to: true, from: true, database: true, everyMs: true, followers: true },
   { pollInterval: 'everyMs' },
 )
-const pageMax = 100
 
 /**
  * Defines a transactional outbox: a message is written in your database transaction, and is sent if and only if you
@@ -177,7 +183,8 @@ export function outbox(node: HoldfastNode, name: string, options: OutboxOptions 
   requireText('name of the outbox', name, 100)
   requireOptions(`options of the outbox "${name}"`, options)
   checkOptionNames(node, `outbox "${name}"`, options, outboxNames)
-  const { to, from, database, everyMs = 0 } = options
+  const { to, from, database, everyMs = 0, followers = 'park' } = options
+  requireOneOf(`followers of the outbox "${name}"`, followers, ['continue', 'park'])
   requireInteger(`everyMs of the outbox "${name}"`, everyMs, 0, 5_000)
   if (database !== undefined) requireFunction(`database.run of the outbox "${name}"`, database?.run)
   if (from !== undefined && typeof from?.follow !== 'function') {
@@ -201,7 +208,7 @@ type AnyDestination = Destination<never, never> | RemoteBranch<never>
 export function createOutbox(
   node: HoldfastNode,
   name: string,
-  { to: service, from: stream, database: batches, everyMs = 0 }: OutboxOptions,
+  { to: service, from: stream, database: batches, everyMs = 0, followers }: OutboxOptions,
   remote?: RemoteRoute,
 ): Outbox & Part {
   const { runtime, encryption } = node
@@ -232,24 +239,6 @@ export function createOutbox(
     identity = await writer.load(database)
     return database
   })
-
-  async function* deadLetters(page?: Page) {
-    const database = await open()
-    let remaining = page?.limit ?? Number.POSITIVE_INFINITY
-    let isSkipping = page?.after !== undefined
-    for (let after: ReturnType<typeof parseRow>['seq'] = 0; remaining > 0; ) {
-      const { rows } = await database.run(selectDead(path, after, pageMax))
-      for (const row of rows.map(parseRow)) {
-        after = row.seq
-        if (!isSkipping && remaining > 0) {
-          remaining -= 1
-          yield row
-        }
-        if (row.id === page?.after) isSkipping = false
-      }
-      if (rows.length < pageMax) return
-    }
-  }
 
   function buildRow(given: AnyDestination, payload: unknown, options: SentLater = {}) {
     requireOpenSender(node, 'outbox', name, lifecycle.signal)
@@ -338,31 +327,7 @@ export function createOutbox(
       batchStore?.notify(path)
       return { ...outcome, results: outcome.results.slice(0, statements.length) }
     },
-    deadLetters: (page) =>
-      listDeadLetters(node, page, async function* () {
-        for await (const { id, target, reason } of deadLetters(page)) {
-          yield {
-            id,
-            to: target,
-            reason: reason === null ? '' : encryption.decrypt(reason, ['reason', path]),
-          }
-        }
-      }),
-    async redrive(ids) {
-      if (ids !== 'all' && !Array.isArray(ids)) {
-        throw new InvalidArgumentError(`ids are ${shownValue(ids)}; expected a list, or 'all'`)
-      }
-      const database = await open()
-      const selected = ids === 'all' ? undefined : new Set(ids)
-      let count = 0
-      for await (const row of deadLetters()) {
-        if (selected !== undefined && !selected.has(row.id)) continue
-        count += (await database.run(moveRow(database.dialect, `${path}.dead`, path, row, null)))
-          .changed
-      }
-      if (count > 0) database.notify(path)
-      return count
-    },
+    ...createDeadLetterMethods(node, path, open),
     role: 'worker',
     ...lifecycle.running,
     async start() {
@@ -381,6 +346,7 @@ export function createOutbox(
         stream,
         remote,
         everyMs,
+        holdsKeys: followers !== 'continue',
         hasIndex,
         hasWaitQueue: store.capabilities.line !== 'none',
         leases,

@@ -12,6 +12,7 @@ import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
+import { DeadRows } from './dead-rows.ts'
 import { batchMax, createRelay, type Relay } from './relay.ts'
 import type { RelayLeases } from './relay-lease.ts'
 import type { RemoteDestination } from './remote-destination.ts'
@@ -47,6 +48,7 @@ export interface RelayLoopOptions {
   readonly stream: CommitStream | undefined
   readonly remote: RemoteRoute | undefined
   readonly everyMs: number
+  readonly holdsKeys: boolean
   readonly hasIndex: boolean
   /** Whether the store of leases grants a released lease to a process that has been waiting. */
   readonly hasWaitQueue: boolean
@@ -63,9 +65,12 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   const outageOptions = { task, fields: { outbox: name }, responseTimeoutMs, signal }
   const relayOutage = trackOutage(node, { ...outageOptions, failedEvent: 'outboxRelayFailed' })
   const run: DatabaseStore['run'] = (statement) => relayOutage.watch(database.run(statement))
+  const watched = { dialect: database.dialect, run }
+  const deadRows = new DeadRows({ ...options, database: watched })
   const relay = createRelay({
     ...options,
-    database: { dialect: database.dialect, run },
+    database: watched,
+    deadRows,
     remoteTarget: remote?.target,
     wake: wakes.notify,
   })
@@ -89,8 +94,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
   async function relayAsHolder(isHeld: () => boolean, resetBackoff: () => void): Promise<void> {
     const startMs = clock.monotonicMs()
     relay.onTakeover()
-    const { deadLetter } = relay
-    const remoteRelay = remote?.startRelay({ ...options, ...remote, deadLetter, isHeld })
+    const remoteRelay = remote?.startRelay({ ...options, ...remote, deadRows, isHeld })
     const streamed =
       stream && startStreamedRelay({ node, name, path, stream, relay, isHeld, wake: wakes.notify })
     try {

@@ -8,7 +8,7 @@
  * and the rest of its backlog stays in the table.
  */
 
-import { errorFields, errorMessage } from '../../../core/errors/describe-error.ts'
+import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError, isHoldfastError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
@@ -16,11 +16,10 @@ import { backoffMs } from '../../../core/runtime/backoff.ts'
 import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { SqlValue } from '../../../core/runtime/sql.ts'
-import { formatReason } from '../dispatch/failure-reason.ts'
+import type { DeadRows, KeyedRow } from './dead-rows.ts'
 import { resolveDestination } from './destination.ts'
 import {
   deleteRows,
-  moveRow,
   type OutboxRow,
   parseRow,
   selectBySeq,
@@ -61,18 +60,14 @@ export interface Relay {
   throwFailure(): void
   /** Resolves when the batches that are in flight have ended. */
   settled(): Promise<unknown>
-  deadLetter(row: OutboxRow, error: unknown): Promise<void>
   /** This process has become the relay, so the oldest rows may have been sent by the last one. */
   onTakeover(): void
   /** Returns the time until the first paused destination is retried, or `Infinity` if none is paused. */
   pausedMs(): number
-  hasPauses(): boolean
+  /** Whether rows wait for a paused destination or a held key. */
+  hasRowsWaiting(): boolean
   /** Whether a row has a destination that this process cannot send to, although another might. */
   hasUnknownDestination(): boolean
-}
-
-interface ReadableRow extends OutboxRow {
-  readonly key: string | undefined
 }
 
 /** The rows of one destination that one statement has read. */
@@ -82,6 +77,8 @@ interface Batch {
   readonly mayRepeat: boolean
   /** How far this process's wall clock is ahead of the database's. */
   readonly offsetMs: number
+  /** From `DeadRows.refresh`. */
+  readonly epoch: number
 }
 
 interface Pause {
@@ -95,6 +92,7 @@ export interface RelayOptions {
   readonly name: string
   readonly path: string
   readonly database: Pick<DatabaseStore, 'dialect' | 'run'>
+  readonly deadRows: DeadRows
   readonly signal: AbortSignal
   /** Its rows are left to the remote relay. */
   readonly remoteTarget: string | undefined
@@ -105,7 +103,7 @@ export interface RelayOptions {
 }
 
 export function createRelay(options: RelayOptions): Relay {
-  const { node, name, path, database, signal, remoteTarget, hasIndex, wake } = options
+  const { node, name, path, database, deadRows, signal, remoteTarget, hasIndex, wake } = options
   const { dialect } = database
   const { clock, random, timers } = node.runtime
   const { observer, encryption } = node
@@ -118,6 +116,7 @@ export function createRelay(options: RelayOptions): Relay {
   let failure: { readonly error: unknown } | undefined
   /** The lanes in which the last relay cannot have left rows that it has sent. */
   let swept: Set<string> | 'all' = new Set()
+  let scannedEpoch = 0
 
   function getOutage(to: string): Outage {
     const task = `the relay of outbox "${name}" to ${to}`
@@ -140,7 +139,7 @@ export function createRelay(options: RelayOptions): Relay {
 
   /** @returns `done` if it was sent, `parked` if it was dead-lettered, and `blocked` if later rows must wait. */
   async function sendRow(
-    row: OutboxRow,
+    row: KeyedRow,
     message: StoredRow,
     mayRepeat: boolean,
   ): Promise<'done' | 'parked' | 'blocked'> {
@@ -152,29 +151,21 @@ export function createRelay(options: RelayOptions): Relay {
       faults.onAccepted(row)
       return 'done'
     } catch (error) {
-      if (!faults.isRowFault(row, error)) {
+      if (!faults.isRowFault(row, error) || !deadRows.hasRoomFor(row)) {
         pause(row.target, error)
         return 'blocked'
       }
-      await deadLetter(row, error)
+      await deadRows.add(row, error)
       return 'parked'
     }
-  }
-
-  async function deadLetter(row: OutboxRow, error: unknown): Promise<void> {
-    const { target, id } = row
-    const reason = formatReason(error)
-    const stored = encryption.encrypt(reason, ['reason', path])
-    await database.run(moveRow(database.dialect, path, `${path}.dead`, row, stored))
-    observer.event('outboxMessageParked', { outbox: name, to: target, id, ...errorFields(error) })
   }
 
   /**
    * A row under an unknown secret hides its key, so it blocks all later rows for its target. A forged or damaged row is
    * dead-lettered.
    */
-  async function decryptRows(rows: readonly OutboxRow[]): Promise<readonly ReadableRow[]> {
-    const readable: ReadableRow[] = []
+  async function decryptRows(rows: readonly OutboxRow[]): Promise<readonly KeyedRow[]> {
+    const readable: KeyedRow[] = []
     const blocked = new Set<string>()
     for (const row of rows) {
       const { target, id } = row
@@ -183,7 +174,7 @@ export function createRelay(options: RelayOptions): Relay {
         const message = encryption.decrypt(row.message, ['outbox', name, target, id])
         readable.push({ ...row, message, key: parseOrderKey(message) })
       } catch (error) {
-        if (outcomeOf(error) === 'invalid') await deadLetter(row, error)
+        if (outcomeOf(error) === 'invalid') await deadRows.add(row, error)
         else {
           blocked.add(target)
           // As with a queue that is not defined here, another process may do better.
@@ -195,12 +186,16 @@ export function createRelay(options: RelayOptions): Relay {
   }
 
   async function sendInOrder(
-    rows: readonly OutboxRow[],
-    { isHeld, sent, mayRepeat, offsetMs }: Batch,
+    rows: readonly KeyedRow[],
+    { isHeld, sent, mayRepeat, offsetMs, epoch }: Batch,
   ): Promise<void> {
     const group = {}
     for (const row of rows) {
-      if (!isHeld()) return
+      if (!isHeld() || !deadRows.isCurrent(epoch)) return
+      if (deadRows.isBehind(row)) {
+        await deadRows.addFollower(row, epoch)
+        continue
+      }
       const isRepeat = mayRepeat || pauses.has(row.target)
       const result = await sendRow(row, { ...row, at: row.at + offsetMs, group }, isRepeat)
       if (result === 'blocked') return
@@ -231,7 +226,7 @@ export function createRelay(options: RelayOptions): Relay {
   function startBatch(
     lane: string,
     rows: readonly OutboxRow[],
-    round: Pick<Batch, 'isHeld' | 'offsetMs'>,
+    round: Pick<Batch, 'isHeld' | 'offsetMs' | 'epoch'>,
   ): number {
     const startMs = clock.monotonicMs()
     const sweeping = swept
@@ -274,6 +269,10 @@ export function createRelay(options: RelayOptions): Relay {
 
   return {
     async send(isHeld, seqs) {
+      const epoch = await deadRows.refresh()
+      // Rows have returned from the dead letters, and go first.
+      if (seqs !== undefined && epoch !== scannedEpoch) return { rowCount: 0, hasLeftRows: true }
+      scannedEpoch = epoch
       const nowMs = clock.monotonicMs()
       const paused = [...pauses].filter(([, { untilMs }]) => untilMs > nowMs)
       const held = [...paused.map(([target]) => target), ...inFlight.keys()].flatMap(orderedWith)
@@ -286,7 +285,7 @@ export function createRelay(options: RelayOptions): Relay {
       const found = rawRows.map(parseRow).sort((one, other) => Number(one.seq) - Number(other.seq))
       const rows = found.filter(({ target }) => !skipped.includes(target))
       const lanes = groupBy(rows, ({ target }) => laneOf(target))
-      const waitsMs = [...lanes].map(([lane, own]) => startBatch(lane, own, { isHeld, offsetMs }))
+      const waitsMs = [...lanes].map(([lane, own]) => startBatch(lane, own, { isHeld, offsetMs, epoch }))
       const isFull = seqs === undefined && found.length >= batchMax
       if (seqs === undefined && !isFull) {
         const isEmpty = (target: string): boolean =>
@@ -305,22 +304,22 @@ export function createRelay(options: RelayOptions): Relay {
     },
     settled: () => Promise.all(inFlight.values()),
     throwFailure,
-    deadLetter,
     onTakeover() {
       swept = new Set()
+      deadRows.invalidate()
     },
     pausedMs() {
       const waiting = [...pauses].filter(([target]) => !inFlight.has(laneOf(target)))
       const endTimes = waiting.map(([, { untilMs }]) => untilMs)
       return Math.max(0, Math.min(...endTimes) - clock.monotonicMs())
     },
-    hasPauses: () => pauses.size > 0,
+    hasRowsWaiting: () => pauses.size > 0 || deadRows.holdsAny,
     hasUnknownDestination: () => [...pauses.values()].some(({ isUnknown }) => isUnknown),
   }
 }
 
 /** Groups the rows that must be sent sequentially: those with the same target and key. A row without a key is its own group. */
-function groupByKey(rows: readonly ReadableRow[]): ReadonlyMap<string, readonly OutboxRow[]> {
+function groupByKey(rows: readonly KeyedRow[]): ReadonlyMap<string, readonly KeyedRow[]> {
   return groupBy(rows, ({ seq, target, key }) =>
     key === undefined ? `#${seq}` : JSON.stringify([laneOf(target), key]),
   )

@@ -13,16 +13,16 @@ import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { createLocalSemaphore } from '../topic/local-semaphore.ts'
+import type { DeadRows, KeyedRow } from './dead-rows.ts'
 import type { Destination } from './destination.ts'
 import {
   deleteRows,
-  type OutboxRow,
   parseKey,
   parseRow,
   type RowKey,
   selectBySeq,
 } from './outbox-table.ts'
-import { batchMax, type Relay, retryBackoff } from './relay.ts'
+import { batchMax, retryBackoff } from './relay.ts'
 import { parseOrderKey, sendStored } from './stored-message.ts'
 import { selectKeys } from './target-index.ts'
 
@@ -30,6 +30,8 @@ import { selectKeys } from './target-index.ts'
 interface Lane {
   readonly name: string
   readonly rows: RowKey[]
+  /** From `DeadRows.refresh`. */
+  readonly epoch: number
   failures: number
   timer?: Timer
 }
@@ -50,11 +52,12 @@ export interface RemoteRelay {
   stop(): Promise<void>
 }
 
-export interface RemoteRelayOptions extends Pick<Relay, 'deadLetter'> {
+export interface RemoteRelayOptions {
   readonly node: HoldfastNode
   readonly name: string
   readonly path: string
   readonly database: Pick<DatabaseStore, 'dialect' | 'run'>
+  readonly deadRows: DeadRows
   readonly signal: AbortSignal
   readonly target: string
   readonly destination: Destination<unknown>
@@ -75,7 +78,7 @@ function batched<Result>(run: (rows: readonly RowKey[]) => Promise<Result>) {
 const keyText = ({ seq, id, at }: RowKey): string => `${seq} ${at} ${id}`
 
 export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
-  const { node, name, path, database, target, destination, deadLetter } = options
+  const { node, name, path, database, target, destination, deadRows } = options
   const { timers, random } = node.runtime
   const stopped = new AbortController()
   const { signal } = stopped
@@ -113,29 +116,30 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   /** @throws a row is under an unknown secret, which the next relay may have. */
   async function load(keys: readonly RowKey[]) {
     const seqs = keys.map(({ seq }) => seq)
-    const readable: (OutboxRow & { readonly key: string | undefined })[] = []
+    const readable: KeyedRow[] = []
     for (const row of (await database.run(selectBySeq(path, seqs))).rows.map(parseRow)) {
       try {
         const message = node.encryption.decrypt(row.message, ['outbox', name, target, row.id])
         readable.push({ ...row, message, key: parseOrderKey(message) })
       } catch (error) {
         if (outcomeOf(error) !== 'invalid') throw error
-        await deadLetter(row, error)
+        await deadRows.add(row, error)
       }
     }
     return readable
   }
 
-  /** @returns the delay before a retry, or `undefined` if the row has left the outbox. */
+  /** @returns the delay before a retry, or `undefined` if the row has left the outbox or its epoch has ended. */
   async function sendFirst(lane: Lane): Promise<number | undefined> {
     // Lanes keep no payloads in memory, and another relay may have sent the row.
     const first = lane.rows[0] as RowKey
     const row = (await loadShared(first)).find((one) => keyText(one) === keyText(first))
-    if (row === undefined) return undefined
+    if (row === undefined || !deadRows.isCurrent(lane.epoch)) return undefined
+    if (deadRows.isBehind(row)) return void (await deadRows.addFollower(row, lane.epoch))
     try {
       await sendStored(node, destination, row, false)
     } catch (error) {
-      if (isRefusal(error)) return void (await deadLetter(row, error))
+      if (isRefusal(error) && deadRows.hasRoomFor(row)) return void (await deadRows.add(row, error))
       const retryMs =
         retryAfterMsOf(error) || backoffMs(retryBackoff, random, 'outbox-pause', ++lane.failures)
       outage.failed(error, { id: row.id, retryMs: Math.round(retryMs) })
@@ -151,7 +155,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
       const slots = failing.has(lane) ? retrySlots : firstSlots
       await slots.acquire()
       try {
-        if (!isActive()) return
+        if (!isActive() || !deadRows.isCurrent(lane.epoch)) return
         const retryMs = await sendFirst(lane)
         if (retryMs !== undefined) {
           failing.add(lane)
@@ -164,7 +168,8 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
       }
       known.delete(keyText(lane.rows.shift() as RowKey))
       lane.failures = 0
-      if (failing.delete(lane) && failing.size === 0) outage.recovered()
+      failing.delete(lane)
+      if (failing.size === 0 && outage.isFailing) outage.recovered()
     }
     lanes.delete(lane.name)
   }
@@ -179,8 +184,19 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     return count
   }
 
+  /** Rows that return from the dead letters belong before those in the lanes. */
+  async function clearLanes(): Promise<void> {
+    await Promise.all(running)
+    for (const { timer } of lanes.values()) timer?.cancel()
+    for (const collection of [lanes, failing, known]) collection.clear()
+  }
+
   async function scan(): Promise<void> {
+    let lastEpoch = 0
     while (isActive()) {
+      const epoch = await deadRows.refresh()
+      if (epoch !== lastEpoch) await clearLanes()
+      lastEpoch = epoch
       const limit = Math.min(trackedMax, windowSize * (1 + Math.round(checkStuck() / windowSize)))
       // One statement, so that no row is seen without the earlier ones of its key.
       const { rows } = await database.run(selectKeys(database.dialect, path, target, limit))
@@ -188,7 +204,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
       while (unseen.length > 0 && isActive()) {
         for (const { seq, id, at, key } of await load(unseen.splice(0, batchMax))) {
           const laneName = key === undefined ? `#${seq}` : `:${key}`
-          const lane = lanes.get(laneName) ?? { name: laneName, rows: [], failures: 0 }
+          const lane = lanes.get(laneName) ?? { name: laneName, rows: [], epoch, failures: 0 }
           lanes.set(laneName, lane)
           known.add(keyText({ seq, id, at }))
           if (lane.rows.push({ seq, id, at }) === 1) track(drain(lane))
@@ -200,7 +216,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     }
   }
 
-  track(scan())
+  const scanning = scan().catch((error: unknown) => stopped.abort(error))
   return {
     poll() {
       signal.throwIfAborted()
@@ -208,6 +224,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     },
     async stop() {
       stopped.abort()
+      await scanning
       await Promise.all(running)
       for (const { timer } of lanes.values()) timer?.cancel()
     },

@@ -1,6 +1,6 @@
 /**
  * Decides whether a failed send is the fault of its row. Only then is the row parked: a dead letter needs an operator,
- * and lets later messages of its key pass it. A fault of the engine blocks the destination until it is repaired.
+ * and stops its key. A fault of the engine blocks the destination until it is repaired.
  */
 
 import { hasErrorCode } from '../../../core/errors/client-error.ts'

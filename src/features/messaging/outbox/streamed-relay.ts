@@ -95,8 +95,7 @@ export function startStreamedRelay(options: StreamedRelayOptions): StreamedRelay
   return {
     async send() {
       const nowMs = runtime.clock.monotonicMs()
-      // A pause means that rows were left behind.
-      if (isComplete && nowMs < scanAtMs && !relay.hasPauses()) {
+      if (isComplete && nowMs < scanAtMs && !relay.hasRowsWaiting()) {
         const batch = pendingSeqs.splice(0, batchMax)
         if (batch.length === 0) return 0
         const { rowCount, hasLeftRows } = await relay.send(isHeld, batch)

@@ -23,7 +23,7 @@ export interface ConsumerOptions {
   readonly ttlMs?: number
   /**
    * Attempts before a message becomes a dead letter, including the first and those that end in a crash. 1 to 1_000_000.
-   * @defaultValue 10
+   * @defaultValue 10, or 50 for a message that holds its key
    */
   readonly attemptsMax?: number
   /**
@@ -34,8 +34,9 @@ export interface ConsumerOptions {
   readonly holdMaxMs?: number
   /**
    * Exponential backoff between attempts: the delay doubles from `baseMs` up to `capMs`, with `equal` jitter unless you
-   * name another. A Holdfast error with `details.retryAfterMs` extends it. Ten attempts take under two minutes by default.
-   * @defaultValue `{ baseMs: 200, capMs: 60_000 }`
+   * name another. A Holdfast error with `details.retryAfterMs` extends it. By default, ten attempts take under two
+   * minutes, and the 50 of a message that holds its key about five hours.
+   * @defaultValue `{ baseMs: 200, capMs: 60_000 }`, with `capMs: 600_000` for a message that holds its key
    */
   readonly backoff?: Backoff
   /**
@@ -67,7 +68,11 @@ export interface ConsumeAllOptions extends ConsumerOptions {
   readonly batchMax: number
 }
 
+export type Retries = Required<Pick<ConsumerOptions, 'attemptsMax' | 'backoff'>>
+
 export type ResolvedConsumerOptions = Required<Omit<ConsumerOptions, 'count' | 'everyMs'>> & {
+  /** For a message whose dead letter would stop its key. An outage must not stop every key. */
+  readonly holding: Retries
   readonly pace: { readonly count: number; readonly everyMs: number } | undefined
 }
 
@@ -125,7 +130,11 @@ export function resolveConsumerOptions(
   requireInteger(`holdMaxMs of queue "${queue}"`, holdMaxMs, 1, 864_000_000)
   requireObject(`backoff of queue "${queue}"`, backoff)
   requireBackoff(backoff)
-  const resolved = { ttlMs, attemptsMax, holdMaxMs, backoff }
+  const holding = {
+    attemptsMax: options.attemptsMax ?? 50,
+    backoff: options.backoff ?? { ...backoff, capMs: 600_000 },
+  }
+  const resolved = { ttlMs, attemptsMax, holdMaxMs, backoff, holding }
   if (count === undefined && everyMs === undefined) return { ...resolved, pace: undefined }
   if (count === undefined || everyMs === undefined) {
     throw new InvalidArgumentError(

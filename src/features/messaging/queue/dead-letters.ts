@@ -1,5 +1,5 @@
 /**
- * Lists the dead letters of a queue, and redrives them at once or at a limited rate.
+ * Lists the dead letters of a queue, discards them, and redrives them at once or at a limited rate.
  */
 
 import { CapabilityMissingError, InvalidArgumentError } from '../../../core/errors/errors.ts'
@@ -18,16 +18,17 @@ import type {
 } from '../../../core/ports/queue-store.ts'
 import { limitListing } from '../../../core/primitives/calls/limited-reads.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { checkPage } from '../dispatch/dead-letter-page.ts'
+import { checkDiscard, checkPage } from '../dispatch/dead-letter-page.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import type { Payloads } from './payloads.ts'
 
-/** A message that was refused or has used up its attempts. It is kept until it is redriven. */
+/** A message that was refused, has used up its attempts, or waits behind such a message of its key. It never expires. */
 export interface DeadLetter {
   readonly id: string
   readonly key: string | undefined
   /** The last failure: the text of a refusal, or an error with its code, stack and causes. At most 4_096 characters. */
   readonly reason: string
+  /** 0 if it waits behind a dead letter of its key, whose `reason` it has. */
   readonly attempts: number
   readonly diedAt: Date
   readonly headers: Readonly<Record<string, string>>
@@ -167,6 +168,18 @@ export function checkRedrive(
   checkOptionNames(context, 'redrive()', rate, redriveOptionNames)
   requireInteger('count', rate.count, 1, redriveMax)
   requireInteger('everyMs', rate.everyMs, 1, 86_400_000)
+}
+
+/** @returns how many were deleted. */
+export async function discard(queue: LazyQueue, ids: readonly string[]): Promise<number> {
+  checkDiscard(ids)
+  const { name } = queue
+  const { admin } = (await queue.open()).store
+  if (admin !== undefined) return ids.length === 0 ? 0 : admin.discard(name, ids)
+  throw new CapabilityMissingError(
+    `the engine of queue "${name}" cannot discard dead letters; redrive them, or delete them with the broker's tools`,
+    { details: { queue: name, capability: 'admin' } },
+  )
 }
 
 /** All ids are selected before any is moved. Otherwise a message that fails again could be redriven forever. */

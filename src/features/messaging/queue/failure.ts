@@ -7,39 +7,44 @@ import {
   DeadlineExceededError,
   isHoldfastError,
   isRefusal,
-  type Refusal,
-  refuse,
 } from '../../../core/errors/errors.ts'
 import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
-import type { Delivery, Settlement } from '../../../core/ports/queue-store.ts'
+import type { Delivery, QueueMessage, Settlement } from '../../../core/ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../../core/runtime/backoff.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import { formatReason, formatReasonWithoutStack } from '../dispatch/failure-reason.ts'
+import type { Retries } from './consume-options.ts'
 import type { QueueIdentity } from './lazy-queue.ts'
 import { isUnreadable } from './payloads.ts'
 
-export interface RetryPolicy {
+export interface RetryPolicy extends Retries {
   readonly queue: QueueIdentity
-  readonly attemptsMax: number
-  readonly backoff: Backoff
-  /** Whether a dead letter also dead-letters the later messages of its key. */
-  readonly parksKey: boolean
+  readonly holding: Retries
+  /** Whether the later messages of its key wait if this one becomes a dead letter. */
+  holdsKey(message: QueueMessage): boolean
 }
+
+export const retriesOf = (policy: RetryPolicy, message: QueueMessage): Retries =>
+  policy.holdsKey(message) ? policy.holding : policy
 
 const dayMs = 86_400_000
 const reported = processWide('failure.reported', () => new WeakSet<object>())
 
-/** Makes a dead letter without the event `messageFailed`, for a failure that was reported where it happened. */
-export function reportedRefusal(reason: string): Refusal {
-  const refusal = refuse(reason)
-  reported.add(refusal)
-  return refusal
+/** Marks a failure that was reported where it happened, so that it causes no second `messageFailed`. */
+export function asReported<Failure extends object>(failure: Failure): Failure {
+  reported.add(failure)
+  return failure
 }
 
-export function handleFailure(policy: RetryPolicy, delivery: Delivery, error: unknown): Settlement {
-  const { queue, attemptsMax, parksKey } = policy
+export function handleFailure(
+  policy: RetryPolicy,
+  { attempt, message }: Pick<Delivery, 'attempt' | 'message'>,
+  error: unknown,
+): Exclude<Settlement, { outcome: 'done' }> {
+  const { queue } = policy
   const { observer } = queue.node
-  const { attempt, message } = delivery
+  const { attemptsMax, backoff } = retriesOf(policy, message)
+  const isReported = reported.has(error as object)
   const fields = {
     queue: queue.name,
     id: message.id,
@@ -48,19 +53,22 @@ export function handleFailure(policy: RetryPolicy, delivery: Delivery, error: un
     ...failureFields(error),
   }
   if (attempt >= attemptsMax || isPermanent(error)) {
-    if (!reported.has(error as object))
-      observer.event('messageFailed', { ...fields, next: 'dead letter' })
+    const holdsKey = policy.holdsKey(message)
+    const next = { next: 'dead letter', ...(holdsKey && { followers: 'wait' }) }
+    if (!isReported) observer.event('messageFailed', { ...fields, ...next })
     observer.count('queueDead', { queue: queue.name })
     const reason = isMessageError(error) ? formatReasonWithoutStack(error) : formatReason(error)
     return {
       outcome: 'dead',
       reason,
-      ...(parksKey && message.key !== undefined ? { parksKey } : {}),
+      ...(holdsKey && message.key !== undefined && { parksKey: true }),
     }
   }
-  const retryMs = retryDelayMs(policy, attempt, error)
-  observer.event('messageFailed', { ...fields, next: 'retry', retryMs })
-  observer.count('queueRetried', { queue: queue.name })
+  const retryMs = retryDelayMs(queue, backoff, attempt, error)
+  if (!isReported) {
+    observer.event('messageFailed', { ...fields, next: 'retry', retryMs })
+    observer.count('queueRetried', { queue: queue.name })
+  }
   return { outcome: 'retry', delayMs: retryMs }
 }
 
@@ -91,7 +99,7 @@ function timeoutError(message: string): DeadlineExceededError {
 }
 
 /** An error's `retryAfterMs` can extend the backoff, up to a day. */
-function retryDelayMs({ queue, backoff }: RetryPolicy, attempt: number, error: unknown): number {
+function retryDelayMs(queue: QueueIdentity, backoff: Backoff, attempt: number, error: unknown): number {
   const { random } = queue.node.runtime
   const delayMs = backoffMs({ jitter: 'equal', ...backoff }, random, 'queue-retry', attempt)
   return Math.round(Math.max(delayMs, Math.min(retryAfterMsOf(error), dayMs)))

@@ -11,22 +11,24 @@ import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
 import { createDeadline, createDeadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
 import { getHandlerScheduler } from '../../../core/runtime/lifecycle/handler-scheduler.ts'
 import { dueHeader } from '../composed/internal-headers.ts'
+import type { LocalSemaphore } from '../topic/local-semaphore.ts'
 import type { ResolvedConsumerOptions } from './consume-options.ts'
 import { createDeliveryBuffer, type DeliveryBuffer } from './delivery-buffer.ts'
-import { attemptsExhaustedError, handleFailure, handlerTimeoutError } from './failure.ts'
+import { attemptsExhaustedError, handleFailure, handlerTimeoutError, type RetryPolicy, retriesOf } from './failure.ts'
 import type { CallResult, Failure, HandlerInvoker } from './handler.ts'
 import { HandlerCall } from './handler-call.ts'
 import { guardLastAttempts } from './last-attempts.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import { type Payloads, unreadableEventName } from './payloads.ts'
 
-export interface ConsumerConfig extends ResolvedConsumerOptions {
+export interface ConsumerConfig extends ResolvedConsumerOptions, RetryPolicy {
   readonly queue: LazyQueue
   /** For the console: the queue's name, with a number if there are several. */
   readonly label: string
   readonly work: HandlerInvoker
   readonly payloads: Payloads<unknown>
-  readonly parksKey: boolean
+  /** Limits the handler calls of this consumer together with those of others. */
+  readonly slots?: LocalSemaphore
   /** The maximum number of unsettled messages. */
   readonly inFlightMax: number
   /** The maximum number of concurrent handler calls. Without batches, further messages in flight are prefetched. */
@@ -58,7 +60,7 @@ export function trackInFlight(
   delayMaxMs: number,
   messageSource: () => Inflow | undefined,
 ): InFlight {
-  const { queue, work, payloads, attemptsMax, holdMaxMs } = config
+  const { queue, work, payloads, slots, holdMaxMs } = config
   const { name, node } = queue
   const { runtime, observer } = node
   const { clock } = runtime
@@ -68,10 +70,11 @@ export function trackInFlight(
   const timeouts = createDeadlines(clock, runtime.timers)
   const schedule = getHandlerScheduler(runtime)
   const buffer = createBufferIfNeeded(config, begin, (delivery) => settle(delivery, notStarted))
+  const attemptsMaxOf = ({ message }: Delivery): number => retriesOf(config, message).attemptsMax
   const isPrefetching = !config.isBatch && config.inFlightMax > config.callsMax
   const take =
     buffer && isPrefetching
-      ? guardLastAttempts({ ...config, runtime, delayMaxMs, buffer, messageSource, settle })
+      ? guardLastAttempts({ ...config, runtime, attemptsMaxOf, delayMaxMs, buffer, messageSource, settle })
       : buffer?.push
 
   /** Resolves when the store has answered. Never rejects. */
@@ -122,9 +125,12 @@ export function trackInFlight(
   function begin(deliveries: readonly Delivery[]): void {
     const call = new HandlerCall(deliveries)
     for (const { receipt } of deliveries) calls.set(receipt, call)
-    schedule(() => {
-      if (!call.hasEnded) start(call)
-    })
+    const startUnlessEnded = (): void => {
+      if (call.hasEnded) slots?.release()
+      else start(call)
+    }
+    if (slots === undefined) schedule(startUnlessEnded)
+    else void slots.acquire().then(() => schedule(startUnlessEnded))
   }
 
   function start(call: HandlerCall): void {
@@ -141,7 +147,9 @@ export function trackInFlight(
 
   function end(call: HandlerCall): void {
     call.hasEnded = true
-    if (call.deadline !== undefined) timeouts.remove(call.deadline)
+    if (call.deadline === undefined) return
+    timeouts.remove(call.deadline)
+    slots?.release()
   }
 
   /** The attempt does not count. */
@@ -170,6 +178,7 @@ export function trackInFlight(
     slowest: () => findSlowest(calls.values(), clock.monotonicMs() + holdMaxMs),
     delivered(delivery) {
       const { message, attempt, publishedAtMs } = delivery
+      const attemptsMax = attemptsMaxOf(delivery)
       const delayMs = Math.min(delayMaxMs, remainingDelayMs(delivery, clock))
       if (delayMs > 0) settle(delivery, { outcome: 'retry', delayMs, counts: false })
       else if (!payloads.canDecode(message)) releaseUnreadable(delivery)

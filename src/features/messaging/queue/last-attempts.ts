@@ -9,7 +9,7 @@ import type { DeliveryBuffer } from './delivery-buffer.ts'
 
 export interface LastAttemptOptions {
   readonly runtime: Runtime
-  readonly attemptsMax: number
+  attemptsMaxOf(delivery: Delivery): number
   readonly callsMax: number
   readonly inFlightMax: number
   readonly delayMaxMs: number
@@ -24,7 +24,7 @@ const releaseDelayMs = 1_000
 
 /** @returns a function that buffers or releases each delivery. */
 export function guardLastAttempts(options: LastAttemptOptions): (delivery: Delivery) => void {
-  const { runtime, attemptsMax, callsMax, inFlightMax, delayMaxMs, buffer } = options
+  const { runtime, attemptsMaxOf, callsMax, inFlightMax, delayMaxMs, buffer } = options
   let isLimited = false
   let releasing = 0
 
@@ -57,7 +57,7 @@ export function guardLastAttempts(options: LastAttemptOptions): (delivery: Deliv
   }
 
   return (delivery) => {
-    if (delivery.attempt === attemptsMax) return onLastAttempt(delivery)
+    if (delivery.attempt === attemptsMaxOf(delivery)) return onLastAttempt(delivery)
     if (isLimited && releasing === 0) {
       // The last attempts that were ahead of this message have left the queue.
       isLimited = false

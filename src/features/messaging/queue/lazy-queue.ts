@@ -34,22 +34,17 @@ export interface LazyQueue extends QueueIdentity {
   close(): void
 }
 
-export interface QueueDefinition extends Partial<QueueSettings> {
-  readonly followers?: 'continue' | 'park'
-}
-
 export function createLazyQueue(
   node: HoldfastNode,
   name: string,
-  definition: QueueDefinition,
+  definition: Partial<QueueSettings>,
 ): LazyQueue {
   let opened: OpenedStore | undefined
   let removeSnapshot = (): void => {}
   let isClosed = false
 
   function checkSupport({ capabilities }: QueueStore): void {
-    const { followers, lengthMax } = definition
-    if (followers === 'park') requireSupport(name, capabilities, 'orderByKey', "followers: 'park'")
+    const { lengthMax } = definition
     if (lengthMax !== undefined) requireSupport(name, capabilities, 'lengthMax', 'lengthMax')
   }
 

@@ -2,8 +2,10 @@
  * A queue leases each message to one consumer, and redelivers it if that consumer crashes.
  *
  * Guaranteed: once `send` resolves, the message is delivered at least once, until a handler returns or it is dead-lettered.
- * Messages with the same key are handled one at a time in send order, and none is delivered before its delay is over. Not
- * guaranteed: exactly-once delivery. A consumer can crash between its effect and the acknowledgement, so make the effect
+ * Messages with the same key are handled one at a time in send order, and wait behind a dead letter. None is delivered before
+ * its delay is over.
+ *
+ * Not guaranteed: exactly-once delivery. A consumer can crash between its effect and the acknowledgement, so make the effect
  * idempotent by the delivery's `id`.
  */
 
@@ -37,6 +39,7 @@ import {
 import { createConsumer } from './consumer.ts'
 import {
   type DeadLetter,
+  discard,
   limitDeadLetters,
   listDeadLetters,
   type Redriven,
@@ -70,9 +73,9 @@ export interface QueueOptions<Payload, Input = unknown> extends Versioned<Payloa
    */
   readonly retainMs?: number
   /**
-   * What happens to later messages of a key after one becomes a dead letter. With `continue` they are delivered. With
-   * `park` they become dead letters too, until `redrive` restores the whole key in order.
-   * @defaultValue 'continue'
+   * What happens to later messages of a key after one becomes a dead letter. With `park` they wait among the dead letters
+   * until it is redriven or discarded. With `continue` they are delivered, so a redrive changes the order.
+   * @defaultValue 'park'
    */
   readonly followers?: 'continue' | 'park'
 }
@@ -120,13 +123,29 @@ export interface Queue<Payload, Input = Payload> {
   deadLetters(page?: Page): AsyncIterable<DeadLetter>
   /**
    * Moves dead letters back to the queue with a new attempt count, at once or `count` per `everyMs`. Those of one key keep
-   * their order, and one letter of a parked key restores the whole key.
+   * their order, and the messages that wait behind a dead letter return with it.
    * @returns how many were moved; fewer if the node stops. With a rate or a predicate, one call selects at most 100_000.
    */
   redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
+  /**
+   * Deletes the dead letters with up to 1_000 ids. The messages that wait behind them continue in order.
+   * @returns how many were deleted.
+   */
+  discard(ids: readonly string[]): Promise<number>
   /** Counts the messages of the queue. The figures may be a second old. */
   stats(): Promise<QueueStats>
 }
+
+/** For the queue of a consumer group, which decides itself which messages hold their key. */
+export interface GroupQueue extends Queue<unknown> {
+  consume(
+    handler: Handler<unknown>,
+    options?: Partial<ConsumeOptions>,
+    overrides?: ConsumerOverrides,
+  ): Running
+}
+
+type ConsumerOverrides = Partial<Pick<ConsumerConfig, 'holdsKey' | 'slots' | 'payloads'>>
 
 const queueNames = optionNames<QueueOptions<unknown>>(
   {
@@ -186,7 +205,7 @@ export function queue(
   requireText('name of the queue', name, 100)
   requireOptions(`options of the queue "${name}"`, options)
   checkOptionNames(node, `queue "${name}"`, options, queueNames)
-  const { lengthMax = 1, retainMs = 0, followers = 'continue' } = options
+  const { lengthMax = 1, retainMs = 0, followers = 'park' } = options
   requireInteger(`lengthMax of the queue "${name}"`, lengthMax, 1, 10_000_000)
   requireInteger(`retainMs of the queue "${name}"`, retainMs, 0, 604_800_000)
   requireOneOf(`followers of the queue "${name}"`, followers, ['continue', 'park'])
@@ -214,16 +233,17 @@ function createQueue<Payload>(
   function consume(
     handler: unknown,
     consumerOptions: ConsumerOptions,
-    mode: Pick<ConsumerConfig, 'work' | 'inFlightMax' | 'callsMax' | 'isBatch'>,
+    mode: Pick<ConsumerConfig, 'work' | 'inFlightMax' | 'callsMax' | 'isBatch'> & ConsumerOverrides,
   ): Running {
     const resolved = resolveConsumerOptions(name, handler, consumerOptions)
     let label: string
     // The second consumer of "mail" and the first of "mail 2" are not the same.
     do label = ++consumers === 1 || node.singleton ? name : `${name} ${consumers}`
     while (!node.singleton && node.findPart('consumer', label) !== undefined)
-    const parksKey = options.followers === 'park'
+    const holdsKey: ConsumerConfig['holdsKey'] = ({ key }) =>
+      key !== undefined && options.followers !== 'continue'
     return node.part('consumer', label, {}, () =>
-      createConsumer({ ...resolved, ...mode, queue: lazy, label, payloads, parksKey }),
+      createConsumer({ ...resolved, queue: lazy, label, payloads, holdsKey, ...mode }),
     )
   }
 
@@ -231,7 +251,7 @@ function createQueue<Payload>(
     name,
     send,
     sendAll,
-    consume(handler, given) {
+    consume(handler, given, overrides?: ConsumerOverrides) {
       requireOptions(`options of the consumer of queue "${name}"`, given)
       const consumeOptions = withDefault(given, 'concurrency', 1)
       checkConsumerNames(node, `consume() of queue "${name}"`, consumeOptions, consumeNames)
@@ -239,7 +259,8 @@ function createQueue<Payload>(
       requireInteger(`concurrency of queue "${name}"`, callsMax, 1, 10_000)
       const inFlightMax = checkPrefetch(name, consumeOptions)
       const work = createInvoker(lazy, payloads, handler)
-      return consume(handler, consumeOptions, { work, inFlightMax, callsMax, isBatch: false })
+      const mode = { work, inFlightMax, callsMax, isBatch: false }
+      return consume(handler, consumeOptions, { ...mode, ...overrides })
     },
     consumeAll(handler, consumeOptions) {
       checkConsumerNames(node, `consumeAll() of queue "${name}"`, consumeOptions, consumeAllNames)
@@ -260,6 +281,7 @@ function createQueue<Payload>(
       // With a rate it can take days, and ends early at a shutdown.
       return rate === undefined ? writes.calls.run(move) : move()
     },
+    discard: (ids) => writes.calls.run(() => discard(lazy, ids)),
     async stats() {
       const { store } = await lazy.open()
       const { ready, delayed, blocked, inFlight, dead, oldestMs } = await store.stats(name)

@@ -1,23 +1,27 @@
 /**
- * Handles one message of a partition, and retries it until it succeeds or is dead-lettered. The rest of the partition waits,
- * which preserves the order.
+ * Handles one message of a partition, while the rest of the partition waits. If a message with a key fails, the group's queue
+ * takes it over with the later messages of that key, so that other keys go on. Any other message is retried in place.
  */
 
+import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
 import type { StoredEntry } from '../../../core/ports/log-store.ts'
 import { getHandlerScheduler } from '../../../core/runtime/lifecycle/handler-scheduler.ts'
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { attemptsExhaustedError, handleFailure } from '../queue/failure.ts'
+import { formatReason } from '../dispatch/failure-reason.ts'
+import { attemptsExhaustedError, handleFailure, type RetryPolicy } from '../queue/failure.ts'
 import { type CallResult, createInvoker, type Failure } from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'
 import type { AttemptCounter } from './attempt-counter.ts'
 import type { AttemptGuard } from './attempt-guard.ts'
-import type { LocalSemaphore } from './local-semaphore.ts'
-import type { GroupConsumerConfig } from './types.ts'
+import { PartitionKeys } from './dead-letters/held-keys.ts'
+import type { EntryFailure, GroupConsumerConfig } from './types.ts'
 
 export interface EntryHandlerOptions<Payload> {
   readonly config: GroupConsumerConfig<Payload>
-  readonly semaphore: LocalSemaphore
+  readonly partition: number
+  /** Stores the checkpoint before the current entry. Never rejects. */
+  commit(): Promise<void>
   readonly guard: AttemptGuard
   readonly counter: AttemptCounter
   /**
@@ -33,8 +37,8 @@ export interface EntryHandlerOptions<Payload> {
 export type HandleEntry = (entry: StoredEntry, isFirst: boolean) => Promise<boolean>
 
 export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload>): HandleEntry {
-  const { config, semaphore, guard, counter, withRetries, revoked, lost } = options
-  const { log, label, payloads, handler, attemptsMax, backoff, dead } = config
+  const { config, partition, commit, guard, counter, withRetries, revoked, lost } = options
+  const { log, label, payloads, handler, attemptsMax, backoff, holding, dead, slots } = config
   const { node } = log
   const { timers } = node.runtime
   const schedule = getHandlerScheduler(node.runtime)
@@ -43,7 +47,12 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
     destination: log.name,
     group: config.name,
   })
-  const policy = { queue: identity, attemptsMax, backoff, parksKey: false }
+  const holdsKey: RetryPolicy['holdsKey'] = ({ key }) =>
+    key !== undefined && config.followers !== 'continue'
+  const policy = { queue: identity, attemptsMax, backoff, holding, holdsKey }
+  /** Crashes stall the partition, so they get no more attempts for a key. */
+  const crashPolicy = { ...policy, holding: { attemptsMax, backoff } }
+  const heldKeys = new PartitionKeys(dead.keys, partition)
 
   function runAttempt(message: StoredEntry, attempt: number): Promise<CallResult> {
     const delivery = { message, attempt, receipt: '', publishedAtMs: message.appendedAtMs }
@@ -53,13 +62,13 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
 
   /** @returns `revoked` if the partition was revoked before the handler could start. */
   async function runInSlot(entry: StoredEntry, attempt: number): Promise<CallResult | 'revoked'> {
-    await semaphore.acquire()
+    await slots.acquire()
     try {
       return await new Promise((resolve) => {
         schedule(() => resolve(revoked.aborted ? 'revoked' : runAttempt(entry, attempt)))
       })
     } finally {
-      semaphore.release()
+      slots.release()
     }
   }
 
@@ -75,8 +84,28 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
     return false
   }
 
+  /** @returns `false` if the partition was revoked first. */
+  async function moveToQueue(entry: StoredEntry, failure?: EntryFailure): Promise<boolean> {
+    const isHeld = holdsKey(entry)
+    // After a crash, an earlier message of the key would be read again and queue up behind this one.
+    if (isHeld) await commit()
+    if (lost.aborted) return false
+    const isMoved = await withRetries(async () => {
+      if (isHeld || failure === undefined) await dead.hold(entry, partition, failure)
+      else await dead.add(entry, partition, failure)
+      return true
+    })
+    if (isHeld) heldKeys.add(entry.key as string)
+    return isMoved === true
+  }
+
   return async (entry, isFirst) => {
-    const delivery = { message: entry, receipt: '', publishedAtMs: entry.appendedAtMs }
+    const { key } = entry
+    if (key !== undefined && holdsKey(entry) && heldKeys.mayBeHeld(key)) {
+      const isHeld = await withRetries(() => heldKeys.isHeld(key))
+      if (isHeld === undefined) return false
+      if (isHeld) return moveToQueue(entry)
+    }
     const previous = isFirst ? await withRetries(() => counter.previousAttempts(entry)) : 0
     if (previous === undefined) return false
     for (let attempt = previous + 1; !revoked.aborted; attempt += 1) {
@@ -94,17 +123,16 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
         return true
       }
       const { error } = result as Failure
-      const settlement = handleFailure(policy, { ...delivery, attempt }, error)
-      if (settlement.outcome === 'dead') {
-        const attempts = Math.min(attempt, attemptsMax)
-        const isDeadLettered = await withRetries(async () => {
-          await dead.add(entry, settlement.reason, attempts)
-          return true
-        })
-        return isDeadLettered === true
+      const applied = attempt <= attemptsMax ? policy : crashPolicy
+      const settlement = handleFailure(applied, { message: entry, attempt }, error)
+      const attempts = Math.min(attempt, attemptsMax)
+      if (settlement.outcome === 'dead')
+        return moveToQueue(entry, { reason: settlement.reason, attempts })
+      if (holdsKey(entry)) {
+        const retryAfterMs = retryAfterMsOf(error)
+        return moveToQueue(entry, { reason: formatReason(error), attempts, retryAfterMs })
       }
-      const delayMs = settlement.outcome === 'retry' ? settlement.delayMs : 0
-      await sleep(timers, delayMs, { signal: revoked }).catch(() => {})
+      await sleep(timers, settlement.delayMs, { signal: revoked }).catch(() => {})
     }
     return false
   }

@@ -6,6 +6,7 @@
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireInteger,
+  requireOneOf,
   requireOptions,
   requireText,
   shownValue,
@@ -33,6 +34,7 @@ import type { Handler } from '../queue/handler.ts'
 import { createDeadQueue } from './dead-letters/dead-queue.ts'
 import { createGroupConsumer } from './group-consumer.ts'
 import { claimLabel, isAmbiguous } from './group-label.ts'
+import { createLocalSemaphore } from './local-semaphore.ts'
 import type { GroupDefinition, GroupOptions, GroupResources } from './types.ts'
 
 export interface GroupStats {
@@ -51,23 +53,28 @@ export type GroupConsumeOptions = Omit<ConsumeOptions, 'count' | 'everyMs' | 'pr
 export interface Group<Payload> {
   /**
    * Joins the group from `node.start()` until it is stopped. Returning acknowledges the message. If the handler throws,
-   * the message is retried while the rest of its partition waits. After `attemptsMax` attempts or a refusal it becomes a
+   * the message is retried while the rest of its key waits, or of its partition if it has no key. After `attemptsMax` attempts or a refusal it becomes a
    * dead letter. In a rebalance, a running handler has `ttlMs` to finish before its partition moves.
    */
   consume(handler: Handler<Payload>, options?: Partial<GroupConsumeOptions>): Running
   /** Lists the group's dead letters, oldest first. */
   deadLetters(page?: Page): AsyncIterable<DeadLetter>
   /**
-   * Passes dead letters to the handler again, outside the order of their partition.
+   * Passes dead letters to the handler again, each followed by the messages of its key that wait behind it.
    * @returns how many were moved.
    */
   redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
+  /**
+   * Deletes the dead letters with up to 1_000 ids. The messages that wait behind them continue in order.
+   * @returns how many were deleted.
+   */
+  discard(ids: readonly string[]): Promise<number>
   /** Reads how far the group lags behind the topic. */
   stats(): Promise<GroupStats>
 }
 
 const groupNames = optionNames<GroupOptions>(
-  { start: true },
+  { start: true, followers: true },
   { fromBeginning: 'start', from: 'start' },
 )
 
@@ -85,7 +92,8 @@ export function checkGroup(
   requireText(`name of topic "${topic}" with its group`, label, 95)
   requireOptions(`options of the group "${label}"`, options)
   checkOptionNames(context, `group "${label}"`, options, groupNames)
-  const { start = 'oldest' } = options
+  const { start = 'oldest', followers = 'park' } = options
+  requireOneOf(`followers of the group "${label}"`, followers, ['continue', 'park'])
   const isTime = start instanceof Date && Number.isFinite(start.getTime())
   if (isTime && start.getTime() > context.runtime.clock.wallMs() + clockSkewMs) {
     const message = `start of the group "${label}" lies in the future, which counts as now: the group gets messages at once`
@@ -138,19 +146,28 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
             ? label
             : `${label} ${consumers}`
       while (!node.singleton && node.findPart('group-consumer', key) !== undefined)
-      const { pace, ...queueOptions } = resolved
+      const slots = createLocalSemaphore(concurrency)
+      const { ttlMs, holdMaxMs } = resolved
+      const { attemptsMax, backoff } = options
+      const queueOptions = {
+        concurrency,
+        ttlMs,
+        holdMaxMs,
+        ...(attemptsMax !== undefined && { attemptsMax }),
+        ...(backoff !== undefined && { backoff }),
+      }
       const consumeRedriven = (
         resources: Omit<GroupResources<Payload>, 'letters'>,
       ): GroupResources<Payload> => ({
         ...resources,
-        letters: resources.dead.consume(handler, { ...queueOptions, ...pace, concurrency }),
+        letters: resources.dead.consume(handler, queueOptions, slots),
       })
       const resourceSource =
         unambiguous === undefined
           ? openOnce(() => openResources().then(consumeRedriven))
           : consumeRedriven(unambiguous)
       return node.part('group-consumer', key, {}, () =>
-        createGroupConsumer({ ...definition, ...resolved, concurrency, handler }, resourceSource),
+        createGroupConsumer({ ...definition, ...resolved, slots, handler }, resourceSource),
       )
     },
     deadLetters: (page) => limitDeadLetters(node, page, listDeadLetters(page)),
@@ -158,13 +175,18 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
       const move = async (): Promise<number> => (await openResources()).dead.redrive(selector, rate)
       return rate === undefined ? calls.run(move) : move()
     },
+    discard: (ids) => calls.run(async () => (await openResources()).dead.discard(ids)),
     async stats() {
       const [store, { dead }] = await Promise.all([log.open(), openResources()])
-      const [{ waiting, oldestMs, members }, letters] = await Promise.all([
-        store.stats(log.name, name),
-        dead.count(),
-      ])
-      return { waiting, oldestMs, dead: letters, members }
+      // In this order, a message that moves to the queue meanwhile is not missed.
+      const inLog = await store.stats(log.name, name)
+      const inQueue = await dead.stats()
+      return {
+        waiting: inLog.waiting + inQueue.waiting,
+        oldestMs: Math.max(inLog.oldestMs, inQueue.oldestMs),
+        dead: inQueue.dead,
+        members: inLog.members,
+      }
     },
     ...lifecycle.running,
   }

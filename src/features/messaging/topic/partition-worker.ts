@@ -16,7 +16,6 @@ import { createCheckpointCommitter, createCommitTicker } from './checkpoint-comm
 import { createEntryHandler } from './entry-handler.ts'
 import { createHandledIdCache } from './handled-id-cache.ts'
 import { type HandledIds, loadHandledIds } from './handled-ids.ts'
-import { createLocalSemaphore } from './local-semaphore.ts'
 import type { GroupConsumerConfig } from './types.ts'
 
 export interface PartitionWorker {
@@ -54,11 +53,10 @@ export function createPartitionWorker<Payload>(
   halted: AbortSignal,
   onUnreadable: () => void,
 ): PartitionWorker {
-  const { log, label, payloads, concurrency } = config
+  const { log, label, payloads, slots } = config
   const { node, name } = log
   const { runtime, observer } = node
   const { timers } = runtime
-  const semaphore = createLocalSemaphore(concurrency)
   const ticker = createCommitTicker(timers)
   const assigned = new Set<number>()
   const idCache = createHandledIdCache(timers, config.ttlMs + rebalanceMs, halted)
@@ -90,16 +88,17 @@ export function createPartitionWorker<Payload>(
         readPage(partition, storeOutage.isFailing),
       ).catch(() => undefined)
     const guard = createAttemptGuard(runtime, config.holdMaxMs, lost)
+    const committer = createCheckpointCommitter(node, label, partition, ticker)
     const handle = createEntryHandler({
       config,
-      semaphore,
+      partition: number,
+      commit: committer.flush,
       guard,
       counter,
       withRetries,
       revoked,
       lost,
     })
-    const committer = createCheckpointCommitter(node, label, partition, ticker)
     const earlier = idCache.take(number)
     let handledIds: HandledIds | undefined = earlier?.ids
     let position = earlier?.position
@@ -166,6 +165,6 @@ export function createPartitionWorker<Payload>(
       }
     },
     partitions: () => [...assigned].sort((a, b) => a - b),
-    running: semaphore.inUse,
+    running: slots.inUse,
   }
 }

@@ -8,7 +8,9 @@ import type { ConsumeOptions, ResolvedConsumerOptions } from '../queue/consume-o
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import type { Payloads } from '../queue/payloads.ts'
+import type { HeldKeys } from './dead-letters/held-keys.ts'
 import type { LazyLog } from './lazy-log.ts'
+import type { LocalSemaphore } from './local-semaphore.ts'
 
 export interface GroupOptions {
   /**
@@ -16,6 +18,12 @@ export interface GroupOptions {
    * @defaultValue 'oldest'
    */
   readonly start?: 'oldest' | 'newest' | Date
+  /**
+   * What happens to later messages of a key after one becomes a dead letter. With `park` they wait until it is redriven or
+   * discarded. With `continue` they are delivered, and a message is retried while its whole partition waits.
+   * @defaultValue 'park'
+   */
+  readonly followers?: 'continue' | 'park'
 }
 
 export interface GroupDefinition<Payload> extends GroupOptions {
@@ -26,27 +34,43 @@ export interface GroupDefinition<Payload> extends GroupOptions {
   readonly label: string
 }
 
+/** How a message has failed in its partition. */
+export interface EntryFailure {
+  readonly reason: string
+  readonly attempts: number
+  /** Set if it is to be retried: the delay that its error asks for, or 0. */
+  readonly retryAfterMs?: number
+}
+
 export interface DeadQueue<Payload> {
-  /** Dead-letters an entry. A repeat within ten minutes is stored once. */
-  add(entry: StoredEntry, reason: string, attempts: number): Promise<void>
-  consume(handler: Handler<Payload>, options: ConsumeOptions): Running
+  readonly keys: HeldKeys
+  /** Dead-letters an entry that holds no key. A repeat within ten minutes is stored once. */
+  add(entry: StoredEntry, partition: number, failure: EntryFailure): Promise<void>
+  /**
+   * Takes over an entry, and holds its key until it is handled or discarded. Only the key's last entry may be repeated.
+   * @param failure is absent if the entry only follows another of its key.
+   */
+  hold(entry: StoredEntry, partition: number, failure?: EntryFailure): Promise<void>
+  consume(handler: Handler<Payload>, options: ConsumeOptions, slots: LocalSemaphore): Running
   list(page?: Page): AsyncIterable<DeadLetter>
   redrive(selector: Redriven, rate?: RedriveOptions): Promise<number>
-  count(): Promise<number>
+  discard(ids: readonly string[]): Promise<number>
+  stats(): Promise<{ readonly waiting: number; readonly oldestMs: number; readonly dead: number }>
 }
 
 /** What a consumer has once the label of its group is settled. */
 export interface GroupResources<Payload> {
   readonly label: string
   readonly dead: DeadQueue<Payload>
-  /** The consumer of dead letters that were redriven. */
+  /** The consumer of the group's queue. */
   readonly letters: Running
 }
 
 export interface GroupConsumerConfig<Payload>
   extends GroupDefinition<Payload>,
     ResolvedConsumerOptions {
-  readonly concurrency: number
+  /** Shared with the consumer of the group's queue. */
+  readonly slots: LocalSemaphore
   readonly handler: Handler<Payload>
   readonly dead: DeadQueue<Payload>
 }

@@ -199,21 +199,26 @@ const writeCases: readonly QueueCase[] = [
     }),
   },
   {
-    name: 'a parked key is released when its last dead letter is discarded',
+    name: 'a parked key continues when the letter that parked it is discarded or redriven, and older letters stay',
     shows: [],
     skip,
     run: onQueue(async ({ queue, store, publish, consume }) => {
-      const keyed = (id: string) => message(id, { key: 'k' })
-      await publish(keyed('a'), keyed('b'))
+      await publish(...['old', 'a', 'b', 'c', 'd', 'e'].map((id) => message(id, { key: 'k' })))
       const consumer = consume()
-      await consumer.settle(await consumer.wait(1), dead('poison', true))
-      await adminOf(store).discard(queue, ['a'])
-      await publish(keyed('c'))
-      checkEqual(ids(await listAll(store, queue, 'dead')), 'c b', 'still parked')
-      await adminOf(store).discard(queue, ['b', 'c'])
-      await publish(keyed('d'))
-      await consumer.wait(2)
-      checkEqual(idsOf(consumer.got), ['a', 'd'], 'deliveries')
+      await consumer.settle(await consumer.wait(1), dead('poison'))
+      await consumer.settle(await consumer.wait(2), dead('poison', true))
+      checkEqual(await adminOf(store).discard(queue, ['b']), 1, 'discarded')
+      checkEqual(ids(await listAll(store, queue, 'dead')), 'e d c a old', 'still parked')
+      checkEqual(await adminOf(store).discard(queue, ['a', 'c']), 2, 'discarded')
+      await consumer.settle(await consumer.wait(3), dead('poison', true))
+      checkEqual(await store.inspection?.redrive(queue, ['e']), 2, 'redriven')
+      await consumer.settle(await consumer.wait(4), { outcome: 'done' })
+      await consumer.settle(await consumer.wait(5), dead('poison', true))
+      await adminOf(store).discard(queue, ['e'])
+      await publish(message('f', { key: 'k' }))
+      await consumer.wait(6)
+      checkEqual(idsOf(consumer.got), ['old', 'a', 'd', 'd', 'e', 'f'], 'deliveries')
+      checkEqual(ids(await listAll(store, queue, 'dead')), 'old', 'dead letters')
     }),
   },
   {

@@ -103,7 +103,7 @@ describe('outbox', () => {
       await node.start()
       database.transact((tx) => {
         mail.send(tx, numbers, 'one' as never, { key: 'a', id: 'bad' })
-        mail.send(tx, numbers, 2, { key: 'a' })
+        mail.send(tx, numbers, 2, { key: 'b' })
       })
       isRepaired = false // a deploy has made the schema stricter
       await sleep(node.runtime.timers, 200)

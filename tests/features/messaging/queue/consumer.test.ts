@@ -297,7 +297,6 @@ describe('start', () => {
   )
 
   it.each([
-    ['orderByKey', { followers: 'park' }],
     ['lengthMax', { lengthMax: 10 }],
     ['delay', {}],
     ['deadLetters', {}],

@@ -150,36 +150,3 @@ describe('dead letters', () => {
     }),
   )
 })
-
-describe('DL-4, KO-1: the rest of a key behind a dead letter', () => {
-  it.each([
-    ['continue', ['a1', 'a2!', 'b1', 'a3', 'a4'], ['a2!']],
-    ['park', ['a1', 'a2!', 'b1'], ['a2!', 'a3', 'a4']],
-  ] as const)('followers: %s', async (followers, before, dead) => {
-    await withNode(async ({ node }) => {
-      const changes = queue<string>(node, 'changes', { followers })
-      const seen: string[] = []
-      let isBroken = true
-      changes.consume(
-        (text) => {
-          seen.push(text)
-          return isBroken && text.endsWith('!') ? refuse('no') : undefined
-        },
-        { concurrency: 8 },
-      )
-      await node.start()
-      for (const text of ['a1', 'a2!', 'a3', 'b1']) await changes.send(text, { key: text[0] ?? '' })
-      await passMs(node, 1_000)
-      await changes.send('a4', { key: 'a' })
-      await passMs(node, 1_000)
-      expect([...seen].sort()).toEqual([...before].sort())
-      expect((await lettersOf(changes)).map(({ payload }) => payload)).toEqual(dead)
-      isBroken = false
-      seen.length = 0
-      const [first] = await lettersOf(changes)
-      expect(await changes.redrive([first?.id ?? ''])).toBe(dead.length)
-      await passMs(node, 1_000)
-      expect(seen).toEqual(dead)
-    })()
-  })
-})

@@ -27,6 +27,11 @@ it('KO-1, KO-2, G-6: nothing lost, nothing passed over, one effect, order by key
   expect(report.reached['a late commit was refused'] ?? 0).toBeGreaterThan(0)
 })
 
+it('KO-1: the same with queues that have no keys', async () => {
+  const scenario = topicScenario({ hasBroker: true })
+  expectClean(await simulate({ ...options, seeds: Math.ceil(seeds / 2), firstSeed }, scenario))
+})
+
 /** Both change what the members of a group are given. */
 const brokenParts =
   (change: (part: Parameters<Parameters<LogStore['join']>[3]>[0]) => object) =>

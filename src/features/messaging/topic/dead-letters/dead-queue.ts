@@ -1,26 +1,51 @@
 /**
- * The dead letters of a consumer group, kept in the queue `TOPIC.GROUP.dead`. On its first delivery from that queue, a message
- * is refused with the group's failure reason, which dead-letters it there. It reaches the handler only after a redrive, which
- * a record marks.
+ * The queue `TOPIC.GROUP.dead`, which takes the messages that must not stall their partition: dead letters, messages with a
+ * key that are to be retried, and the later messages of such a key.
+ *
+ * A message's first deliveries from the queue repeat its failure in the partition, without a call of the handler. So the queue
+ * dead-letters it, or applies the backoff and counts on from there. A record marks a message that was redriven.
  */
 
-import { FormatTooNewError, isRefusal } from '../../../../core/errors/errors.ts'
+import {
+  CapabilityMissingError,
+  FormatTooNewError,
+  isRefusal,
+  type Refusal,
+  refuse,
+  UnavailableError,
+} from '../../../../core/errors/errors.ts'
 import { checkResponse } from '../../../../core/errors/http-response.ts'
 import { traceHeaders } from '../../../../core/observability/tracing/propagation.ts'
 import { encryptedBodyBytesMax } from '../../../../core/ports/data/encryption.ts'
-import type { LogEntry } from '../../../../core/ports/log-store.ts'
-import type { HoldfastNode, Page } from '../../../../core/ports/node.ts'
+import type { LogEntry, StoredEntry } from '../../../../core/ports/log-store.ts'
+import type { Page } from '../../../../core/ports/node.ts'
+import { checkDiscard } from '../../dispatch/dead-letter-page.ts'
 import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
-import { reportedRefusal } from '../../queue/failure.ts'
-import { Body, versionHeader } from '../../queue/payloads.ts'
-import { queue } from '../../queue/queue.ts'
-import type { DeadQueue, GroupDefinition } from '../types.ts'
+import { asReported } from '../../queue/failure.ts'
+import type { Delivery, Handler } from '../../queue/handler.ts'
+import { createPayloads, versionHeader } from '../../queue/payloads.ts'
+import { type GroupQueue, queue } from '../../queue/queue.ts'
+import type { DeadQueue, EntryFailure, GroupDefinition } from '../types.ts'
+import { HeldKeys } from './held-keys.ts'
+import {
+  chainedVersion,
+  idHeader,
+  LetterSender,
+  mark,
+  type OutgoingLetter,
+  parseTurn,
+  readMarker,
+  turnHeader,
+} from './letter-sender.ts'
 import { createOriginalStore, type Original } from './originals.ts'
 
 /** Only the messages of a group's queue have it. */
 export const reasonHeader = 'group-reason'
+/** The attempts in the partition: 0 for a message that only follows another of its key. */
 const attemptsHeader = 'group-attempts'
-/** The key, on engines whose queues refuse one. */
+/** Only if the message is to be retried: the delay that its error has asked for. */
+const retryHeader = 'group-retry'
+/** The key of the message, which the letter may lack. */
 const keyHeader = 'group-key'
 const originalVersionHeader = 'group-version'
 /** Holds the rest of the original message. See `originals.ts`. */
@@ -30,26 +55,23 @@ const shortened = 'shortened'
 const letterHeaders = new Set([
   reasonHeader,
   attemptsHeader,
+  retryHeader,
+  idHeader,
+  turnHeader,
+  versionHeader,
   keyHeader,
   originalVersionHeader,
   originalHeader,
 ])
 const bodyLengthMax = 262_144
 const traceLengthMax = 600
-/** The markers of redriven messages. They are kept for as long as a handler may still be retrying. */
-const space = 'topic-redriven'
-const redrivenRetainMs = 30 * 86_400_000
+const followerReason = 'an earlier message of its key has failed'
 
 type Letter = Pick<DeadLetter, 'id' | 'key' | 'headers' | 'payload'>
 type RestoredMessage = Omit<Letter, 'payload'> & { readonly body: string }
 
-/** Lets a dead letter of the group `label` reach the handler when it is redriven. */
-export async function markRedriven(node: HoldfastNode, label: string, id: string): Promise<void> {
-  const records = await node.port('records')
-  const write = { space, key: `${label}/${id}`, value: '1', expiresInMs: redrivenRetainMs }
-  // A conflict means that it is already marked.
-  await records.put({ ...write, expected: 'absent' })
-}
+const messageIdOf = ({ id, headers }: Pick<Letter, 'id' | 'headers'>): string =>
+  headers[idHeader] ?? id
 
 export function createDeadQueue<Payload>({
   log: { node },
@@ -57,16 +79,19 @@ export function createDeadQueue<Payload>({
   label,
 }: GroupDefinition<Payload>): DeadQueue<Payload> {
   const name = `${label}.dead`
-  const inner = queue<unknown>(node, name)
+  const inner: GroupQueue = queue<unknown>(node, name)
   const originalStore = createOriginalStore(node, label)
-  const keyOf = (id: string): string => `${label}/${id}`
-
-  async function isRedriven(id: string): Promise<boolean> {
-    return (await (await node.port('records')).get(space, keyOf(id))) !== undefined
-  }
+  const keys = new HeldKeys(node, label)
+  const sender = new LetterSender({ node, label, queue: inner, keys, originals: originalStore })
+  const letterPayloads = createPayloads<unknown>(node, `queue "${name}"`, {
+    version: chainedVersion,
+    upgrade: [(payload: unknown) => payload],
+  })
 
   /** The message as it was in the topic. Handlers pass headers on, so those of the letter, with its stack trace, are left out. */
-  async function restore({ id, key, headers, payload }: Letter): Promise<RestoredMessage> {
+  async function restore(letter: Letter): Promise<RestoredMessage> {
+    const { key, headers, payload } = letter
+    const id = messageIdOf(letter)
     const reference = headers[originalHeader]
     const userHeaders = Object.fromEntries(
       Object.entries(headers).filter(([header]) => !letterHeaders.has(header)),
@@ -86,63 +111,169 @@ export function createDeadQueue<Payload>({
     }
   }
 
-  async function* list(page?: Page): AsyncIterable<DeadLetter> {
-    for await (const letter of inner.deadLetters(page)) {
-      const { key, ...message } = await restore(letter)
-      // The first delivery by the queue was no attempt.
-      const attempts = Number(letter.headers[attemptsHeader] ?? 1) + letter.attempts - 1
-      const payload = await payloads.decodeForDisplay(message)
-      yield { ...letter, key, headers: message.headers, payload, attempts }
+  async function toDeadLetter(letter: DeadLetter): Promise<DeadLetter> {
+    const { key, ...message } = await restore(letter)
+    const { headers } = letter
+    const before = Number(headers[attemptsHeader] ?? 1)
+    // The queue has repeated the attempts before a retry, and has used one delivery to repeat a dead letter.
+    const isDeadOnArrival = before > 0 && !(retryHeader in headers) && letter.attempts > 0
+    const attempts = isDeadOnArrival ? before + letter.attempts - 1 : letter.attempts
+    const payload = await payloads.decodeForDisplay(message)
+    return { ...letter, id: message.id, key, headers: message.headers, payload, attempts }
+  }
+
+  async function toOutgoing(entry: StoredEntry, failure?: EntryFailure): Promise<OutgoingLetter> {
+    const { id, position } = entry
+    const { reason = followerReason, attempts = 0, retryAfterMs } = failure ?? {}
+    const { body, key, headers, original } = splitForQueue(entry, node.encryption.isOn)
+    const isWhole = Object.keys(original).length === 0
+    const allHeaders = {
+      ...(key !== undefined && { [keyHeader]: key }),
+      ...headers,
+      [reasonHeader]: reason,
+      [attemptsHeader]: String(attempts),
+      ...(retryAfterMs !== undefined && { [retryHeader]: String(retryAfterMs) }),
+      ...(isWhole ? {} : { [originalHeader]: await originalStore.store(id, position, original) }),
     }
+    const isPending = failure === undefined || retryAfterMs !== undefined
+    return { id, key, body, headers: allHeaders, isPending }
+  }
+
+  /** @throws what has happened to the message in its partition, if this delivery stands for that. */
+  async function repeatFailure({ id, attempt, headers }: Delivery): Promise<void> {
+    const { [reasonHeader]: reason = 'given up', [retryHeader]: retryAfterMs } = headers
+    const before = Number(headers[attemptsHeader] ?? 1)
+    if (before === 0 || (retryAfterMs !== undefined && attempt > before)) return
+    const marker = await readMarker(node, label, id)
+    if (retryAfterMs === undefined && marker === undefined) throw asReported(refuse(reason))
+    if (retryAfterMs !== undefined && marker !== 'redriven')
+      throw asReported(new UnavailableError(reason, { details: { retryAfterMs } }))
+  }
+
+  async function callHandler(
+    handler: Handler<Payload>,
+    payload: unknown,
+    delivery: Delivery,
+  ): Promise<Refusal | undefined> {
+    const { key, ...message } = await restore({ ...delivery, payload })
+    const { id, headers } = message
+    if (!payloads.canDecode(message)) {
+      throw new FormatTooNewError(
+        `message ${id} needs a version or a codec that this process lacks: ${headers[versionHeader] ?? 1}`,
+      )
+    }
+    const result = await handler(await payloads.decode(message), { ...delivery, id, key, headers })
+    checkResponse(result)
+    if (isRefusal(result)) return result
+    node.observer.count('topicHandled', { group: label })
+    return undefined
+  }
+
+  async function expireOriginal(letter: Pick<Letter, 'id' | 'headers'>): Promise<void> {
+    const reference = letter.headers[originalHeader]
+    if (reference !== undefined) await originalStore.expire(messageIdOf(letter), reference)
+  }
+
+  /** A broker deletes no dead letter, so its consumer drops one that is redriven after its turn. */
+  async function discardOnBroker(letters: readonly DeadLetter[]): Promise<number> {
+    const turns = letters.flatMap(({ headers }) => parseTurn(headers) ?? [])
+    if (turns.length < letters.length) {
+      throw new CapabilityMissingError(
+        `the engine of queue "${name}" can discard only dead letters that hold a key; redrive the others, or delete them with the broker's tools`,
+        { details: { queue: name, capability: 'admin' } },
+      )
+    }
+    for (const turn of turns) await sender.finish(turn)
+    return inner.redrive(letters.map(({ id }) => id))
   }
 
   return {
-    async add(entry, reason, attempts) {
-      const { id, position } = entry
-      const { body, key, headers, original } = splitForQueue(entry, node.encryption.isOn)
-      const hasKeys = (await node.port('queues')).capabilities.orderByKey !== 'refused'
-      const isWhole = Object.keys(original).length === 0
-      const allHeaders = {
-        ...(key === undefined || hasKeys ? {} : { [keyHeader]: key }),
-        ...headers,
-        [reasonHeader]: reason,
-        [attemptsHeader]: String(attempts),
-        ...(isWhole ? {} : { [originalHeader]: await originalStore.store(id, position, original) }),
-      }
-      const ordered = key !== undefined && hasKeys ? { key } : {}
-      await inner.send(new Body(body, '1'), { id, ...ordered, headers: allHeaders, throttle: true })
+    keys,
+    async add(entry, partition, failure) {
+      await sender.send(await toOutgoing(entry, failure), `${partition}/${entry.position}`)
     },
-    consume(handler, options) {
-      return inner.consume(async (payload, delivery) => {
-        const { id, headers } = delivery
-        if (!(await isRedriven(id))) return reportedRefusal(headers[reasonHeader] ?? 'given up')
-        const { key, ...message } = await restore({ ...delivery, payload })
-        if (!payloads.canDecode(message)) {
-          throw new FormatTooNewError(
-            `message ${id} needs a version or a codec that this process lacks: ${message.headers[versionHeader] ?? 1}`,
-          )
+    async hold(entry, partition, failure) {
+      const key = keys.nameOf(partition, entry.key as string)
+      const letter = await toOutgoing(entry, failure)
+      // Not the message's own key, which dead letters have that hold nothing back.
+      await sender.sendInTurn({ ...letter, key }, key, entry)
+    },
+    consume(handler, options, slots) {
+      const handle: Handler<unknown> = async (payload, delivery) => {
+        const turn = parseTurn(delivery.headers)
+        if (turn === undefined || !(await sender.isFinished(turn))) {
+          await repeatFailure(delivery)
+          const refusal = await callHandler(handler, payload, delivery)
+          if (refusal !== undefined) return refusal
+          // Another attempt may be running, which the next message of the key must not overtake.
+          if (turn !== undefined) delivery.signal.throwIfAborted()
         }
-        const original = { ...delivery, key, headers: message.headers }
-        const result = await handler(await payloads.decode(message), original)
-        checkResponse(result)
-        const reference = headers[originalHeader]
-        if (reference !== undefined && !isRefusal(result)) await originalStore.expire(id, reference)
-        return result
-      }, options)
+        if (turn !== undefined) await sender.finish(turn)
+        await expireOriginal(delivery)
+        return undefined
+      }
+      return inner.consume(handle, options, {
+        slots,
+        payloads: letterPayloads,
+        holdsKey: ({ headers = {} }) => turnHeader in headers,
+      })
     },
-    list,
+    async *list(page?: Page) {
+      for await (const letter of inner.deadLetters(page)) yield await toDeadLetter(letter)
+    },
     async redrive(selector, rate) {
       checkRedrive(node, selector, rate)
-      const ids: string[] = []
-      if (Array.isArray(selector)) ids.push(...selector)
-      else {
-        const isSelected = typeof selector === 'function' ? selector : () => true
-        for await (const letter of list()) if (await isSelected(letter)) ids.push(letter.id)
+      const ids = new Set(typeof selector === 'object' ? selector : [])
+      const given = new Set(ids)
+      async function isSelected(letter: DeadLetter): Promise<boolean> {
+        if (typeof selector === 'function') return selector(await toDeadLetter(letter))
+        return selector === 'all' || given.has(messageIdOf(letter)) || given.has(letter.id)
       }
-      for (const id of ids) await markRedriven(node, label, id)
-      return ids.length === 0 ? 0 : inner.redrive(ids, rate)
+      /** The id of the first letter of each held key, which returns with any of the others. */
+      const heads = new Map<string, string>()
+      for await (const letter of inner.deadLetters()) {
+        const key = parseTurn(letter.headers)?.key
+        const head = (key && heads.get(key)) || letter.id
+        if (key !== undefined) heads.set(key, head)
+        if (!(await isSelected(letter))) continue
+        ids.add(head)
+        if (letter.attempts > 0) ids.add(letter.id)
+      }
+      for (const id of ids) await mark(node, label, id, 'redriven')
+      return ids.size === 0 ? 0 : inner.redrive([...ids], rate)
     },
-    count: async () => (await inner.stats()).dead,
+    async discard(ids) {
+      checkDiscard(ids)
+      const given = new Set(ids)
+      const letters: DeadLetter[] = []
+      const keysWithLetters = new Set<string | undefined>()
+      for await (const letter of inner.deadLetters()) {
+        if (given.has(messageIdOf(letter)) || given.has(letter.id)) letters.push(letter)
+        else keysWithLetters.add(parseTurn(letter.headers)?.key)
+      }
+      if (!(await sender.hasKeys())) return discardOnBroker(letters)
+      const count = await inner.discard([...new Set(letters.map(({ id }) => id))])
+      for (const letter of letters) {
+        const turn = parseTurn(letter.headers)
+        // A key that keeps a message is finished with that one.
+        if (turn !== undefined && !keysWithLetters.has(turn.key)) await keys.finish(turn)
+        await expireOriginal(letter)
+      }
+      return count
+    },
+    async stats() {
+      const { waiting: ready, inFlight, oldestMs, dead } = await inner.stats()
+      const hasKeys = await sender.hasKeys()
+      const stats = { waiting: ready + inFlight, oldestMs, dead }
+      if (hasKeys && stats.waiting === 0) return stats
+      // The queue knows neither the age of a message that is being retried, nor those that wait in records.
+      const nowMs = node.runtime.clock.wallMs()
+      for await (const [, { last, done, sinceMs }] of keys.list()) {
+        if (!hasKeys) stats.waiting += last - done - 1
+        stats.oldestMs = Math.max(stats.oldestMs, Math.round(nowMs - sinceMs))
+      }
+      return stats.waiting === 0 ? { ...stats, oldestMs: 0 } : stats
+    },
   }
 }
 

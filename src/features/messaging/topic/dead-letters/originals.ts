@@ -26,7 +26,7 @@ export interface OriginalStore {
 }
 
 const space = 'topic-letters'
-/** Leaves room for a reason of 4_096 characters among the 8_000 of all headers. */
+/** Leaves room for a reason of 4_000 characters, and the letter's other headers, among the 8_000 of all headers. */
 const headerLengthMax = 2_500
 /** Fits a record on every engine, also when it is encrypted. */
 const partLength = 100_000

@@ -5,10 +5,8 @@
 import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { QueueInspection } from '../../../../core/ports/queue-store.ts'
-import {
-  markRedriven,
-  reasonHeader,
-} from '../../../../features/messaging/topic/dead-letters/dead-queue.ts'
+import { reasonHeader } from '../../../../features/messaging/topic/dead-letters/dead-queue.ts'
+import { mark } from '../../../../features/messaging/topic/dead-letters/letter-sender.ts'
 import type { WorkPage, WorkQuery } from '../types.ts'
 import { fromDeadLetter, toEntry } from './views.ts'
 
@@ -55,6 +53,6 @@ export async function redrive(
   const label = name.replace(/\.dead$/, '')
   const [oldest] = label === name ? [] : await inspection.deadLetters(name, { limit: 1 })
   if (oldest?.message.headers?.[reasonHeader] !== undefined)
-    await Promise.all(ids.map((id) => markRedriven(node, label, id)))
+    await Promise.all(ids.map((id) => mark(node, label, id, 'redriven')))
   return inspection.redrive(name, ids)
 }

@@ -134,7 +134,9 @@ function createSource(node: HoldfastNode, store: QueueStore): WorkSource {
         action === 'retry'
           ? redrive(node, getInspection(), name, ids)
           : requireSupport(admin, 'discard messages').discard(name, ids)
-      return applyInBatches(target, { list: (query) => listDead(name, query), apply })
+      // A discard goes newest first, or it would release the messages that wait behind a letter.
+      const listPage = action === 'retry' ? listDead : list
+      return applyInBatches(target, { list: (query) => listPage(name, query), apply })
     },
   }
 }

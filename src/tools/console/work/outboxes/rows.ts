@@ -22,6 +22,8 @@ export interface OutboxTable {
   count(filter: RowFilter): Promise<number>
   /** Oldest first, without their messages. */
   page(filter: RowFilter, afterSeq: number, limit: number): Promise<readonly OutboxRow[]>
+  /** Newest first, without their messages. */
+  pageBefore(filter: RowFilter, beforeSeq: number, limit: number): Promise<readonly OutboxRow[]>
   /** The table has no index of ids, so this reads all rows of the outbox. */
   findByIds(
     filter: RowFilter,
@@ -82,6 +84,11 @@ export function createOutboxTable(database: DatabaseStore, namespace: string): O
       const { text, values } = fromClause(filter)
       const statement = `SELECT ${columns(false)} ${text} AND seq > ? ORDER BY seq LIMIT ${limit}`
       return (await read(statement, [...values, afterSeq])).map(parseRow)
+    },
+    async pageBefore(filter, beforeSeq, limit) {
+      const { text, values } = fromClause(filter)
+      const statement = `SELECT ${columns(false)} ${text} AND seq < ? ORDER BY seq DESC LIMIT ${limit}`
+      return (await read(statement, [...values, beforeSeq])).map(parseRow)
     },
     async findByIds(filter, ids, hasMessages = false) {
       const { text, values } = fromClause(filter)

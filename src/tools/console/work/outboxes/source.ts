@@ -146,11 +146,12 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
     }
   }
 
-  async function list(name: string, query: WorkQuery): Promise<WorkPage> {
-    const { after = '0', limit } = query
+  async function list(name: string, query: WorkQuery, isNewestFirst = false): Promise<WorkPage> {
+    const { after = isNewestFirst ? '9'.repeat(15) : '0', limit } = query
     if (!/^\d{1,15}$/.test(after))
       throw new InvalidArgumentError('after is not the `next` of a page of this list')
-    const rows = await table.page(toRowFilter(name, query), Number(after), limit)
+    const page = isNewestFirst ? table.pageBefore : table.page
+    const rows = await page(toRowFilter(name, query), Number(after), limit)
     const next = rows.length === limit ? String(rows.at(-1)?.seq) : undefined
     return { entries: rows.map((row) => toEntry(node, name, row)), next }
   }
@@ -172,7 +173,7 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
         all.push(await describeOutbox(name))
       return all
     },
-    list,
+    list: (name, query) => list(name, query),
     async find(id) {
       const entries: WorkEntry[] = []
       for (const name of await table.names())
@@ -193,8 +194,10 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
       async function apply(ids: readonly string[]): Promise<number> {
         // Rows are moved sequentially, so that the relay sees the rows of a key in order.
         let previous: Promise<unknown> = Promise.resolve()
+        const rows = await table.findByIds({ name, isDead: true }, ids)
         const applied = await applyEach(
-          await table.findByIds({ name, isDead: true }, ids),
+          // Newest first, or the relay would send a row that waits behind a discarded one.
+          action === 'retry' ? rows : rows.toReversed(),
           (row) => {
             const done = previous.then(
               async () => (await database.run(statementFor(row))).changed > 0,
@@ -203,10 +206,10 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
             return done
           },
         )
-        if (action === 'retry') database.notify(path)
+        database.notify(path)
         return applied
       }
-      return applyInBatches(target, { list: (query) => list(name, query), apply })
+      return applyInBatches(target, { list: (query) => list(name, query, action === 'discard'), apply })
     },
   }
 }
