@@ -3,7 +3,7 @@
  *
  * Guaranteed: for one id, `first` is true in at most one committed transaction. It inserts the id instead of reading first,
  * because two concurrent deliveries would both read nothing. Not guaranteed: effects outside the transaction, such as e-mails,
- * or a redelivery later than `retainMs`.
+ * or a repeat later than `retainMs`. The ids of dead letters are kept for longer.
  */
 
 import {
@@ -32,14 +32,15 @@ import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { deleteExpired } from '../../../core/sql/join/delete-expired.ts'
 import { join } from '../../../core/sql/join/join.ts'
 import { reportLongWait } from '../../../core/sql/leased-row/row-wait.ts'
+import { deadLetterIds } from '../dispatch/consumed-queues.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
 
 export interface InboxOptions {
   /**
-   * How long an id is remembered. It must exceed the latest possible redelivery, including a redrive. 60_000 to
-   * 31_536_000_000 (a year).
+   * How long an id is remembered. It is kept for longer while it is the id of a dead letter in a queue or group that this node
+   * consumes. 60_000 to 31_536_000_000 (a year).
    * @defaultValue 604_800_000 (7 days)
    */
   readonly retainMs?: number
@@ -70,6 +71,7 @@ const inboxNames = optionNames<InboxOptions>(
 )
 const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 const weekMs = 604_800_000
+const pageMax = 100
 
 /**
  * Defines an inbox, which makes a consumer idempotent by recording message ids in the transaction of their effect.
@@ -98,6 +100,16 @@ function createInbox(node: HoldfastNode, name: string, retainMs: number): Inbox 
   const { signal } = lifecycle
   const path = `${node.namespace}/${name}`
 
+  /** A handler may have committed its effect before it failed, and a redrive would then repeat it. */
+  async function renewDeadLetters(database: DatabaseStore): Promise<void> {
+    const marks = Array(pageMax).fill('?').join(', ')
+    const text = `UPDATE holdfast_inbox SET at = ? WHERE inbox = ? AND id IN (${marks})`
+    for await (const ids of deadLetterIds(node, pageMax)) {
+      const padded = Array.from({ length: pageMax }, (_, index) => ids[index % ids.length] ?? '')
+      await database.run({ text, values: [Math.round(clock.wallMs()), path, ...padded] })
+    }
+  }
+
   async function cleanupLoop(database: DatabaseStore): Promise<void> {
     const everyMs = Math.min(retainMs / 4, 3_600_000)
     const task = `the cleanup of inbox "${name}"`
@@ -114,7 +126,12 @@ function createInbox(node: HoldfastNode, name: string, retainMs: number): Inbox 
       stream: 'inbox-retry',
       background: true,
     }
+    let renewAtMs = Number.NEGATIVE_INFINITY
     await repeatUntilStopped(node.runtime, loop, async () => {
+      if (clock.wallMs() >= renewAtMs) {
+        await renewDeadLetters(database)
+        renewAtMs = clock.wallMs() + retainMs / 4
+      }
       const beforeMs = Math.round(clock.wallMs()) - retainMs
       const hasMore = await deleteExpired(database, {
         table: 'holdfast_inbox',

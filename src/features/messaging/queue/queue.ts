@@ -25,6 +25,7 @@ import type { ByteCodec } from '../../../core/values/byte-codec.ts'
 import type { AsJson, Codec } from '../../../core/values/codec.ts'
 import type { Versioned } from '../../../core/values/schema.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
+import { addConsumedQueue } from '../dispatch/consumed-queues.ts'
 import { senders } from '../dispatch/senders.ts'
 import {
   type ConsumeAllOptions,
@@ -236,6 +237,7 @@ function createQueue<Payload>(
     mode: Pick<ConsumerConfig, 'work' | 'inFlightMax' | 'callsMax' | 'isBatch'> & ConsumerOverrides,
   ): Running {
     const resolved = resolveConsumerOptions(name, handler, consumerOptions)
+    addConsumedQueue(lazy)
     let label: string
     // The second consumer of "mail" and the first of "mail 2" are not the same.
     do label = ++consumers === 1 || node.singleton ? name : `${name} ${consumers}`

@@ -19,6 +19,7 @@ import { traceHeaders } from '../../../../core/observability/tracing/propagation
 import { encryptedBodyBytesMax } from '../../../../core/ports/data/encryption.ts'
 import type { LogEntry, StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { Page } from '../../../../core/ports/node.ts'
+import { idHeader } from '../../dispatch/consumed-queues.ts'
 import { checkDiscard } from '../../dispatch/dead-letter-page.ts'
 import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
 import { asReported } from '../../queue/failure.ts'
@@ -29,7 +30,6 @@ import type { DeadQueue, EntryFailure, GroupDefinition } from '../types.ts'
 import { HeldKeys } from './held-keys.ts'
 import {
   chainedVersion,
-  idHeader,
   LetterSender,
   mark,
   type OutgoingLetter,

@@ -6,14 +6,13 @@
  */
 import type { StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
+import { idHeader } from '../../dispatch/consumed-queues.ts'
 import { Body } from '../../queue/payloads.ts'
 import type { Queue } from '../../queue/queue.ts'
 import type { HeldKeys, Turn } from './held-keys.ts'
 import type { OriginalStore } from './originals.ts'
 import { updateRecord } from './update-record.ts'
 
-/** The id of the message, if the letter has another. */
-export const idHeader = 'group-id'
 /** `KEY/NUMBER` of a `Turn`. */
 export const turnHeader = 'group-turn'
 /** The version of a letter that must send the next of its key. Release 0.6 would not, and leaves this version to others. */
