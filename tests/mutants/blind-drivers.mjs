@@ -226,8 +226,8 @@ export const blindDrivers = [
     'postgres-redrive-stays-parked',
     'postgresQueues',
     'postgres/routines/queues.sql',
-    'set parked = null where',
-    'set parked = k.parked where',
+    'set parked = null where k.queue = in_queue and k.key = one_key',
+    'set parked = k.parked where k.queue = in_queue and k.key = one_key',
     'new messages of a key die after its redrive',
   ),
   mutant(

@@ -35,9 +35,7 @@ export function sqlQueueAdmin(
     read: (queue, query) => readMessagePage(query, (rows) => engine.list(prefix + queue, rows)),
     find: async (queue, id) => (await engine.find(prefix + queue, id)).map(toListedMessage),
     discard: (name, ids) =>
-      withQueue(name)((queue) =>
-        ids === 'all' ? discardAll(queue) : discardIds(queue, ids),
-      ),
+      withQueue(name)((queue) => (ids === 'all' ? discardAll(queue) : discardIds(queue, ids))),
     async pause(name, isPaused) {
       await withQueue(name)((queue) => engine.pause(queue, isPaused))
     },

@@ -2,7 +2,12 @@
  * Checks the arguments of `deadLetters()` and `discard()`, for each feature that has dead letters.
  */
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { requireInteger, requirePage, requireText, shownValue } from '../../../core/options/arguments.ts'
+import {
+  requireInteger,
+  requirePage,
+  requireText,
+  shownValue,
+} from '../../../core/options/arguments.ts'
 import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Page } from '../../../core/ports/node.ts'

@@ -285,7 +285,9 @@ export function createRelay(options: RelayOptions): Relay {
       const found = rawRows.map(parseRow).sort((one, other) => Number(one.seq) - Number(other.seq))
       const rows = found.filter(({ target }) => !skipped.includes(target))
       const lanes = groupBy(rows, ({ target }) => laneOf(target))
-      const waitsMs = [...lanes].map(([lane, own]) => startBatch(lane, own, { isHeld, offsetMs, epoch }))
+      const waitsMs = [...lanes].map(([lane, own]) =>
+        startBatch(lane, own, { isHeld, offsetMs, epoch }),
+      )
       const isFull = seqs === undefined && found.length >= batchMax
       if (seqs === undefined && !isFull) {
         const isEmpty = (target: string): boolean =>

@@ -15,13 +15,7 @@ import { sleep } from '../../../core/runtime/sleep.ts'
 import { createLocalSemaphore } from '../topic/local-semaphore.ts'
 import type { DeadRows, KeyedRow } from './dead-rows.ts'
 import type { Destination } from './destination.ts'
-import {
-  deleteRows,
-  parseKey,
-  parseRow,
-  type RowKey,
-  selectBySeq,
-} from './outbox-table.ts'
+import { deleteRows, parseKey, parseRow, type RowKey, selectBySeq } from './outbox-table.ts'
 import { batchMax, retryBackoff } from './relay.ts'
 import { parseOrderKey, sendStored } from './stored-message.ts'
 import { selectKeys } from './target-index.ts'

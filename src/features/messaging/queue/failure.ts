@@ -3,11 +3,7 @@
  */
 
 import { type ErrorFields, errorFields, errorMessage } from '../../../core/errors/describe-error.ts'
-import {
-  DeadlineExceededError,
-  isHoldfastError,
-  isRefusal,
-} from '../../../core/errors/errors.ts'
+import { DeadlineExceededError, isHoldfastError, isRefusal } from '../../../core/errors/errors.ts'
 import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
 import type { Delivery, QueueMessage, Settlement } from '../../../core/ports/queue-store.ts'
 import { type Backoff, backoffMs } from '../../../core/runtime/backoff.ts'
@@ -99,7 +95,12 @@ function timeoutError(message: string): DeadlineExceededError {
 }
 
 /** An error's `retryAfterMs` can extend the backoff, up to a day. */
-function retryDelayMs(queue: QueueIdentity, backoff: Backoff, attempt: number, error: unknown): number {
+function retryDelayMs(
+  queue: QueueIdentity,
+  backoff: Backoff,
+  attempt: number,
+  error: unknown,
+): number {
   const { random } = queue.node.runtime
   const delayMs = backoffMs({ jitter: 'equal', ...backoff }, random, 'queue-retry', attempt)
   return Math.round(Math.max(delayMs, Math.min(retryAfterMsOf(error), dayMs)))

@@ -14,7 +14,13 @@ import { dueHeader } from '../composed/internal-headers.ts'
 import type { LocalSemaphore } from '../topic/local-semaphore.ts'
 import type { ResolvedConsumerOptions } from './consume-options.ts'
 import { createDeliveryBuffer, type DeliveryBuffer } from './delivery-buffer.ts'
-import { attemptsExhaustedError, handleFailure, handlerTimeoutError, type RetryPolicy, retriesOf } from './failure.ts'
+import {
+  attemptsExhaustedError,
+  handleFailure,
+  handlerTimeoutError,
+  type RetryPolicy,
+  retriesOf,
+} from './failure.ts'
 import type { CallResult, Failure, HandlerInvoker } from './handler.ts'
 import { HandlerCall } from './handler-call.ts'
 import { guardLastAttempts } from './last-attempts.ts'
@@ -74,7 +80,15 @@ export function trackInFlight(
   const isPrefetching = !config.isBatch && config.inFlightMax > config.callsMax
   const take =
     buffer && isPrefetching
-      ? guardLastAttempts({ ...config, runtime, attemptsMaxOf, delayMaxMs, buffer, messageSource, settle })
+      ? guardLastAttempts({
+          ...config,
+          runtime,
+          attemptsMaxOf,
+          delayMaxMs,
+          buffer,
+          messageSource,
+          settle,
+        })
       : buffer?.push
 
   /** Resolves when the store has answered. Never rejects. */

@@ -10,8 +10,8 @@ import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { outbox } from '../../../../src/features/messaging/outbox/outbox.ts'
 import { queue } from '../../../../src/features/messaging/queue/queue.ts'
 import { topic } from '../../../../src/features/messaging/topic/topic.ts'
-import { withNode } from '../../../../src/testing/with-node.ts'
 import { changedQueues } from '../../../../src/testing/changed-queues.ts'
+import { withNode } from '../../../../src/testing/with-node.ts'
 import { type UserDatabase, userDatabase } from '../../../scenarios/user-database.sim.ts'
 
 type Handle = (text: string) => Refusal | undefined

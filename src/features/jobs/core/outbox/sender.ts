@@ -47,7 +47,9 @@ export async function openOutboxSender(
 
 /** Jobs promise no order, so one that cannot be stored must not stop the later jobs of its `unique` or `debounce` key. */
 const getOutbox = (node: HoldfastNode): Outbox =>
-  node.part('outbox', outboxName, {}, () => createOutbox(node, outboxName, { followers: 'continue' }))
+  node.part('outbox', outboxName, {}, () =>
+    createOutbox(node, outboxName, { followers: 'continue' }),
+  )
 
 const hashKey = new Uint8Array(32)
 

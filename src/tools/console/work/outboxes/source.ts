@@ -209,7 +209,10 @@ function createSource(node: HoldfastNode, database: DatabaseStore, table: Outbox
         database.notify(path)
         return applied
       }
-      return applyInBatches(target, { list: (query) => list(name, query, action === 'discard'), apply })
+      return applyInBatches(target, {
+        list: (query) => list(name, query, action === 'discard'),
+        apply,
+      })
     },
   }
 }
