@@ -25,7 +25,6 @@ import {
 import { topic } from '../../src/api/messaging.ts'
 import { alert } from '../../src/api/observability.ts'
 import { sleep } from '../../src/core/runtime/sleep.ts'
-import { eventRecorder } from '../../src/testing/event-recorder.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
 const nothing = () => {}
@@ -77,13 +76,11 @@ const stores = {
 describe.each(Object.entries(stores))('%s', (_, roundTrip) => {
   const value = { title: 'soap', tags: new Set(['new']), at: new Date(0) }
   it(
-    'refuses a Set on a strict node',
-    withNode(({ node }) => expect(roundTrip(node, value)).rejects.toThrow('a Set at tags'), {
-      strict: true,
-    }),
+    'keeps a Set and a Date',
+    withNode(async ({ node }) => expect(await roundTrip(node, value)).toEqual(value)),
   )
   it(
-    'keeps it with the lossless codec',
+    'keeps them with the lossless codec',
     withNode(async ({ node }) =>
       expect(await roundTrip(node, value, { codec: lossless })).toEqual(value),
     ),
@@ -98,17 +95,20 @@ describe.each(Object.entries(stores))('%s', (_, roundTrip) => {
 })
 
 it(
-  'distinct() warns of what JSON empties',
+  'distinct() rejects what JSON empties',
   withNode(async ({ another }) => {
-    const { events, observer } = eventRecorder()
-    await using node = another({ observe: [observer] })
-    aggregation(node, 'w', windows(node, { value: (n) => new Set([n]), summary: distinct() }))
+    await using node = another()
+    const reasons = []
+    const { rejected } = aggregation(
+      node,
+      'w',
+      windows(node, { value: (n) => new Set([n]), summary: distinct() }),
+    )
+    rejected.consume(({ reason }) => void reasons.push(reason), { concurrency: 1 })
     await topic(node, 't').send(1)
     await node.start()
     await sleep(node.runtime.timers, 2_000)
-    expect(events.filter(({ name }) => name === 'valueNotJson').map(({ what }) => what)).toEqual([
-      'a Set',
-    ])
+    expect(reasons).toEqual([expect.stringContaining('is a Set')])
   }),
 )
 

@@ -134,39 +134,30 @@ it(
 
 describe('values of a call', () => {
   it.each([
-    ['JSON', {}, { tags: new Set([1]) }, 'a Set'],
-    ['JSON', {}, [Number.NaN], 'NaN'],
-    ['compressed JSON', { compression: services.gzip(zlib) }, new Map([[1, 1n]]), 'a Map'],
-    ['MessagePack', { codec: services.msgpack(msgpackr) }, { by: [new Map([['a', 1]])] }, 'a Map'],
-  ])('warn once in each direction when %s damages them', async (_, format, value, what) => {
-    const { events, observe } = heard('valueNotJson')
-    await withNode(
-      async ({ node }) => {
+    ['JSON', {}, new WeakMap()],
+    ['MessagePack', { codec: services.msgpack(msgpackr) }, { by: [new Map([['a', 1]])] }],
+  ])(
+    'that %s would damage are invalid before the handler, and unknown after it',
+    (_, format, value) =>
+      withNode(async ({ node }) => {
         const own = service('own', { procedures: echo.procedures, ...format })
         serve(node, own, { echo: () => value })
         await node.start()
-        for (const _ of [1, 2]) await client(node, own, calling).echo(value)
-      },
-      { observe },
-    )()
-    expect(events).toMatchObject([
-      { subject: 'input of own/echo', what },
-      { subject: 'output of own/echo', what },
-    ])
-  })
+        const calls = client(node, own, calling)
+        await expect(calls.echo(value)).rejects.toMatchObject({ outcome: 'invalid' })
+        await expect(calls.echo(1)).rejects.toMatchObject({ outcome: 'unknown' })
+      })(),
+  )
 
   it(
-    'are errors on a strict node: invalid before the handler, unknown after it',
-    withNode(
-      async ({ node }) => {
-        serve(node, echo, { echo: () => new Map() })
-        await node.start()
-        const calls = client(node, echo, calling)
-        await expect(calls.echo(new Map())).rejects.toMatchObject({ outcome: 'invalid' })
-        await expect(calls.echo(1)).rejects.toMatchObject({ outcome: 'unknown' })
-      },
-      { strict: true },
-    ),
+    'come back as they were, also compressed',
+    withNode(async ({ node }) => {
+      const own = service('own', { procedures: echo.procedures, compression: services.gzip(zlib) })
+      serve(node, own, { echo: (given) => given })
+      await node.start()
+      const value = { by: new Map([[1, 1n]]), id: 2n, at: new Date(0), text: 'x'.repeat(9_000) }
+      expect(await client(node, own, calling).echo(value)).toEqual(value)
+    }),
   )
 })
 

@@ -1,25 +1,19 @@
 /**
  * Encodes a value for writing. If encoding changes it, both the original and the decoded value are validated, so that a writer
- * cannot store what every reader would reject, such as a `Date` that JSON turns into a string.
+ * cannot store what every reader would reject, such as an instance of a class, which comes back as its fields.
  */
 
 import { InvalidArgumentError, isHoldfastError, SchemaMismatchError } from '../errors/errors.ts'
 import { shownType } from '../options/arguments.ts'
-import type { MisuseContext } from '../options/misuse.ts'
 import type { Codec } from './codec.ts'
+import { isPlainJson } from './json/encode.ts'
 import { isNestingError } from './nesting.ts'
 import { parseMaybeAsync, type Schema } from './schema.ts'
-import { createSerializer } from './serializer.ts'
-
-export interface EncodedValue {
-  /** JSON of the value as given. The schema's defaults and transforms are applied by the reader. */
-  readonly text: string
-  /** The codec has changed the value, so only a reader with the codec can use the text. */
-  readonly needsCodec: boolean
-}
+import { createSerializer, type EncodedValue } from './serializer.ts'
 
 /**
- * Reads the value within the call, so later mutations do not count. Returns a promise only if the schema does.
+ * Reads the value within the call, so later mutations do not count. It is stored as given: the reader applies the schema's
+ * defaults and transforms. Returns a promise only if the schema does.
  * @throws {SchemaMismatchError | InvalidArgumentError} it does not match, or cannot be encoded.
  */
 export type CheckedEncoder = (value: unknown) => EncodedValue | Promise<EncodedValue>
@@ -29,29 +23,13 @@ export interface EncoderOptions {
   readonly codec?: Codec | undefined
 }
 
-/** Also ends the walk of a cyclic value. */
-const depthMax = 64
-
 /** @param subject for messages: `payload of queue "orders"`. */
-export function checkedEncoder(
-  context: MisuseContext,
-  subject: string,
-  { schema, codec }: EncoderOptions,
-): CheckedEncoder {
-  let needsCodec = false
-  const trackingCodec: Codec | undefined = codec && {
-    encode(value) {
-      const json = codec.encode(value)
-      needsCodec = json !== value
-      return json
-    },
-    decode: (stored) => codec.decode(stored),
-  }
-  const values = createSerializer(context, subject, trackingCodec)
+export function checkedEncoder(subject: string, { schema, codec }: EncoderOptions): CheckedEncoder {
+  const values = createSerializer(subject, codec)
 
   function encode(value: unknown): EncodedValue {
-    const text = values.stringify(value)
-    if (text !== undefined) return { text, needsCodec }
+    const encoded = values.stringify(value)
+    if (encoded !== undefined) return encoded
     throw new InvalidArgumentError(`${subject} is ${shownType(value)}; expected a JSON value`)
   }
   if (schema === undefined) return encode
@@ -60,14 +38,14 @@ export function checkedEncoder(
     if (!isHoldfastError(cause) || cause.code !== 'schema-mismatch') throw cause
     const advice =
       codec === undefined
-        ? 'It matches only before it is stored as JSON, where a Date becomes a string. Use a schema that accepts the JSON form, such as z.coerce.date(), or the lossless codec where the feature has the option codec'
+        ? 'It matches only before it is stored, when an instance of a class becomes its toJSON() or its fields. Use a schema that accepts those'
         : 'It matches only before the codec has encoded and decoded it'
     throw new SchemaMismatchError(`${cause.message}. ${advice}`, { cause, details: cause.details })
   }
 
   function checkRoundTrip(encoded: EncodedValue): EncodedValue | Promise<EncodedValue> {
     try {
-      const parsed = parseMaybeAsync(schema, values.parse(encoded.text), subject)
+      const parsed = parseMaybeAsync(schema, values.parse(encoded), subject)
       return parsed instanceof Promise
         ? parsed.then(() => encoded, throwRoundTripMismatch)
         : encoded
@@ -87,8 +65,8 @@ export function checkedEncoder(
         throw error
       })
     }
-    if (!encoded.needsCodec && isPlainJson(value, 0)) {
-      return andThen(parseMaybeAsync(schema, values.parse(encoded.text), subject), () => encoded)
+    if (!encoded.needsCodec && isPlainJson(value)) {
+      return andThen(parseMaybeAsync(schema, values.parse(encoded), subject), () => encoded)
     }
     return andThen(parseMaybeAsync(schema, value, subject), () => checkRoundTrip(encoded))
   }
@@ -96,20 +74,4 @@ export function checkedEncoder(
 
 function andThen(parsed: unknown, next: () => EncodedValue | Promise<EncodedValue>) {
   return parsed instanceof Promise ? parsed.then(next) : next()
-}
-
-/** Whether `JSON.parse(JSON.stringify(value))` equals the value. */
-function isPlainJson(value: unknown, depth: number): boolean {
-  if (typeof value === 'number') return Number.isFinite(value)
-  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean'
-  if (value === null) return true
-  if (depth >= depthMax) return false
-  const isList = Array.isArray(value)
-  const prototype: unknown = Object.getPrototypeOf(value)
-  // Not `=== Object.prototype`: values also come from other realms, such as Jest's.
-  if (!isList && prototype !== null && Object.getPrototypeOf(prototype) !== null) return false
-  for (const member of isList ? value : Object.values(value)) {
-    if (!isPlainJson(member, depth + 1)) return false
-  }
-  return true
 }

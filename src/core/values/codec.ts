@@ -1,6 +1,5 @@
 /**
- * The encoding of stored and sent values. The default is JSON, and readers get `AsJson<Value>`. With a codec, they get the
- * original type.
+ * The option `codec`, and the types that readers get: `AsStored<Value>`, or the original type with a codec.
  */
 import { InvalidArgumentError } from '../errors/errors.ts'
 import { shownValue } from '../options/arguments.ts'
@@ -24,11 +23,11 @@ type JsonValue =
   | readonly JsonValue[]
   | { readonly [key: string]: JsonValue }
 
-/** The type of a value after `JSON.stringify` and `JSON.parse`: a `Date` is a `string`, a `Map` is empty, methods are gone. */
-export type AsJson<Value, Kept = never> = unknown extends Value
+/** The type of a value that other programs read as JSON, such as the result of a remote branch: a `Date` is a `string`. */
+export type AsJson<Value> = unknown extends Value
   ? Value
   : // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing still does
-    Value extends JsonValue | Kept | void
+    Value extends JsonValue | void
     ? Value
     : Value extends { toJSON(): infer Json }
       ? Json
@@ -39,8 +38,43 @@ export type AsJson<Value, Kept = never> = unknown extends Value
           : Value extends Dropped
             ? undefined
             : Value extends readonly unknown[]
-              ? { [Index in keyof Value]: AsJson<Value[Index], Kept> }
-              : { [Key in keyof Value as KeptKey<Value, Key>]: AsJson<Value[Key], Kept> }
+              ? { [Index in keyof Value]: AsJson<Value[Index]> }
+              : { [Key in keyof Value as KeptKey<Value, Key>]: AsJson<Value[Key]> }
+
+type Kept = Date | bigint | RegExp | URL | URLSearchParams | ArrayBuffer | ArrayBufferView
+type Data =
+  | string
+  | number
+  | boolean
+  | null
+  | undefined
+  | Kept
+  | readonly Data[]
+  | { readonly [key: string]: Data }
+
+/** The type of a value that was stored or sent. It is the same, except that an instance of a class is its `toJSON()` or its fields. */
+export type AsStored<Value> = unknown extends Value
+  ? Value
+  : // biome-ignore lint/suspicious/noConfusingVoidType: a function that returns nothing still does
+    Value extends Data | void
+    ? Value
+    : Value extends { toJSON(): infer Json }
+      ? StoredMembers<Json>
+      : StoredMembers<Value>
+
+type StoredMembers<Value> = unknown extends Value
+  ? Value
+  : Value extends Data
+    ? Value
+    : Value extends Dropped
+      ? undefined
+      : Value extends ReadonlyMap<infer Key, infer Member>
+        ? Map<AsStored<Key>, AsStored<Member>>
+        : Value extends ReadonlySet<infer Member>
+          ? Set<AsStored<Member>>
+          : Value extends readonly unknown[]
+            ? { [Index in keyof Value]: AsStored<Value[Index]> }
+            : { [Key in keyof Value as KeptKey<Value, Key>]: AsStored<Value[Key]> }
 
 type KeptKey<Value, Key extends keyof Value> = Key extends symbol
   ? never
@@ -53,26 +87,32 @@ type KeptKey<Value, Key extends keyof Value> = Key extends symbol
         : Key
 
 /** The type that a reader gets, given the type of the option `codec`. */
-export type Arrived<Value, Chosen> = [Chosen] extends [Codec] ? Value : AsJson<Value>
+export type Arrived<Value, Chosen> = [Chosen] extends [Codec] ? Value : AsStored<Value>
 
 /**
- * `Then` if JSON is known to change `Value`. As the type of a parameter, it selects an overload that returns `AsJson<Value>`.
+ * `Then` if storing is known to change `Value`. As the type of a parameter, it selects an overload that returns `AsStored<Value>`.
  * Plain types and the type parameters of generic wrappers fall through to the next overload, and so stay as they are.
  */
-export type IfJsonChanges<Value, Then, Else = never> = unknown extends Value
-  ? Then
-  : [AsJson<Value>] extends [Value]
-    ? Else
-    : Then
+export type IfStoringChanges<
+  Value,
+  Then,
+  Else = never,
+  Form = AsStored<Value>,
+> = unknown extends Value ? Then : [Form] extends [Value] ? Else : Then
 
 /**
- * `IfJsonChanges` as the type of a rest parameter that takes no arguments. An overload that does not apply then has the wrong
+ * `IfStoringChanges` as the type of a rest parameter that takes no arguments. An overload that does not apply then has the wrong
  * number of parameters, so the compiler leaves it out of its messages, and does not blame a correct argument.
  */
-export type OnlyIfJsonChanges<Value> = IfJsonChanges<Value, [], [never]>
+export type OnlyIfStoringChanges<Value, Form = AsStored<Value>> = IfStoringChanges<
+  Value,
+  [],
+  [never],
+  Form
+>
 
-/** Options without a schema or a codec, with which readers get plain JSON. */
-export interface PlainJson {
+/** Options without a schema or a codec, with which readers get `AsStored<Value>`. */
+export interface DefaultEncoding {
   readonly schema?: undefined
   readonly codec?: undefined
 }
@@ -90,6 +130,6 @@ declare const never: unique symbol
 
 /**
  * `unknown` for a concrete type; nothing is assignable to it while `Value` is a type parameter. An overload with
- * `id: string & IfConcrete<Value>` can return `AsJson<Value>`, and generic wrappers fall through to one that returns `Value`.
+ * `id: string & IfConcrete<Value>` can return `AsStored<Value>`, and generic wrappers fall through to one that returns `Value`.
  */
 export type IfConcrete<Value> = [Value] extends [typeof never] ? never : unknown

@@ -1,5 +1,5 @@
 /**
- * A deep copy of plain objects, arrays, dates, maps, sets and bytes. Instances of other classes are shared, because a copy
+ * A deep copy of plain objects, arrays, maps, sets and what `copyLeaf` copies. Instances of other classes are shared, because a copy
  * would lose their private fields, which `structuredClone` does silently.
  */
 export function copyValue<Value>(value: Value): Value {
@@ -13,10 +13,7 @@ function copy(value: unknown, copies: Map<object, unknown>): unknown {
     copies.set(value, clone)
     return clone
   }
-  // Not `value.slice()`: that of a Buffer shares its memory.
-  if (value instanceof Uint8Array) return remember(Uint8Array.prototype.slice.call(value))
   const prototype: object | null = Object.getPrototypeOf(value)
-  if (prototype === Date.prototype) return remember(new Date(value as Date))
   if (prototype === Map.prototype) {
     const map = remember(new Map<unknown, unknown>())
     for (const [key, item] of value as typeof map) map.set(copy(key, copies), copy(item, copies))
@@ -28,7 +25,8 @@ function copy(value: unknown, copies: Map<object, unknown>): unknown {
     return set
   }
   const isArray = prototype === Array.prototype
-  if (!isArray && prototype !== null && prototype !== Object.prototype) return value
+  if (!isArray && prototype !== null && prototype !== Object.prototype)
+    return remember(copyLeaf(value) ?? value)
   const clone: object = remember(
     isArray ? new Array((value as []).length) : Object.create(prototype),
   )
@@ -38,4 +36,18 @@ function copy(value: unknown, copies: Map<object, unknown>): unknown {
     Object.defineProperty(clone, key, { ...field, value: copy(item, copies) })
   }
   return clone
+}
+
+/** Copies a mutable built-in object without members of its own, such as a date or bytes. `undefined` for any other. */
+export function copyLeaf(value: object): object | undefined {
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype === Date.prototype) return new Date(value as Date)
+  if (prototype === RegExp.prototype) return new RegExp(value as RegExp)
+  if (prototype === URL.prototype) return new URL((value as URL).href)
+  if (prototype === URLSearchParams.prototype) return new URLSearchParams(`${value}`)
+  if (prototype === ArrayBuffer.prototype) return (value as ArrayBuffer).slice(0)
+  if (value instanceof DataView)
+    return new DataView(value.buffer.slice(0), value.byteOffset, value.byteLength)
+  // Not `value.slice()`: that of a Buffer shares its memory.
+  return ArrayBuffer.isView(value) ? Uint8Array.prototype.slice.call(value) : undefined
 }

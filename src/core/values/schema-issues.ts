@@ -17,6 +17,8 @@ export interface SchemaIssue {
 type IssueFields = Readonly<Record<string, unknown>>
 
 const messageLengthMax = 300
+const dateAdvice =
+  '. A Date is kept as a Date: let the schema accept it, as z.coerce.date() does, or pass its toISOString()'
 /** How many characters in a row count as a quotation: of the rejected member, and of the rest of the value. */
 const pieceLength = { member: 8, rest: 16 } as const
 
@@ -27,7 +29,9 @@ export function describeIssues(issues: readonly SchemaIssue[], value: unknown): 
     const path = Array.from(issue.path ?? [], (step) =>
       typeof step === 'object' ? step.key : step,
     )
-    const problem = describeProblem(issue, path.reduce(memberOf, value), whole)
+    const member = path.reduce(memberOf, value)
+    let problem = describeProblem(issue, member, whole)
+    if (member instanceof Date && /\bstring\b/.test(problem)) problem += dateAdvice
     return path.length === 0 ? problem : `${path.map(String).join('.')}: ${problem}`
   })
 }

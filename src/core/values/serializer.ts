@@ -1,24 +1,29 @@
 /**
- * Converts a user's value to stored JSON text and back. The text is immutable, and each `parse` returns a new copy.
+ * Converts a user's value to its stored form and back, with the codec of a feature if it has one.
  */
 
 import { errorMessage } from '../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../errors/errors.ts'
-import { type MisuseContext, reportMisuse } from '../options/misuse.ts'
 import type { Codec } from './codec.ts'
-import { findJsonLoss } from './json-loss.ts'
-import { isStackOverflow, nestingError, requireEncodedDepth, requireJsonDepth } from './nesting.ts'
+import { embed, typesOf } from './json/embedded.ts'
+import { type EncodedJson, encodeJson, jsonForOthers } from './json/encode.ts'
+import { restore } from './json/restore.ts'
+import { isStackOverflow, nestingError, requireEncodedDepth } from './nesting.ts'
+
+export interface EncodedValue extends EncodedJson {
+  /** The codec has changed the value, so only a reader with the codec can use the text. */
+  readonly needsCodec?: boolean | undefined
+}
 
 export interface Serializer {
   /**
-   * Warns once if JSON would lose a part of the value.
-   * @returns `undefined` where `JSON.stringify` does: for `undefined`, a function or a symbol.
-   * @throws {InvalidArgumentError} the value cannot be encoded or is nested too deeply, or a part would be lost and the node is strict.
+   * @returns `undefined` for `undefined`.
+   * @throws {InvalidArgumentError} a part would be lost, or the value is nested too deeply.
    */
-  stringify(value: unknown): string | undefined
-  /** @throws {SchemaMismatchError} the text is not JSON, or the codec cannot decode it. */
-  parse(text: string): unknown
-  /** As `stringify`, for a value that is embedded in a record: a JSON value that shares nothing with `value`. */
+  stringify(value: unknown): EncodedValue | undefined
+  /** Gives a new copy each time. @throws {SchemaMismatchError} it is not JSON, or the codec cannot decode it. */
+  parse(encoded: EncodedJson): unknown
+  /** As `stringify`, for a value that is embedded in a record. The result shares nothing with `value`. */
   encode(value: unknown): unknown
   /** For the user's code: a copy that shares nothing with `stored`. @throws {SchemaMismatchError} */
   decode(stored: unknown): unknown
@@ -30,36 +35,32 @@ export interface Serializer {
 }
 
 /** @param subject for messages: `the payload of queue "orders"`. */
-export function createSerializer(
-  context: MisuseContext,
-  subject: string,
-  codec?: Codec,
-): Serializer {
-  function stringify(value: unknown): string | undefined {
+export function createSerializer(subject: string, codec?: Codec): Serializer {
+  function stringify(value: unknown): EncodedValue | undefined {
+    if (codec === undefined) return encodeJson(subject, value)
     let json: unknown
-    let text: string | undefined
     try {
-      json = codec === undefined ? value : codec.encode(value)
-      text = JSON.stringify(json)
+      json = codec.encode(value)
     } catch (cause) {
       if (isStackOverflow(cause)) throw nestingError(subject)
-      const form = codec === undefined ? 'is not JSON' : 'cannot be encoded'
-      throw new InvalidArgumentError(`${subject} ${form}: ${errorMessage(cause)}`, { cause })
+      throw new InvalidArgumentError(`${subject} cannot be encoded: ${errorMessage(cause)}`, {
+        cause,
+      })
     }
+    if (json === value) return encodeJson(subject, value)
+    const text = jsonForOthers(`${subject}, after its codec,`, json)
     if (text === undefined) return undefined
     // A codec may flatten the value.
-    if (json !== value) requireEncodedDepth(subject, value, text)
-    requireJsonDepth(subject, json, text)
-    checkJson(context, subject, json, text)
-    return text
+    requireEncodedDepth(subject, value, text)
+    return { text, needsCodec: true }
   }
 
-  function parse(text: string): unknown {
+  function parse({ text, types }: EncodedJson): unknown {
     try {
-      const json: unknown = JSON.parse(text)
-      return codec === undefined ? json : codec.decode(json)
+      const value = restore(JSON.parse(text), types)
+      return codec === undefined ? value : codec.decode(value)
     } catch (cause) {
-      throw new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, { cause })
+      throw unreadableError(subject, cause)
     }
   }
 
@@ -73,36 +74,25 @@ export function createSerializer(
       throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
     },
     encode(value) {
-      const text = stringify(value)
-      return text === undefined ? undefined : JSON.parse(text)
+      const encoded = stringify(value)
+      return encoded && embed(encoded)
     },
     decode(stored) {
       const isShareable =
         stored === undefined || (codec === undefined && typeof stored !== 'object')
-      return isShareable ? stored : parse(JSON.stringify(stored))
+      return isShareable ? stored : parse({ text: JSON.stringify(stored), types: typesOf(stored) })
     },
   }
 }
 
-/**
- * For code that calls `JSON.stringify` itself.
- * @param text `JSON.stringify(value)`.
- * @throws {InvalidArgumentError} a part of the value is lost and the node is strict.
- */
-export function checkJson(
-  context: MisuseContext,
-  subject: string,
-  value: unknown,
-  text: string,
-): void {
-  const loss = findJsonLoss(value, text)
-  if (loss === undefined) return
-  const { path, what, becomes } = loss
-  const problem = path === '' ? `is ${what}` : `has ${what} at ${path}`
-  reportMisuse(context, {
-    event: 'valueNotJson',
-    key: `${subject} ${what}`,
-    message: `${subject} ${problem}, which JSON turns into ${becomes}; convert it, or use the lossless codec where the feature has the option codec`,
-    fields: { subject, path, what },
-  })
+/** For a reader without a codec that has just parsed `json`, which is changed in place. @throws {SchemaMismatchError} */
+export function restoreValue(subject: string, json: unknown, types: string | undefined): unknown {
+  try {
+    return restore(json, types)
+  } catch (cause) {
+    throw unreadableError(subject, cause)
+  }
 }
+
+const unreadableError = (subject: string, cause: unknown): SchemaMismatchError =>
+  new SchemaMismatchError(`${subject} cannot be read: ${errorMessage(cause)}`, { cause })

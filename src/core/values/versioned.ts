@@ -10,12 +10,11 @@ import {
   SchemaMismatchError,
 } from '../errors/errors.ts'
 import { requireFunction, requireInteger } from '../options/arguments.ts'
-import type { MisuseContext } from '../options/misuse.ts'
-import { checkedEncoder, type EncodedValue } from './checked-encoder.ts'
+import { checkedEncoder } from './checked-encoder.ts'
 import { type Codec, requireCodec } from './codec.ts'
 import { isSameValue } from './same-value.ts'
 import { parseWith, requireSchema, type Versioned } from './schema.ts'
-import { createSerializer } from './serializer.ts'
+import { createSerializer, type EncodedValue } from './serializer.ts'
 import { SchemaUpdate, type Written } from './updates/update.ts'
 import { canUpgrade, requireUpgrade, resolveUpgrades } from './upgrades.ts'
 
@@ -23,12 +22,14 @@ export interface StoredValue {
   readonly version: number
   /** A JSON value. */
   readonly value: unknown
+  /** The annotations that restore what JSON does not have. */
+  readonly types?: string
   /** The value is in a codec's form, so a process without the codec cannot read it. */
   readonly codec?: true
 }
 
 export interface VersionedOptions<Value, Input = unknown> extends Versioned<Value, Input> {
-  /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: JSON. */
+  /** Replaces the default encoding, such as to keep your own classes. */
   readonly codec?: Codec | undefined
 }
 
@@ -98,29 +99,30 @@ export function requireVersioned(subject: string, options: ValueOptions<unknown,
 
 /** The options must have passed `requireVersioned`. */
 export function versionedValues<Value, Input = Value>(
-  context: MisuseContext,
   subject: string,
   options: ValueOptions<Value, Input>,
 ): VersionedValues<Value, Input>
 export function versionedValues(
-  context: MisuseContext,
   subject: string,
   options: ValueOptions<unknown, unknown>,
 ): VersionedValues<unknown> {
   const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
   const upgrades = resolveUpgrades(options)
-  const values = createSerializer(context, subject, codec)
-  const encode = checkedEncoder(context, subject, options)
-  const encodeOlder = checkedEncoder(context, subject, { codec })
+  const values = createSerializer(subject, codec)
+  const encode = checkedEncoder(subject, options)
+  const encodeOlder = checkedEncoder(subject, { codec })
+
+  const decode = (stored: StoredValue): unknown =>
+    stored.types === undefined ? values.decode(stored.value) : values.parse(toEncoded(stored))
 
   function decodeAndUpgrade(stored: StoredValue): unknown {
-    const { version, value } = stored
+    const { version } = stored
     if (stored.codec && codec === undefined) {
       throw new FormatTooNewError(`${subject} was stored with a codec; set the same codec here`)
     }
-    if (version === currentVersion) return values.decode(value)
+    if (version === currentVersion) return decode(stored)
     const read = upgrades.get(version)
-    if (read !== undefined) return read(values.decode(value))
+    if (read !== undefined) return read(decode(stored))
     const message = `${subject} is stored in version ${version}`
     if (version > currentVersion)
       throw new FormatTooNewError(`${message}; this process knows ${currentVersion}`)
@@ -151,7 +153,7 @@ export function versionedValues(
     const { stored } = await writeOlder(value)
     if (isAppendOnly) return stored
     // The value may have the present form, as after an update, and would then be converted twice.
-    if (isContained(values.decode(stored.value), decodeAndUpgrade(stored))) return stored
+    if (isContained(decode(stored), decodeAndUpgrade(stored))) return stored
     throw new InvalidArgumentError(
       `${subject} would be changed by \`upgrade\` when it is read; with writeVersion ${writeVersion}, expected the option downgrade`,
     )
@@ -194,10 +196,17 @@ export function versionedValues(
   return { store, read, beginUpdate }
 }
 
-const toStored = (version: number, { text, needsCodec }: EncodedValue): StoredValue => ({
+const toStored = (version: number, { text, types, needsCodec }: EncodedValue): StoredValue => ({
   version,
   value: JSON.parse(text),
+  ...(types !== undefined && { types }),
   ...(needsCodec && { codec: true }),
+})
+
+export const toEncoded = ({ value, types, codec }: StoredValue): EncodedValue => ({
+  text: JSON.stringify(value),
+  types,
+  needsCodec: codec,
 })
 
 /** Whether `whole` differs from `part` only by further properties, at any depth. */

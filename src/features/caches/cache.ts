@@ -22,7 +22,7 @@ import { trackCalls } from '../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../core/runtime/lifecycle/lifecycle.ts'
 import { abortedWaitError } from '../../core/runtime/lifecycle/until-aborted.ts'
 import { settledWithin } from '../../core/runtime/sleep.ts'
-import type { AsJson, IfJsonChanges } from '../../core/values/codec.ts'
+import type { AsStored, IfStoringChanges } from '../../core/values/codec.ts'
 import type { SchemaOption } from '../../core/values/schema.ts'
 import { replicatedStoreOpener } from '../peer-to-peer/keyspace/cache-option.ts'
 import { createCacheContext, releaseMs } from './context.ts'
@@ -114,7 +114,7 @@ type SchemaOptions<Value, Input> = OptionsFor<NoInfer<Value>, NoInfer<Input>> & 
   /** Validates values, and gives them their type. */
   readonly schema: SchemaOption<Value, Input>
 }
-type JsonOptions<Value> = OptionsFor<NoInfer<AsJson<Value>>, Value> & {
+type JsonOptions<Value> = OptionsFor<NoInfer<AsStored<Value>>, Value> & {
   /** Without a schema, values are not validated. */
   readonly schema?: undefined
   readonly codec?: undefined
@@ -144,8 +144,7 @@ const warmNames = optionNames<WarmOptions>({ count: true, everyMs: true, signal:
  * Defines a distributed cache with a TTL, stampede protection and an optional in-process tier.
  *
  * Of all callers in all processes that miss a key, one runs `load`. A load that began before a change cannot put the
- * old value back. Values are stored as JSON, so a `Date` comes back as a string unless the cache has a `codec` or a
- * `schema` that converts it.
+ * old value back.
  *
  * @param name 1 to 60 characters.
  * @example
@@ -164,14 +163,14 @@ export function cache<Value, Input = Value>(
 ): Cache<Value, undefined, Input>
 export function cache<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<Value, string>,
+  name: IfStoringChanges<Value, string>,
   options: JsonOptions<Value> & { readonly load: Load<Value> } & NoLoadAll,
-): Cache<AsJson<Value>, never, Value>
+): Cache<AsStored<Value>, never, Value>
 export function cache<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<Value, string>,
+  name: IfStoringChanges<Value, string>,
   options: JsonOptions<Value> & { readonly load?: undefined } & NoLoadAll,
-): Cache<AsJson<Value>, undefined, Value>
+): Cache<AsStored<Value>, undefined, Value>
 export function cache<Value>(
   node: HoldfastNode,
   name: string,
@@ -189,9 +188,9 @@ export function cache<Value, Input = Value>(
 ): Cache<Value, undefined, Input>
 export function cache<Value>(
   node: HoldfastNode,
-  name: IfJsonChanges<Value, string>,
+  name: IfStoringChanges<Value, string>,
   options: JsonOptions<Value> & BatchLoads<Value>,
-): Cache<AsJson<Value>, undefined, Value>
+): Cache<AsStored<Value>, undefined, Value>
 export function cache<Value>(
   node: HoldfastNode,
   name: string,

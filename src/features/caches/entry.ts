@@ -1,15 +1,17 @@
 /**
  * The stored format of a cache entry is the JSON `[version, freshMs, staleMs, loadMs, value]`. `value` is omitted if it is
  * `undefined`, and is followed by `true` if it needs a codec. The entry holds only durations, and the engine reports the
- * remaining TTL, so clocks are never compared. An entry with tags or its own TTL ends with `Extras`.
+ * remaining TTL, so clocks are never compared. An entry with tags, annotations or its own TTL ends with `Extras`.
  */
 
 import { SchemaMismatchError } from '../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
 import { checkedEncoder } from '../../core/values/checked-encoder.ts'
 import { parseMaybeAsync } from '../../core/values/schema.ts'
+import { restoreValue } from '../../core/values/serializer.ts'
 import {
   type StoredValue,
+  toEncoded,
   type VersionedValues,
   versionedValues,
 } from '../../core/values/versioned.ts'
@@ -34,6 +36,8 @@ interface Extras {
   /** The TTL was given to `set` or `setFreshMs`, so that of the cache does not cap it. */
   readonly hasOwnTtl?: true
   readonly isUndefined?: true
+  /** The annotations of the value. */
+  readonly types?: string
 }
 
 /**
@@ -54,7 +58,7 @@ export function tagVersionsOf(text: string | undefined): TagVersions | undefined
 export function retainMsOfValue(text: string): number {
   try {
     const [, freshMs, staleMs, , json = null, , extras] = parseEntry('a value', text)
-    return json === null ? 0 : (extras?.freshMs ?? freshMs) + staleMs
+    return json === null && !extras?.types ? 0 : (extras?.freshMs ?? freshMs) + staleMs
   } catch {
     return 0 // its reader has reported it
   }
@@ -93,7 +97,7 @@ export interface EntryCodec<Value> {
   readonly values: VersionedValues<Value, unknown>
   /**
    * @param loadMs how long the load took; absent for `set`.
-   * @throws if the value fails the schema or is not JSON.
+   * @throws if the value fails the schema or cannot be stored.
    */
   encode(value: unknown, loadMs?: number, ownFreshMs?: number): Promise<EncodedEntry>
   /** The `expiredMs` of an entry, without decoding its value. */
@@ -109,8 +113,8 @@ export function createEntryCodec<Value>(
   const { random } = node.runtime
   const { name, schema, codec, version: currentVersion = 1 } = settings
   const subject = `a value of the cache "${name}"`
-  const values = versionedValues<Value, unknown>(node, subject, settings)
-  const encodeValue = checkedEncoder(node, subject, settings)
+  const values = versionedValues<Value, unknown>(subject, settings)
+  const encodeValue = checkedEncoder(subject, settings)
 
   /**
    * Probabilistic early refresh (Vattani, Chierichetti and Lowenstein, VLDB 2015): the more readers and the slower the load,
@@ -122,7 +126,11 @@ export function createEntryCodec<Value>(
     const retainMs = storedFreshMs + storedStaleMs
     // A `null` that was set, not loaded, has exactly `freshMs`.
     const isAbsent =
-      json === null && !extras?.hasOwnTtl && settings.hasLoad && storedFreshMs !== settings.freshMs
+      json === null &&
+      !extras?.hasOwnTtl &&
+      !extras?.types &&
+      settings.hasLoad &&
+      storedFreshMs !== settings.freshMs
     const freshMs = extras?.hasOwnTtl
       ? storedFreshMs
       : Math.min(storedFreshMs, isAbsent ? settings.absentMs : settings.freshMs)
@@ -141,15 +149,12 @@ export function createEntryCodec<Value>(
     async encode(value, loadMs, ownFreshMs) {
       const isLoaded = loadMs !== undefined
       const stored = value instanceof AlreadyStored ? value.stored : undefined
-      const encoded =
-        stored || (isLoaded && (value === undefined || value === null))
-          ? {
-              text: JSON.stringify(stored ? stored.value : value) as string | undefined,
-              needsCodec: stored?.codec === true,
-            }
-          : encodeValue(value)
-      const { text: valueText, needsCodec } = encoded instanceof Promise ? await encoded : encoded
-      const isAbsent = isLoaded && (valueText === undefined || valueText === 'null')
+      const isNothing = isLoaded && (value === undefined || value === null)
+      const known = isNothing ? { version: currentVersion, value } : stored
+      const encoded = known ? toEncoded(known) : encodeValue(value)
+      const { text, types, needsCodec } = encoded instanceof Promise ? await encoded : encoded
+      const valueText = text as string | undefined
+      const isAbsent = isLoaded && types === undefined && (valueText ?? 'null') === 'null'
       // Add jitter, so that entries that were loaded together do not expire together.
       const share = isLoaded ? 1 - random.fraction('cache-jitter') / 10 : 1
       const freshMs =
@@ -163,12 +168,18 @@ export function createEntryCodec<Value>(
           ...(tags && { tags }),
           ...(ownFreshMs !== undefined && { hasOwnTtl: true }),
           ...(valueText === undefined && { isUndefined: true }),
+          ...(types !== undefined && { types }),
         }
-        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec},${JSON.stringify(extras)}]`
+        // `tagVersionsOf` looks for the last brace.
+        const members = JSON.stringify(extras).slice(1).replaceAll('{', '\\u007b')
+        return `${head(tags ? taggedFreshMs : freshMs)},${valueText ?? null},${needsCodec === true},{${members}]`
       }
       const tail = valueText === undefined ? '' : `,${valueText}${needsCodec ? ',true' : ''}`
       return {
-        text: ownFreshMs === undefined ? `${head(freshMs)}${tail}]` : withExtras(),
+        text:
+          ownFreshMs === undefined && types === undefined
+            ? `${head(freshMs)}${tail}]`
+            : withExtras(),
         retainMs: freshMs + staleMs,
         withTags: withExtras,
       }
@@ -176,12 +187,18 @@ export function createEntryCodec<Value>(
     decode(text) {
       const stored = parseEntry(subject, text)
       const [version, , , , json, needsCodec, extras] = stored
-      if (json === undefined || json === null)
+      const types = extras?.types
+      if (json === undefined || (json === null && types === undefined))
         return toEntry(stored, (extras?.isUndefined ? undefined : json) as Value)
       const value =
         version === currentVersion && codec === undefined && !needsCodec
-          ? parseMaybeAsync(schema, json, subject)
-          : values.read({ version, value: json, ...(needsCodec && { codec: true }) })
+          ? parseMaybeAsync(schema, restoreValue(subject, json, types), subject)
+          : values.read({
+              version,
+              value: json,
+              ...(types && { types }),
+              ...(needsCodec && { codec: true }),
+            })
       if (value instanceof Promise) return value.then((later) => toEntry(stored, later))
       return toEntry(stored, value)
     },

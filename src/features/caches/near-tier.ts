@@ -12,6 +12,7 @@ import { tagPrefix } from './entries/keys.ts'
 import { tagVersionsOf } from './entry.ts'
 import { createBoundedMap, type Eviction, entryBytes } from './eviction.ts'
 import { hashKey } from './hash-key.ts'
+import { shareValue } from './shared-value.ts'
 
 /** The store will never take the value, or cannot take it now. */
 export type Unstored = 'refused' | 'unavailable'
@@ -38,8 +39,8 @@ export interface NearTier<Value> {
 }
 
 interface NearEntry<Value> {
-  /** A resolved promise, so that a hit allocates nothing, or the entry's text if the value cannot be frozen. */
-  readonly result: Promise<Value> | string
+  /** A resolved promise, so that a hit allocates nothing, or a function if each caller needs parts of its own. */
+  readonly result: Promise<Value> | (() => Promise<Value>)
   readonly untilMs: number
   readonly requestedAt: number
   /** Until then it needs no confirmation. */
@@ -88,6 +89,11 @@ export function createNearTier<Value>(
     trustedUntilMs = nowMs + pauseMaxMs
     timer = timers.schedule(pauseMaxMs / 3, watchForPause, { background: true })
   }
+  function toResult(value: Value, text: string): NearEntry<Value>['result'] {
+    const sharing = shareValue(value)
+    if (sharing === 'frozen') return Promise.resolve(value)
+    return sharing === 'opaque' ? () => decode(text) : () => Promise.resolve(sharing() as Value)
+  }
   // A coherent tier has leases instead.
   if (!isReadable) watchForPause()
   stopped.addEventListener('abort', () => timer?.cancel(), { once: true })
@@ -122,17 +128,17 @@ export function createNearTier<Value>(
         return void entries.delete(key)
       if (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) return undefined
       counters.forRead(key).nearHits += 1
-      return typeof entry.result === 'string' ? decode(entry.result) : entry.result
+      return typeof entry.result === 'function' ? entry.result() : entry.result
     },
     set(key, value, text, untilMs, requestedAt, requestedMs = Number.NEGATIVE_INFINITY, unstored) {
-      const isShared = freeze(value)
+      const result = toResult(value, text)
       if (requestedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
       const tagSlots = tagVersionsOf(text)?.map(([tagKey]) => tagSlotOf(tagKey))
       // A coherent read must hold the lines of the tags too, which the shared tier checks.
       if ((tagSlots || unstored) && isReadable) return void entries.delete(key)
       const recentUntilMs = requestedMs + outageMs
       const entry = {
-        result: isShared ? Promise.resolve(value) : text,
+        result,
         // While the key's server fails, so do its removals, and the log confirms nothing about it.
         untilMs: unstored === 'unavailable' ? Math.min(untilMs, recentUntilMs) : untilMs,
         recentUntilMs,
@@ -154,39 +160,4 @@ export function createNearTier<Value>(
       }
     },
   }
-}
-
-/** A small value is walked without a `Set`, which costs more than the walk. A cycle makes it large. */
-const unhashedMax = 64
-
-/**
- * Freezes a value that consists of plain objects and arrays. Freezing does not protect a `Date`, a `Map` or an instance of a
- * class, so a value with one of them stays as it is. @returns whether callers can share the value.
- */
-function freeze(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return true
-  const objects: object[] = [value]
-  let seen: Set<object> | undefined
-  function visit(part: unknown): void {
-    if (typeof part !== 'object' || part === null) return
-    if (objects.length >= unhashedMax) seen ??= new Set(objects)
-    if (seen?.has(part)) return
-    seen?.add(part)
-    objects.push(part)
-  }
-  for (const object of objects) {
-    if (Array.isArray(object)) {
-      for (const part of object) visit(part)
-      continue
-    }
-    const prototype: unknown = Object.getPrototypeOf(object)
-    const isPlain =
-      prototype === Object.prototype ||
-      prototype === null ||
-      Object.getPrototypeOf(prototype) === null
-    if (!isPlain) return false
-    for (const name in object) visit((object as Record<string, unknown>)[name])
-  }
-  for (const object of objects) Object.freeze(object)
-  return true
 }

@@ -72,7 +72,7 @@ export type Saves<Given, Read> =
     }
 
 export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPlacement> {
-  /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */
+  /** Replaces the default encoding, such as to keep your own classes. */
   readonly codec?: Codec
   /**
    * The TTL: how long a value is served without reloading it. Loaded values get up to 10 % less, as jitter. 1 ms to 30
@@ -91,8 +91,8 @@ export interface CacheOptions<Value> extends Versioned<Value>, Partial<ReplicaPl
    */
   readonly absentMs?: number
   /**
-   * Adds an in-process tier: `lru(…)` or `lfu(…)`. Plain values are frozen and shared; other values are decoded for
-   * each caller.
+   * Adds an in-process tier: `lru(…)` or `lfu(…)`. The plain parts of a value are frozen and shared, and each caller gets
+   * its own dates, collections and bytes.
    */
   readonly near?: Eviction
   /**

@@ -104,6 +104,7 @@ function toTimeMs(value: unknown): number {
 
 function toText(subject: string, value: unknown): string {
   if (typeof value === 'string') return value
+  if (value instanceof Date || value instanceof URL) return toText(subject, value.toJSON())
   if (typeof value === 'boolean' || typeof value === 'bigint' || Number.isFinite(value))
     return String(value)
   throw new InvalidArgumentError(
@@ -126,10 +127,11 @@ export function compareValues(one: FieldValue, other: FieldValue): number {
   return utf8SortKey(one) < utf8SortKey(String(other)) ? -1 : 1
 }
 
-/** The items of a list, or the one value, without nulls. */
+/** The items of a list or set, or the one value, without nulls. */
 function itemsOf(document: unknown, name: string): readonly unknown[] {
   const value: unknown = Object(document)[name] ?? []
-  return Array.isArray(value) ? value.filter((item) => (item ?? null) !== null) : [value]
+  if (!Array.isArray(value) && !(value instanceof Set)) return [value]
+  return [...value].filter((item) => (item ?? null) !== null)
 }
 
 export const textsOf = (document: unknown, name: string): readonly string[] =>

@@ -11,7 +11,7 @@ import {
 } from '../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
-import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../core/values/codec.ts'
+import type { AsStored, DefaultEncoding, OnlyIfStoringChanges } from '../../core/values/codec.ts'
 import {
   requireVersioned,
   type VersionedOptions,
@@ -103,9 +103,9 @@ const indexNames = optionNames<SearchIndexOptions<unknown>>(
 export function searchIndex<Document = Record<string, unknown>>(
   node: HoldfastNode,
   name: string,
-  options: SearchIndexOptions<Document> & PlainJson,
-  ...none: OnlyIfJsonChanges<Document>
-): SearchIndex<AsJson<Document>, Document>
+  options: SearchIndexOptions<Document> & DefaultEncoding,
+  ...none: OnlyIfStoringChanges<Document>
+): SearchIndex<AsStored<Document>, Document>
 export function searchIndex<Document = Record<string, unknown>, Input = Document>(
   node: HoldfastNode,
   name: string,
@@ -131,7 +131,7 @@ export function searchIndex<Document>(
   requireInteger(`generation of ${subject}`, generation, 1, generationMax)
   if (confirmedBy !== undefined) requireInteger(`confirmedBy of ${subject}`, confirmedBy, 1, copies)
   const layout = { format: currentFormat, fields, language, shards, copies } as const
-  const values = versionedValues<unknown>(node, `a document of "${name}"`, options)
+  const values = versionedValues<unknown>(`a document of "${name}"`, options)
   const source = resolveSource(node, subject, options.source)
   const defined = { name, generation, layout, confirmedBy, values, source }
   const index = node.part('searchIndex', name, options, () => createIndexPart(node, defined, match))

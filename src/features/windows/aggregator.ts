@@ -2,11 +2,12 @@
  * The loop of the process that holds an aggregation's lease. It reads events, closes windows, commits its state and then
  * sends the outputs. The steps run in sequence, so a slow store applies backpressure to reading.
  */
+
 import { LeaseLostError } from '../../core/errors/errors.ts'
 import { requireLength } from '../../core/options/arguments.ts'
 import { exponentialMs } from '../../core/runtime/backoff.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
-import { checkJson } from '../../core/values/serializer.ts'
+import { stringifyValue } from '../../core/values/json/text.ts'
 import { createIntake, type IntakeStores, type Round } from './intake.ts'
 import { findUnsent, readLogEnds, sendOutputs } from './outputs.ts'
 import { type Definition, requireSameDefinition, type State, translatePositions } from './state.ts'
@@ -139,7 +140,7 @@ export async function aggregate(definition: Definition, leader: LeaderContext): 
 }
 
 function closeWindows(
-  { node, name, logs, accumulator }: Definition,
+  { name, logs, accumulator }: Definition,
   { windows, time, outputs, totals }: State,
 ): void {
   const subject = `a result of the aggregation "${name}"`
@@ -147,12 +148,11 @@ function closeWindows(
     const id = `${startMs}/${key}`
     const result = {
       key,
-      start: new Date(startMs),
-      end: new Date(endMs),
+      start: new Date(startMs).toISOString(),
+      end: new Date(endMs).toISOString(),
       value: accumulator.result(state),
     }
-    const body = JSON.stringify(result)
-    checkJson(node, subject, result, body)
+    const body = stringifyValue(subject, result) as string
     // Once committed, a result that no log accepts could not be corrected.
     requireLength(`the result ${id} as JSON`, body, 262_144)
     outputs.push([logs.results.name, { id, key: `/${key}`, body }])

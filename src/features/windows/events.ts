@@ -11,7 +11,6 @@ import {
 import { requireInteger, requireLength, shownValue } from '../../core/options/arguments.ts'
 import type { LogEntry, StoredEntry } from '../../core/ports/log-store.ts'
 import { looksLikeSeconds, parseInstant } from '../../core/runtime/text/instant.ts'
-import { checkJson } from '../../core/values/serializer.ts'
 import { requireSyncResult } from '../batch/input/synchronous.ts'
 import type { Definition, State } from './state.ts'
 
@@ -59,13 +58,11 @@ function findTime({ at }: Definition, event: unknown): number | undefined {
 }
 
 function readEvent(definition: Definition, event: unknown) {
-  const { node, name, accumulator } = definition
+  const { accumulator } = definition
   const atMs = parseEventTime(requireSyncResult('at', definition.at(event)))
   const key = validateKey(requireSyncResult('key', definition.key(event)))
   const value = requireSyncResult('value', definition.value(event))
   const input = accumulator.input(value)
-  if (accumulator.readsJson && typeof value !== 'string')
-    checkJson(node, `a value of the aggregation "${name}"`, value, JSON.stringify(value))
   return { atMs, key, input }
 }
 

@@ -24,8 +24,8 @@ interface User {
 }
 
 const json = cache(node, 'a', { freshMs, load: async (key) => ({ key, at: new Date() }) })
-expectTypeOf(await json.get('')).toEqualTypeOf<{ key: string; at: string }>()
-expectTypeOf(await cache<Date>(node, 'a', { freshMs }).get('')).toEqualTypeOf<string | undefined>()
+expectTypeOf(await json.get('')).toEqualTypeOf<{ key: string; at: Date }>()
+expectTypeOf(await cache<Date>(node, 'a', { freshMs }).get('')).toEqualTypeOf<Date | undefined>()
 expectTypeOf(
   (await cache(node, 'a', { freshMs, load, codec: lossless }).get('')).at,
 ).toEqualTypeOf<Date>()
@@ -40,7 +40,7 @@ cache(node, 'a', {
   freshMs,
   load,
   saveEveryMs: 1,
-  save: async (_, { at }) => void expectTypeOf(at).toEqualTypeOf<string>(),
+  save: async (_, { at }) => void expectTypeOf(at).toEqualTypeOf<Date>(),
 })
 
 const lengths = cache(node, 'a', {
@@ -60,7 +60,7 @@ const idleMs = 1_000
 const placed = { members: ['a'], copies: 1, folder: '.', consistency: 'causal' } as const
 expectTypeOf(
   (await sessions<Visit>(node, 'a', { idleMs }).create({ at: new Date() })).data.at,
-).toEqualTypeOf<string>()
+).toEqualTypeOf<Date>()
 expectTypeOf(sessions<Visit>(node, 'a', { idleMs, codec: lossless })).toEqualTypeOf<
   Sessions<Visit>
 >()
@@ -70,19 +70,34 @@ expectTypeOf(sessions<User>(node, 'a', { idleMs, owner: ({ name }) => name })).t
 expectTypeOf(sessions(node, 'a', { idleMs, schema: z.string().transform(Number) })).toEqualTypeOf<
   Sessions<number, string>
 >()
-expectTypeOf(await keyspace<Date>(node, 'a', placed).get('')).toEqualTypeOf<string | undefined>()
-expectTypeOf(await dht<Date>(node, 'a', { copies: 1 }).get('')).toEqualTypeOf<string | undefined>()
-expectTypeOf(lwwMap<Date>().create('a').get('')).toEqualTypeOf<string | undefined>()
+expectTypeOf(await keyspace<Date>(node, 'a', placed).get('')).toEqualTypeOf<Date | undefined>()
+expectTypeOf(await dht<Date>(node, 'a', { copies: 1 }).get('')).toEqualTypeOf<Date | undefined>()
+expectTypeOf(lwwMap<Date>().create('a').get('')).toEqualTypeOf<Date | undefined>()
 const found = await searchIndex<Visit>(node, 'a', { fields: { at: 'date' } }).find('', {
   where: { at: { min: new Date() } },
 })
-expectTypeOf(found.hits[0]?.document.at).toEqualTypeOf<string | undefined>()
+expectTypeOf(found.hits[0]?.document.at).toEqualTypeOf<Date | undefined>()
 
 const visits = { initial: 0, apply: (_: number, { at }: Visit) => at.getTime() }
-// @ts-expect-error `apply` would get a string
 aggregate(node, 'a', visits).run('', () => [{ at: new Date() }])
 aggregate(node, 'a', { ...visits, codec: lossless }).run('', () => [{ at: new Date() }])
 
 export function genericKeyspace<Value>(): Keyspace<Value> {
   return keyspace<Value>(node, 'a', placed)
 }
+
+declare class Price {
+  toJSON(): string
+}
+declare class Row {
+  at: Date
+  price: Price
+  byName: Map<string, Price>
+  bytes: Uint8Array
+  save(): void
+}
+expectTypeOf(await cache<Row>(node, 'a', { freshMs }).get('')).toEqualTypeOf<
+  { at: Date; price: string; byName: Map<string, string>; bytes: Uint8Array } | undefined
+>()
+type Tagged = { at: Date; tags: Set<string>; stock: Map<string, bigint> }
+expectTypeOf(cache<Tagged>(node, 'a', { freshMs })).toEqualTypeOf<Cache<Tagged, undefined>>()

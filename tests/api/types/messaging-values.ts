@@ -40,12 +40,12 @@ void news.sendAll([{ payload: { at: '2030-01-01T00:00:00Z' } }])
 news.group('mail').consume(({ at }) => void at.getTime(), options)
 void webhook(node, 'due', { schema: parsed, secrets: [] }).send({ at: '' }, { to: '', id: '' })
 
-const asJson = queue<Reminder>(node, 'json')
-void asJson.send({ at: new Date() })
-asJson.consume(({ at }) => void at.startsWith('2'), options)
+const dated = queue<Reminder>(node, 'json')
+void dated.send({ at: new Date() })
+dated.consume(({ at }) => void at.getTime(), options)
 topic<Reminder>(node, 'json')
   .group('mail')
-  .consume(({ at }) => void at.startsWith('2'), options)
+  .consume(({ at }) => void at.getTime(), options)
 queue<Reminder>(node, 'kept', { codec: lossless }).consume(({ at }) => void at.getTime(), options)
 
 // As in 0.2.

@@ -50,7 +50,7 @@ const procedures = {
 
 const desk = service('desk', { procedures })
 serve(node, desk, {
-  book: ({ at, cents }) => ({ at: new Date(at.toUpperCase()), cents }),
+  book: ({ at, cents }) => ({ at: new Date(at.getTime()), cents }),
   when: () => new Date(5),
   plain: (given) => given,
   measure: (count) => 'x'.repeat(count),
@@ -58,10 +58,10 @@ serve(node, desk, {
 })
 const calls = client(node, desk, options)
 expectTypeOf(calls.book(booking)).resolves.toEqualTypeOf<{
-  readonly at: string
+  readonly at: Date
   readonly cents: bigint
 }>()
-expectTypeOf(calls.when()).resolves.toEqualTypeOf<string>()
+expectTypeOf(calls.when()).resolves.toEqualTypeOf<Date>()
 expectTypeOf(calls.plain({ id: '1' })).resolves.toEqualTypeOf<Plain>()
 expectTypeOf(calls.measure('abc')).resolves.toEqualTypeOf<number>()
 expectTypeOf(calls.lengths()).resolves.toEqualTypeOf<AsyncIterable<number>>()
@@ -71,7 +71,7 @@ expectTypeOf(client(node, binary, options).book(booking)).resolves.toEqualTypeOf
 
 const protocol = raft({ members: ['a'] })
 const at = new Date(5)
-expectTypeOf(configuration(node, 'own', { initial: at }).current()).toEqualTypeOf<Date | string>()
+expectTypeOf(configuration(node, 'own', { initial: at }).current()).toEqualTypeOf<Date>()
 expectTypeOf(
   configuration(node, 'own', { initial: at, codec: lossless }).current(),
 ).toEqualTypeOf<Date>()
@@ -80,7 +80,7 @@ expectTypeOf(configuration(node, 'own', { initial: { on: true } }).current()).to
 }>()
 expectTypeOf(
   consensus<Date>(node, 'own', { protocol }).propose('1', at),
-).resolves.toEqualTypeOf<string>()
+).resolves.toEqualTypeOf<Date>()
 expectTypeOf(
   consensus(node, 'own', { protocol, schema: length }).propose('1', 'abc'),
 ).resolves.toEqualTypeOf<number>()

@@ -27,12 +27,12 @@ saga<{ at: Date }>(node, 'json', { version })
   .step('a', {
     run: dated,
     compensate: (input, { result }) =>
-      expectTypeOf([input, result]).toEqualTypeOf<({ at: string } | undefined)[]>(),
+      expectTypeOf([input, result]).toEqualTypeOf<({ at: Date } | undefined)[]>(),
   })
   .parallel({ b: { run: dated }, c: { run: () => undefined } })
   .step('d', {
     run(_, { results }) {
-      expectTypeOf([results.a.at, results.b.at]).toEqualTypeOf<string[]>()
+      expectTypeOf([results.a.at, results.b.at]).toEqualTypeOf<Date[]>()
       expectTypeOf(results.c).toEqualTypeOf<null>()
     },
   })
@@ -55,21 +55,21 @@ saga<{ at: Date }>(node, 'explicit', { version, input }).step('a', {
 tcc<{ at: Date }>(node, 'json', { version })
   .step('a', {
     try: dated,
-    confirm: ({ at }) => expectTypeOf(at).toEqualTypeOf<string>(),
+    confirm: ({ at }) => expectTypeOf(at).toEqualTypeOf<Date>(),
     cancel() {},
   })
   .step('b', {
-    try: (_, { results }) => void expectTypeOf(results.a.at).toEqualTypeOf<string>(),
+    try: (_, { results }) => void expectTypeOf(results.a.at).toEqualTypeOf<Date>(),
     confirm() {},
     cancel() {},
   })
 
 const charges: Idempotency = idempotency(node, 'json', { ttlMs: 1 })
 const json = await charges.run('1', {}, dated)
-if (json.status === 'executed') expectTypeOf(json.response.at).toEqualTypeOf<string>()
+if (json.status === 'executed') expectTypeOf(json.response.at).toEqualTypeOf<Date>()
 const kept = await idempotency(node, 'lossless', { ttlMs: 1, codec: lossless }).run('1', {}, dated)
 if (kept.status === 'executed') expectTypeOf(kept.response.at).toEqualTypeOf<Date>()
-expectTypeOf(participant(node, 'p').apply(tx, '1', () => new Date())).toEqualTypeOf<string>()
+expectTypeOf(participant(node, 'p').apply(tx, '1', () => new Date())).toEqualTypeOf<Date>()
 
 // Interfaces and generic wrappers compile as they did with 0.2.
 const step: SagaStep<Order, unknown, Order> = {

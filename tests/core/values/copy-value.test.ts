@@ -21,9 +21,9 @@ it('keeps the types, and shares nothing that can change', () => {
 })
 
 it('keeps cycles, and shares instances of other classes', () => {
-  const value = { url: new URL('http://localhost') }
+  const value = { money: new (class Money {})() }
   value.self = value
   const copy = copyValue(value)
   expect(copy.self).toBe(copy)
-  expect(copy.url).toBe(value.url)
+  expect(copy.money).toBe(value.money)
 })

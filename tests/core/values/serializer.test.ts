@@ -1,52 +1,103 @@
-import { describe, expect, it } from 'vitest'
+import fc from 'fast-check'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { lossless } from '../../../src/api/codecs.ts'
+import { annotateRecord, stringifyRecord } from '../../../src/core/values/json/embedded.ts'
+import { encodeJson, jsonForOthers } from '../../../src/core/values/json/encode.ts'
+import { parseValue, stringifyValue } from '../../../src/core/values/json/text.ts'
 import { createSerializer } from '../../../src/core/values/serializer.ts'
-import { eventRecorder } from '../../../src/testing/event-recorder.ts'
+import { anyValue, asJson, expected, fingerprint } from '../../values/arbitraries.ts'
 
-const strict = { ...eventRecorder(), strict: true }
+describe('the default encoding', () => {
+  const values = createSerializer('the payload')
 
-describe('JSON', () => {
+  it('gives every value back, from the text that JSON.stringify writes', () => {
+    const property = fc.property(anyValue, (member) => {
+      const text = stringifyValue('x', [member])
+      expect(text.trimEnd()).toBe(asJson([member]))
+      expect(fingerprint(parseValue(text))).toBe(fingerprint(expected([member])))
+    })
+    fc.assert(property, { numRuns: 1_000 })
+  })
+
+  it('adds nothing to plain JSON', () => {
+    const value = { empty: {}, none: null, absent: undefined, own: new (class {})() }
+    expect(stringifyValue('x', value)).toBe(JSON.stringify(value))
+  })
+
+  it('annotates a thousand rows as briefly as two', () => {
+    const row = (id: number) => ({ id, at: new Date(id), deletedAt: id % 2 ? new Date(0) : null })
+    const rows = Array.from({ length: 1_000 }, (_, id) => row(id))
+    const { types } = encodeJson('x', rows.slice(0, 2))
+    expect([encodeJson('x', rows).types, encodeJson('x', { ...rows }).types]).toEqual([
+      types,
+      types,
+    ])
+  })
+
+  it('keeps dates and bigints in a program that has replaced their toJSON', () => {
+    const { toJSON } = Date.prototype
+    Object.assign(Date.prototype, { toJSON: () => 'today' })
+    Object.assign(BigInt.prototype, { toJSON: () => 0 })
+    onTestFinished(() => {
+      Object.assign(Date.prototype, { toJSON })
+      Reflect.deleteProperty(BigInt.prototype, 'toJSON')
+    })
+    const text = stringifyValue('x', [new Date(5), 7n])
+    expect([JSON.parse(text), parseValue(text)]).toEqual([
+      ['today', 0],
+      [new Date(5), 7n],
+    ])
+  })
+
+  it('names the place of a cycle', () => {
+    const order = { lines: [] }
+    order.lines.push({ order })
+    expect(() => values.encode(order)).toThrow('has a circular reference at lines[0].order')
+  })
+
+  it('gives copies', () => {
+    const stored = values.encode({ items: [1], at: new Date(0) })
+    values.decode(stored).items.pop()
+    expect(values.decode(stored)).toEqual({ items: [1], at: new Date(0) })
+  })
+
+  it('follows no annotation out of the value', () => {
+    const types = '{".__proto__":{".polluted":["Set",[]]},".constructor":{".name":["Set",[]]}}'
+    expect(values.parse({ text: '{}', types })).toStrictEqual({})
+    expect(Object.prototype).not.toHaveProperty('polluted')
+  })
+
+  it.each(['"Function"', '"constructor"', '["Uint8Array",1e9]', '{"*":["Set",[]]}', '{'])(
+    'refuses the annotation %s',
+    (types) => expect(() => values.parse({ text: '[1]', types })).toThrow('cannot be read'),
+  )
+
+  it('ignores the annotations of a value that an earlier release has replaced', () => {
+    const [kept, replaced] = [1, 2].map((ms) => values.encode({ at: new Date(ms) }))
+    const { text, types } = stringifyRecord({ kept, replaced })
+    const record = { ...JSON.parse(text), replaced: { at: 'soon' } }
+    annotateRecord(record, types)
+    expect(Object.values(record).map(values.decode)).toEqual([{ at: new Date(1) }, { at: 'soon' }])
+  })
+})
+
+describe('JSON for other programs', () => {
+  it('has ISO dates', () => {
+    expect(jsonForOthers('x', [new Date(0), undefined])).toBe('["1970-01-01T00:00:00.000Z",null]')
+  })
+
   it.each([
     [new Map([[1, 2]]), 'is a Map'],
     [{ items: [{ tags: new Set(['a']) }] }, 'has a Set at items[0].tags'],
     [{ cents: Number.NaN }, 'has NaN at cents'],
     [[1, -1 / 0], 'has -Infinity at [1]'],
     [{ at: new Date('soon') }, 'has an invalid Date at at'],
-    [{ failure: new Error('no') }, 'has an Error at failure'],
-    [{ user: Promise.resolve() }, 'has a Promise at user'],
-  ])('warns once of %o, and a strict node refuses it', (value, words) => {
-    const { events, observer } = eventRecorder()
-    const values = createSerializer({ observer }, 'the payload')
-    expect([values.stringify(value), values.stringify(value)]).toEqual(
-      Array(2).fill(JSON.stringify(value)),
-    )
-    expect(events).toMatchObject([
-      { name: 'valueNotJson', message: expect.stringContaining(words) },
-    ])
-    expect(() => createSerializer(strict, 'the payload').encode(value)).toThrow(words)
-  })
-
-  it('accepts what keeps its content', () => {
-    const value = {
-      empty: {},
-      none: null,
-      absent: undefined,
-      at: new Date(0),
-      own: new (class {})(),
-    }
-    expect(createSerializer(strict, 'x').stringify(value)).toBe(JSON.stringify(value))
-  })
-
-  it('gives copies', () => {
-    const values = createSerializer(strict, 'x')
-    const stored = values.encode({ items: [1] })
-    values.decode(stored).items.pop()
-    expect(values.decode(stored)).toEqual({ items: [1] })
-  })
+    [{ id: 1n }, 'has a bigint at id'],
+  ])('refuses %o', (value, words) => expect(() => jsonForOthers('x', value)).toThrow(words))
 })
 
 describe('the lossless codec', () => {
-  const values = createSerializer(strict, 'the payload', lossless)
+  const values = createSerializer('the payload', lossless)
   const cyclic = { list: [] }
   cyclic.list.push(cyclic, cyclic)
 
@@ -62,7 +113,7 @@ describe('the lossless codec', () => {
 
   it('stores plain JSON as it is', () => {
     const value = { sku: 'soap', lines: [{ n: 1 }, null] }
-    expect(values.stringify(value)).toBe(JSON.stringify(value))
+    expect(values.stringify(value).text).toBe(JSON.stringify(value))
   })
 
   it('names the place of what it cannot keep', () => {

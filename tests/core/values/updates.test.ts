@@ -118,7 +118,7 @@ it(
 
 describe('an update under a schema', () => {
   async function updated(options, firsts, change, merge?) {
-    const values = versionedValues({ strict: true } as never, 'the value', options)
+    const values = versionedValues('the value', options)
     const pending = await values.beginUpdate(await Promise.all(firsts.map(values.store)), merge)
     return values.read((await pending.write(change(pending.value))).stored)
   }

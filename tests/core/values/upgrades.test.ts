@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import { requireVersioned, versionedValues } from '../../../src/core/values/versioned.ts'
-import { eventRecorder } from '../../../src/testing/event-recorder.ts'
 
 const toTwo = ({ euros }) => ({ amount: euros })
 const toThree = ({ amount }) => ({ cents: amount * 100 })
@@ -10,7 +9,7 @@ const stored = [{ euros: 2 }, { amount: 2 }, { cents: 200 }].map((value, index) 
 }))
 
 it('a list is a chain', async () => {
-  const values = versionedValues(eventRecorder(), 'x', { version: 3, upgrade: [toTwo, toThree] })
+  const values = versionedValues('x', { version: 3, upgrade: [toTwo, toThree] })
   expect(await Promise.all(stored.map(values.read))).toEqual(Array(3).fill({ cents: 200 }))
 })
 

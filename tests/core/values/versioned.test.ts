@@ -4,21 +4,22 @@ import { lossless } from '../../../src/core/values/codecs/lossless.ts'
 import { parseWith } from '../../../src/core/values/schema.ts'
 import { versionedValues } from '../../../src/core/values/versioned.ts'
 
-function valuesWith(options, strict = false) {
-  const events = []
-  const observer = { event: (name) => events.push(name) }
-  return { ...versionedValues({ observer, strict }, 'a note', options), events }
-}
+const valuesWith = (options) => versionedValues('a note', options)
 
 const dated = z.object({ at: z.date() })
 
+class Money {
+  cents = 5
+}
+const priced = z.object({ price: z.instanceof(Money) })
+
 test.each([
-  ['synchronous', dated],
-  ['asynchronous', dated.refine(async () => true)],
+  ['synchronous', priced],
+  ['asynchronous', priced.refine(async () => true)],
 ])('a value that a %s schema would reject on reading is refused on writing', async (_, schema) => {
-  await expect(valuesWith({ schema }).store({ at: new Date(0) })).rejects.toMatchObject({
+  await expect(valuesWith({ schema }).store({ price: new Money() })).rejects.toMatchObject({
     code: 'schema-mismatch',
-    message: expect.stringMatching(/at: .*z\.coerce\.date\(\)/),
+    message: expect.stringMatching(/price: .*instance of a class/),
   })
 })
 
@@ -51,11 +52,21 @@ test('neither the writer nor a reader can mutate the stored value', async () => 
   expect(stored.value).toEqual({ items: [1] })
 })
 
-test('a Map is a warning, and an error on a strict node', async () => {
-  const { store, events } = valuesWith({})
-  await store({ tags: new Map() })
-  expect(events).toEqual(['valueNotJson'])
-  await expect(valuesWith({}, true).store(new Map())).rejects.toMatchObject({ outcome: 'invalid' })
+test('a schema that expects a date as text says that it got a Date, and still reads stored text', async () => {
+  const { store, read } = valuesWith({ schema: z.object({ at: z.iso.datetime() }) })
+  await expect(store({ at: new Date(0) })).rejects.toThrow(/at: .*kept as a Date.*z\.coerce\.date/)
+  const value = { at: '1970-01-01T00:00:00.000Z' }
+  expect(await read({ version: 1, value })).toEqual(value)
+})
+
+test('an update keeps the dates and collections that it leaves alone, and converts nothing twice', async () => {
+  const cents = z.number().transform((euros) => euros * 100)
+  const schema = z.object({ at: z.date(), prices: z.map(z.string(), cents), count: z.bigint() })
+  const { store, beginUpdate } = valuesWith({ schema })
+  const at = new Date(7)
+  const update = await beginUpdate([await store({ at, prices: new Map([['a', 19]]), count: 1n })])
+  const { value } = await update.write({ ...update.value, count: 2n })
+  expect(value).toEqual({ at, prices: new Map([['a', 1_900]]), count: 2n })
 })
 
 test.each([

@@ -198,7 +198,9 @@ test('waiting sets of a key are merged into the last valid one', async ({ rows, 
   faults.before = (method) => {
     if (method === 'put') puts += 1
   }
-  const results = await Promise.allSettled([...range(100), 1n].map((value) => one.set('a', value)))
+  const results = await Promise.allSettled(
+    [...range(100), Symbol()].map((value) => one.set('a', value)),
+  )
   expect(results.findIndex(({ status }) => status === 'rejected')).toBe(100)
   expect([await one.get('a'), puts]).toEqual([99, 2])
 })

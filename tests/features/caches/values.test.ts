@@ -12,15 +12,22 @@ const [freshMs, near] = [60_000, lru({ entriesMax: 10 })]
 const rules = () => ({ banned: new Set(['mallory']), since: new Date(0), cents: 5n })
 
 it(
-  'a Set is a warning, and an error on a strict node',
-  withNode(async ({ another }) => {
-    const { events, observer } = eventRecorder()
-    await using loose = another({ observe: [observer] })
-    await using strict = another({ strict: true })
-    const options = { freshMs, load: async () => ({ banned: new Set(['mallory']) }) }
-    await expect(cache(strict, 'rules', options).get('eu')).rejects.toThrow('a Set at banned')
-    await cache(loose, 'rules', options).get('eu')
-    expect(events).toContainEqual(expect.objectContaining({ name: 'valueNotJson', path: 'banned' }))
+  'a hit of the near tier shares the plain parts, and no caller can change the others',
+  withNode(async ({ node }) => {
+    const make = () => ({ ...rules(), lines: [{ sku: 'soap' }], marks: [Uint8Array.of(1)] })
+    const rows = cache(node, 'rules', { freshMs, near, load: async () => make() })
+    const hits = []
+    for (const _ of [1, 2, 3]) {
+      const value = await rows.get('eu')
+      expect(value).toEqual(make())
+      value.since.setTime(5)
+      value.banned.clear()
+      value.marks[0].fill(0)
+      value.cents = 0n
+      hits.push(value)
+    }
+    expect(hits[1].lines).toBe(hits[2].lines)
+    expect(Object.isFrozen(hits[1].lines[0])).toBe(true)
   }),
 )
 

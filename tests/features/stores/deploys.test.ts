@@ -137,6 +137,10 @@ it(
     await Promise.all(nodes.map((node) => node.start()))
     const saved = JSON.stringify(await a.take({ timeoutMs: 5_000 }))
     states.b = { stock: new Map([['soap', 3]]) }
+    const rich = await a.take({ timeoutMs: 5_000 })
+    expect(rich.states.get('b')).toEqual(states.b)
+    expect(() => JSON.stringify(rich)).toThrow('a Map')
+    states.b = { stock: new WeakMap() }
     await expect(a.take({ timeoutMs: 1_000 })).rejects.toMatchObject({ outcome: 'not-applied' })
     expect(events).toContain('b snapshotCallbackFailed')
     await a.restore(JSON.parse(saved))

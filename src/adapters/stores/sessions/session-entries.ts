@@ -7,11 +7,11 @@
 
 import { createHash } from 'node:crypto'
 import { errorFields } from '../../../core/errors/describe-error.ts'
-import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireInteger, requireObject } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { isNestingError, stringifyJson } from '../../../core/values/nesting.ts'
+import { encodeJson } from '../../../core/values/json/encode.ts'
+import { restore } from '../../../core/values/json/restore.ts'
 import { store } from '../../../features/stores/store/store.ts'
 import { roundTtl } from '../ttl.ts'
 
@@ -101,17 +101,14 @@ export function sessionEntries<Session extends CookieSession>(
   const ttlOf = (untilMs: number) => ({ ttlMs: roundTtl(Math.max(0, untilMs - nowMs()) + graceMs) })
 
   function decode(text: string): SessionEntry<Session> {
-    const [untilMs, id, session] = JSON.parse(text)
-    return { id, untilMs, session }
+    const [untilMs, id, json, types] = JSON.parse(text)
+    return { id, untilMs, session: restore(json, types) as Session }
   }
 
+  /** The last members of an entry: the session's JSON, and its annotations if it has any. */
   function serialize(session: Session): string {
-    try {
-      return stringifyJson(`a session of ${subject}`, session) as string
-    } catch (cause) {
-      if (isNestingError(cause)) throw cause
-      throw new InvalidArgumentError(`a session of ${subject} is not a JSON value`, { cause })
-    }
+    const { text = 'null', types } = encodeJson(`a session of ${subject}`, session) ?? {}
+    return types === undefined ? text : `${text},${JSON.stringify(types)}`
   }
 
   function untilMsOf(session: Session): number {

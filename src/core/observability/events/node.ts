@@ -40,7 +40,6 @@ export const node: Section = {
   namespacesNotCompared: warn(
     'could not check whether another namespace shares rows with this one[: {error}]; the node continues',
   ),
-  valueNotJson: warn('a value loses data as JSON[: {message}]'),
   backgroundFailed: warn('{task} is failing[: {error}][; {next}]'),
   backgroundRecovered: recovery('{task} works again[ after {afterMs}]'),
   taskFailed: error('the background task {task} failed[: {error}]'),

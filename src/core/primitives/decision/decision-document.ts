@@ -1,8 +1,10 @@
 /**
  * The stored JSON format of a decision. `Decisions` describes its three statuses.
  */
+
 import { CorruptDataError, FormatTooNewError, InvalidArgumentError } from '../../errors/errors.ts'
 import type { Clock } from '../../runtime/clock.ts'
+import { annotateRecord, type RecordTypes, stringifyRecord } from '../../values/json/embedded.ts'
 
 /** Bumped when an older process could misread what a newer one wrote. 1 was another table, in 0.1. */
 const formatVersion = 2
@@ -44,7 +46,10 @@ export const pauseEndMs = (clock: Clock, dueInMs = 0): number | undefined =>
 /** @throws {InvalidArgumentError} the caller's part is not JSON. */
 export function encodeDocument(document: DecisionDocument): string {
   try {
-    return JSON.stringify(document)
+    const { text, types } = stringifyRecord(document)
+    if (types === undefined) return text
+    // In the state, which a process of 0.6 keeps whole when it rewrites the document.
+    return JSON.stringify({ ...document, state: { ...Object(document.state), valueTypes: types } })
   } catch (cause) {
     throw new InvalidArgumentError('state or outcome is not JSON', { cause })
   }
@@ -66,6 +71,11 @@ export function decodeDocument(key: string, text: string): DecisionDocument {
     typeof stamp === 'string' &&
     Array.isArray(requests)
   if (!isValid) throw corruptionError(key)
+  const types: RecordTypes | undefined = Object(state).valueTypes
+  if (types !== undefined) {
+    Reflect.deleteProperty(state as object, 'valueTypes')
+    annotateRecord({ state }, types)
+  }
   return {
     format: 2,
     status,

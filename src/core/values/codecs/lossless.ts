@@ -10,15 +10,16 @@ const mark = '$devalue'
 const depthMax = 64
 
 /**
- * Keeps what JSON loses: `Date`, `bigint`, `Map`, `Set`, `RegExp`, `URL`, `Buffer`, typed arrays, `undefined`, `NaN`,
- * `Infinity` and cycles. Functions, symbols and instances of other classes are refused with their path.
+ * The encoding of jobs and workflows. Beyond the default encoding it keeps cycles, repeated references and members that are
+ * `undefined`. It refuses every instance of your classes.
  *
  * It reads values that were stored without it. A process without the codec cannot read the values that need it, so turn it on in
  * all readers before you send such values.
  *
  * @example
- * const reminders = queue(node, 'reminders', { codec: lossless })
- * await reminders.send({ at: new Date(), tags: new Set(['urgent']) })
+ * const graphs = queue(node, 'graphs', { codec: lossless })
+ * const friends = new Set<unknown>()
+ * await graphs.send(friends.add(friends))
  */
 export const lossless: Codec = {
   encode(value) {

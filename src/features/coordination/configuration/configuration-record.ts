@@ -31,7 +31,7 @@ export async function readConfiguration(
 ): Promise<ConfigurationRecord | undefined> {
   const record = await records.get(space, name)
   if (record === undefined) return undefined
-  const { v, version, value, codec, writes } = JSON.parse(record.value)
+  const { v, version, value, types, codec, writes } = JSON.parse(record.value)
   if (v > formatVersion) throw new FormatTooNewError(`the configuration "${name}" has format ${v}`)
   if (v !== formatVersion || !Number.isSafeInteger(version) || !Array.isArray(writes)) {
     throw new CorruptDataError(
@@ -39,7 +39,7 @@ export async function readConfiguration(
     )
   }
   return {
-    stored: { version, value, ...(codec === true && { codec }) },
+    stored: { version, value, ...(types && { types }), ...(codec === true && { codec }) },
     writes,
     version: record.version,
   }

@@ -31,7 +31,7 @@ import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import { notifier, subscribers } from '../../../core/runtime/notifier.ts'
-import type { AsJson, OnlyIfJsonChanges } from '../../../core/values/codec.ts'
+import type { AsStored, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import {
   requireVersioned,
   type StoredValue,
@@ -64,7 +64,7 @@ const names = optionNames<ConfigurationOptions<unknown>>(
 export interface ConfigurationOptions<Value>
   extends VersionedOptions<Value>,
     WriteVersionOptions<NoInfer<Value>> {
-  /** The value until the first `update`. It must be JSON, unless there is a `codec`. */
+  /** The value until the first `update`. */
   readonly initial: Value
 }
 
@@ -109,8 +109,7 @@ export function seenValuesOf(part: object): readonly SeenValue[] {
 }
 
 /**
- * Defines a shared configuration whose type JSON changes: after the first update, a `Date` is a string. Use `codec` to
- * keep it.
+ * Defines a shared configuration whose type has instances of classes. After the first update they are plain data.
  *
  * @example
  * const sale = configuration(node, 'sale', { initial: { endsAt: new Date(0) } })
@@ -124,15 +123,13 @@ export function configuration<Value>(
     readonly schema?: undefined
     readonly codec?: undefined
   },
-  ...none: OnlyIfJsonChanges<NoInfer<Value>>
-): Configuration<Value | AsJson<Value>>
+  ...none: OnlyIfStoringChanges<NoInfer<Value>>
+): Configuration<Value | AsStored<Value>>
 /**
  * Defines a shared configuration, such as settings or feature flags, which every process reads from memory.
  *
  * The value is durable, and concurrent updates do not overwrite each other. `current()` throws until the
  * stored value has been read, so define the configuration before `node.start()`, or await `ready()`.
- *
- * Values are stored as JSON, so after the first update a `Date` is a string unless you set `codec`.
  *
  * @example
  * const flags = configuration(node, 'flags', { initial: { newCheckout: false } })
@@ -184,7 +181,7 @@ export function createConfiguration<Value>(
   const { runtime, observer } = node
   const backoff = { baseMs: 500, capMs: pollMs ?? 10_000 }
   const subject = `the configuration "${name}"`
-  const values = versionedValues(node, subject, options)
+  const values = versionedValues(subject, options)
   const calls = trackCalls(node, subject)
   const inOrder = orderByKey()
   const lifecycle = createLifecycle(subject, {

@@ -17,7 +17,7 @@ import {
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkSignalOption } from '../../../core/options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
-import type { AsJson, OnlyIfJsonChanges } from '../../../core/values/codec.ts'
+import type { AsStored, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import type { Versioned } from '../../../core/values/schema.ts'
 import { requireVersioned, versionedValues } from '../../../core/values/versioned.ts'
 import { type Decisions, decide, fitsHeap, keysMax, sizeMax } from './decisions.ts'
@@ -47,7 +47,7 @@ export interface Consensus<Value, Input = Value> extends Group {
 }
 
 /**
- * Defines a consensus whose type JSON changes: a proposed `Date` is returned as a string.
+ * Defines a consensus whose type has instances of classes, which are returned as plain data.
  *
  * @example
  * const starts = consensus<Date>(node, 'starts', { protocol: raft({ members: ['a', 'b', 'c'] }) })
@@ -57,15 +57,13 @@ export function consensus<Value>(
   node: HoldfastNode,
   name: string,
   options: ConsensusOptions<Value> & { readonly schema?: undefined },
-  ...none: OnlyIfJsonChanges<NoInfer<Value>>
-): Consensus<AsJson<Value>, Value>
+  ...none: OnlyIfStoringChanges<NoInfer<Value>>
+): Consensus<AsStored<Value>, Value>
 /**
  * Defines a consensus group that chooses one value for each key, permanently. All proposers of a key get the same
  * value.
  *
  * It needs a majority of the members. The process takes part from `node.start()` or its first call.
- *
- * Values are stored as JSON, so a proposed `Date` is returned as a string unless a `schema` converts it.
  *
  * @example
  * const winners = consensus<string>(node, 'winners', { protocol: raft({ members: ['a', 'b', 'c'] }) })
@@ -89,7 +87,7 @@ export function consensus<Value>(
   const protocol = validateProtocol(subject, options.protocol)
   checkOptionNames(node, subject, options, names)
   return node.part('consensus', name, options, (): Consensus<Value> & Part => {
-    const values = versionedValues(node, `a value of ${subject}`, { ...options, codec: undefined })
+    const values = versionedValues(`a value of ${subject}`, { ...options, codec: undefined })
     const initial = JSON.stringify({ count: 0, size: 0, chosen: {} })
     const { submit, read, heapBytes, part } = createGroup(node, {
       kind: 'consensus',

@@ -23,7 +23,7 @@ import { limitListing, limitRead } from '../../../core/primitives/calls/limited-
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
-import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../../core/values/codec.ts'
+import type { AsStored, DefaultEncoding, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import {
   requireVersioned,
   type VersionedOptions,
@@ -130,7 +130,7 @@ const waitingNames = optionNames<Waiting>({ signal: true })
  * Defines an event-sourced aggregate, whose events are stored in the node's `database`.
  *
  * The events of a command are appended atomically, and once for each key and `id`. They reach `apply` in their JSON
- * form, so an event with a `Date` needs a `codec` or a `schema` that converts it.
+ * form, so an event that must be an instance of a class needs a `codec` or a `schema` that converts it.
  *
  * @example
  * const accounts = aggregate(node, 'account', { initial: 0, apply: (sum, event: { cents: number }) => sum + event.cents })
@@ -139,9 +139,9 @@ const waitingNames = optionNames<Waiting>({ signal: true })
 export function aggregate<State, Event>(
   node: HoldfastNode,
   name: string,
-  options: AggregateOptions<State, Event> & PlainJson,
-  ...none: OnlyIfJsonChanges<Event>
-): Aggregate<State, AsJson<Event>>
+  options: AggregateOptions<State, Event> & DefaultEncoding,
+  ...none: OnlyIfStoringChanges<Event>
+): Aggregate<State, AsStored<Event>>
 export function aggregate<State, Event>(
   node: HoldfastNode,
   name: string,

@@ -128,13 +128,11 @@ export function createEventStore<Event>(
   const subject = `the aggregate "${name}"`
   const path = `${node.namespace}/${name}`
   const topic = `events/${path}`
-  // Events are permanent, so one that JSON would damage is refused.
-  const strictContext = { observer: node.observer, strict: true }
-  const values = versionedValues(strictContext, `an event of ${subject}`, {
+  const values = versionedValues(`an event of ${subject}`, {
     ...options,
     isAppendOnly: true,
   })
-  const readAsWritten = writtenFormReader(strictContext, `an event of ${subject}`, options, values)
+  const readAsWritten = writtenFormReader(`an event of ${subject}`, options, values)
   const cipherContext = (key: string, revision: number) => ['event', name, key, String(revision)]
   const appended = subscribers()
   let isNotifying = false

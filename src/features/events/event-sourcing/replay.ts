@@ -18,7 +18,7 @@ export interface StateDefinition<State, Event> {
   /** Pure and synchronous. It runs again whenever the state is read. */
   readonly apply: (state: State, event: Event) => State
   /**
-   * Enables snapshots, for which the state must be JSON or what `codec` keeps. Raise it whenever a change gives a different state
+   * Enables snapshots, for which the state must be plain data or what `codec` keeps. Raise it whenever a change gives a different state
    * for the same `version`. 1 to 1_000_000. Without it, each call replays all events of its key.
    */
   readonly snapshotVersion?: number

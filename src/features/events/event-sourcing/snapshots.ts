@@ -1,13 +1,17 @@
 /**
  * The snapshots of an aggregate's states. A body is the JSON `[version, needsCodec, state]`, where `version` is that of the events.
+ * A state with annotations is `[-version, 0, state, annotations]`. Release 0.6 takes that for another version, and replays the events.
  *
  * Releases up to 0.5 stored the bare state with `snapshotVersion` in the column `version`, and nothing tells which form of the events
  * gave it. The column now holds a slot above those numbers, so neither release reads the snapshots of the other.
  */
+
 import { FormatTooNewError, InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { requireLength, shownType } from '../../../core/options/arguments.ts'
+import { requireLength } from '../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { Codec } from '../../../core/values/codec.ts'
+import { encodeJson } from '../../../core/values/json/encode.ts'
+import { restore } from '../../../core/values/json/restore.ts'
 import { isSameValue } from '../../../core/values/same-value.ts'
 import type { EventStore } from './event-store.ts'
 import { isErasureSql } from './event-tables.ts'
@@ -25,6 +29,8 @@ export interface Snapshots<State> {
   parse(key: string, revision: number, body: string): State | undefined
   save(key: string, revision: number, state: State): Promise<void>
 }
+
+type StoredSnapshot = [version: number, needsCodec: 0 | 1, state: unknown, types?: string]
 
 const stateLengthMax = 1_048_576
 const snapshotVersionMax = 1_000_000
@@ -49,10 +55,12 @@ export function createSnapshots<State>(
   const cipherContext = (key: string, revision: number) =>
     ['snapshot', store.name, key, slot, revision].map(String)
 
-  /** A codec may have been written for the events alone, so it gets only what JSON would lose, and must give that back. */
+  /** A codec may have been written for the events alone, so it gets only what would be lost, and must give that back. */
   function encode(state: State): string {
     try {
-      return `[${version},0,${JSON.stringify(state, losslessReplacer)}]`
+      const { text = 'null', types } = encodeJson('the state', state, { isExact: true }) ?? {}
+      if (types === undefined) return `[${version},0,${text}]`
+      return `[${-version},0,${text},${JSON.stringify(types)}]`
     } catch (error) {
       if (codec === undefined) throw error
       const text = JSON.stringify(codec.encode(state))
@@ -65,9 +73,9 @@ export function createSnapshots<State>(
     slot,
     parse(key, revision, body) {
       const text = encryption.decrypt(body, cipherContext(key, revision))
-      const [storedVersion, needsCodec, state] = JSON.parse(text) as [number, 0 | 1, State]
-      if (storedVersion !== version) return undefined
-      if (!needsCodec) return state
+      const [storedVersion, needsCodec, state, types] = JSON.parse(text) as StoredSnapshot
+      if (Math.abs(storedVersion) !== version) return undefined
+      if (!needsCodec) return restore(state, types) as State
       if (codec !== undefined) return codec.decode(state) as State
       throw new FormatTooNewError('it was stored with a codec; set the same codec here')
     },
@@ -85,23 +93,3 @@ export function createSnapshots<State>(
     },
   }
 }
-
-/** A Map, a Date or NaN would come back from JSON as something else, and later decisions would be wrong. */
-function losslessReplacer(
-  this: Record<string, unknown>,
-  field: string,
-  converted: unknown,
-): unknown {
-  const value = this[field]
-  const isKept =
-    typeof value === 'object'
-      ? value === null || Array.isArray(value) || isPlain(value)
-      : typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)
-  if (isKept || (value === undefined && !Array.isArray(this))) return converted
-  throw new InvalidArgumentError(
-    `"${field}" of the state is ${shownType(value)}; expected JSON, or the option codec`,
-  )
-}
-
-const isPlain = (value: object): boolean =>
-  Object.getPrototypeOf(value)?.constructor?.name === 'Object'

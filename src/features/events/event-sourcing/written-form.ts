@@ -2,7 +2,6 @@
  * Reads events in the form of `writeVersion`, which is the only one that processes of the previous version understand.
  */
 import { ConfigurationError } from '../../../core/errors/errors.ts'
-import type { MisuseContext } from '../../../core/options/misuse.ts'
 import {
   type StoredValue,
   type VersionedOptions,
@@ -13,7 +12,6 @@ import {
 
 /** @param present reads events in the form of `version`. */
 export function writtenFormReader<Event>(
-  context: MisuseContext,
   subject: string,
   options: VersionedOptions<Event> & WriteVersionOptions<Event>,
   present: VersionedValues<Event>,
@@ -22,7 +20,7 @@ export function writtenFormReader<Event>(
   if (writeVersion === version) return present.read
   // Only a chain can stop at an earlier version.
   const steps = Array.isArray(upgrade) && 0 in upgrade ? upgrade.slice(0, writeVersion - 1) : []
-  const written = versionedValues(context, subject, {
+  const written = versionedValues(subject, {
     version: writeVersion,
     upgrade: steps,
     codec,

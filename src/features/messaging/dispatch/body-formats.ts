@@ -1,6 +1,7 @@
 /**
  * How a payload is read from the body of a message, and how a byte codec writes one. Other programs may have written it.
  */
+
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import {
   InvalidArgumentError,
@@ -18,6 +19,7 @@ import {
 import { forgedPrefix, isEncrypted } from '../../../core/ports/data/encryption.ts'
 import { type ByteCodec, isByteCodec } from '../../../core/values/byte-codec.ts'
 import type { Codec } from '../../../core/values/codec.ts'
+import { parseValue } from '../../../core/values/json/text.ts'
 import { requireVersioned, type VersionedOptions } from '../../../core/values/versioned.ts'
 
 export interface PayloadOptions<Payload> extends Omit<VersionedOptions<Payload>, 'codec'> {
@@ -46,7 +48,7 @@ export function toBuffer(body: string): Uint8Array {
 
 export function readJson(body: string): unknown {
   try {
-    return JSON.parse(body)
+    return parseValue(body)
   } catch (error) {
     if (body === nullBody) return null
     if (body.charCodeAt(0) === byteOrderMark) return JSON.parse(body.slice(1))

@@ -76,12 +76,17 @@ export function remoteDestination(
       for (const controller of inFlight) controller.abort(reason)
     },
   }
+  const owner = `${kind === 'outbox' ? kind : 'transactional message'} "${name}"`
+  const payloads = createPayloads(owner, {})
   senders.set(destination, {
-    payloads: createPayloads(
-      node,
-      `${kind === 'outbox' ? kind : 'transactional message'} "${name}"`,
-      {},
-    ),
+    payloads: {
+      ...payloads,
+      encodeNow(payload) {
+        const { text, form } = payloads.encodeNow(payload).body
+        // There is no schema that could make it a promise.
+        return { body: new Body(payloads.forOthers(text) as string, form), checking: undefined }
+      },
+    },
     optionNames: names,
     checkOptions(options) {
       for (const option of ['delayMs', 'urgent', 'coalesce', 'throttle', 'headers'] as const) {

@@ -13,6 +13,8 @@ import { checkOptionNames } from '../../../core/options/option-names.ts'
 import { encryptedBodyBytesMax, requireEncryptable } from '../../../core/ports/data/encryption.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
+import { joinTypes, splitTypes } from '../../../core/values/json/text.ts'
+import { restoreValue } from '../../../core/values/serializer.ts'
 import { type SenderInternals, senders } from '../dispatch/senders.ts'
 import { checkMessage } from '../queue/message-options.ts'
 import { versionHeader } from '../queue/payloads.ts'
@@ -20,6 +22,8 @@ import type { Destination, SentLater } from './destination.ts'
 
 export interface StoredMessage {
   readonly payload: unknown
+  /** The annotations of the payload. */
+  readonly types?: string
   readonly options: SentLater
   readonly trace?: TraceHeaders
   /** The payload's version and codec, as in the header of a message. Absent in 0.2. */
@@ -79,13 +83,20 @@ export function prepareMessage(
   const { payloads } = internalsOf(to)
   const { body, checking } = payloads.encodeNow(payload)
   checking?.catch(() => {}) // if the caller does not await it, the relay validates again and dead-letters it
-  const { text: json, form } = body
+  const { form } = body
+  const { text: json, types } = splitTypes(body.text)
+  // The annotations take more room in the body than in the row.
+  if (types !== undefined) requireRoom(body.text)
 
-  function textWith(trace: TraceHeaders | undefined): string {
-    const rest = JSON.stringify({ options: knownOptions(to, options), trace })
-    const text = `{"payload":${json},${rest.slice(1)}`
+  function requireRoom(text: string): void {
     requireLength('payload, as JSON', text, messageLengthMax)
     if (encryption.isOn) requireEncryptable('payload, as JSON', text, encryptedBodyBytesMax)
+  }
+
+  function textWith(trace: TraceHeaders | undefined): string {
+    const rest = JSON.stringify({ types, options: knownOptions(to, options), trace })
+    const text = `{"payload":${json},${rest.slice(1)}`
+    requireRoom(text)
     return `${text.slice(0, -1)},"form":"${form}"}`
   }
 
@@ -126,11 +137,11 @@ export async function decodeStoredPayload(
   message: string,
 ): Promise<unknown> {
   const { payloads } = internalsOf(to)
-  const { payload, form = payloads.plainForm } = JSON.parse(message) as StoredMessage
+  const { payload, types, form = payloads.plainForm } = JSON.parse(message) as StoredMessage
   const body =
     payloads.contentType !== undefined && form === payloads.plainForm
-      ? await payloads.encode(payload) // an asynchronous byte codec: the row holds JSON
-      : payloads.encoded(JSON.stringify(payload), form)
+      ? await payloads.encode(restoreValue('the payload', payload, types)) // an asynchronous byte codec: the row holds JSON
+      : payloads.encoded(joinTypes({ text: JSON.stringify(payload), types }), form)
   const readable = { id, body: body.text, headers: { [versionHeader]: body.form } }
   if (payloads.canDecode(readable)) return payloads.decode(readable)
   throw new SchemaMismatchError(
@@ -176,13 +187,16 @@ export async function sendStored(
   }
   const {
     payload,
+    types,
     options,
     trace,
     form = payloads.plainForm,
   } = JSON.parse(row.message) as StoredMessage
   // Another version, or the form of a codec, goes as it was written.
   const sent =
-    form === payloads.plainForm ? payload : payloads.encoded(JSON.stringify(payload), form)
+    form === payloads.plainForm
+      ? restoreValue('the payload', payload, types)
+      : payloads.encoded(joinTypes({ text: JSON.stringify(payload), types }), form)
   const { delayMs = 0, ...others } = knownOptions(to, options)
   const remainingMs = Math.max(0, Math.round(delayMs - ageMs))
   const span = childSpanOptions(trace, 'consumer', { 'messaging.message.id': row.id })

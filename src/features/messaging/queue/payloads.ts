@@ -9,7 +9,6 @@ import {
   isHoldfastError,
   SchemaMismatchError,
 } from '../../../core/errors/errors.ts'
-import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { isBinary } from '../../../core/ports/data/byte-text.ts'
 import { isEncrypted } from '../../../core/ports/data/encryption.ts'
 import { messageDigest } from '../../../core/ports/data/message-digest.ts'
@@ -17,9 +16,12 @@ import type { QueueMessage } from '../../../core/ports/queue-store.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import { type ByteCodec, isByteCodec } from '../../../core/values/byte-codec.ts'
-import { checkedEncoder, type EncodedValue } from '../../../core/values/checked-encoder.ts'
-import type { OnlyIfJsonChanges } from '../../../core/values/codec.ts'
+import { checkedEncoder } from '../../../core/values/checked-encoder.ts'
+import type { OnlyIfStoringChanges } from '../../../core/values/codec.ts'
+import { jsonForOthers } from '../../../core/values/json/encode.ts'
+import { joinTypes, parseValue, splitTypes } from '../../../core/values/json/text.ts'
 import { parseMaybeAsync } from '../../../core/values/schema.ts'
+import type { EncodedValue } from '../../../core/values/serializer.ts'
 import { resolveUpgrades } from '../../../core/values/upgrades.ts'
 import type { VersionedOptions } from '../../../core/values/versioned.ts'
 import {
@@ -53,8 +55,10 @@ export type Body = StoredBody
 /** Shared, because on a singleton node the queue may come from another copy of the package. */
 export const Body: typeof StoredBody = processWide('payloads.Body', () => StoredBody)
 
-/** Selects the overload for an explicit payload type that JSON changes: see `OnlyIfJsonChanges`. */
-export type OnlyIfChanged<Payload> = unknown extends Payload ? [never] : OnlyIfJsonChanges<Payload>
+/** Selects the overload for an explicit payload type that storing changes: see `OnlyIfStoringChanges`. */
+export type OnlyIfChanged<Payload> = unknown extends Payload
+  ? [never]
+  : OnlyIfStoringChanges<Payload>
 
 type EncodedMessage = Pick<QueueMessage, 'id' | 'body' | 'headers'>
 
@@ -76,6 +80,11 @@ export interface Payloads<Payload> {
     readonly body: Body
     readonly checking: Promise<unknown> | undefined
   }
+  /**
+   * For a queue or topic that other programs read: the JSON of a body without its annotations.
+   * @throws {InvalidArgumentError | SchemaMismatchError} JSON would drop a part, or the schema rejects the JSON.
+   */
+  forOthers(text: string): string | Promise<string>
   /** Rebuilds a body from the output of `encodeNow`, which `send` then stores unchanged. */
   encoded(text: string, form: string): Body
   /** Whether this process has the version, codec and secret to read it. */
@@ -101,20 +110,20 @@ const versionOf = (message: EncodedMessage): string =>
 
 /** Covers the key and the payload. Headers and delays may differ between the attempts of one `send`. */
 export function digestOf(message: EncodedMessage & Pick<QueueMessage, 'key'>): number {
-  const { key, body } = message
-  return messageDigest(versionOf(message), [JSON.stringify(key ?? null), body])
+  const { text, types } = splitTypes(message.body)
+  const texts = [JSON.stringify(message.key ?? null), text]
+  return messageDigest(versionOf(message), types === undefined ? texts : [...texts, types])
 }
 
 /** @param owner for messages, such as `queue "orders"`. */
 export function createPayloads<Payload>(
-  context: MisuseContext,
   owner: string,
   options: PayloadOptions<Payload>,
 ): Payloads<Payload> {
   const { codec } = options
   const subject = `payload of ${owner}`
   if (isByteCodec(codec)) {
-    const json = jsonEncoders(context, subject, { ...options, codec: undefined })
+    const json = jsonEncoders(subject, { ...options, codec: undefined })
     return {
       ...byteEncoders(subject, json, codec, options),
       ...decoders(owner, { ...options, codec: undefined }, (body) =>
@@ -125,7 +134,7 @@ export function createPayloads<Payload>(
   const jsonOptions = { ...options, codec }
   const parse = codec === undefined ? readJson : (body: string) => codec.decode(readJson(body))
   return {
-    ...jsonEncoders(context, subject, jsonOptions),
+    ...jsonEncoders(subject, jsonOptions),
     ...decoders(owner, jsonOptions, parse),
   }
 }
@@ -136,17 +145,13 @@ type Decoders<Payload> = Pick<
 >
 type Encoders = Omit<Payloads<unknown>, keyof Decoders<unknown>>
 
-function jsonEncoders(
-  context: MisuseContext,
-  subject: string,
-  options: VersionedOptions<unknown>,
-): Encoders {
+function jsonEncoders(subject: string, options: VersionedOptions<unknown>): Encoders {
   const { schema, codec, version = 1 } = options
   const currentVersion = String(version)
-  const encodeChecked = checkedEncoder(context, subject, options)
-  const encodeUnchecked = checkedEncoder(context, subject, { codec })
-  const toBody = ({ text, needsCodec }: EncodedValue): Body =>
-    new Body(text, needsCodec ? currentVersion + codecMark : currentVersion)
+  const encodeChecked = checkedEncoder(subject, options)
+  const encodeUnchecked = checkedEncoder(subject, { codec })
+  const toBody = (encoded: EncodedValue): Body =>
+    new Body(joinTypes(encoded), encoded.needsCodec ? currentVersion + codecMark : currentVersion)
 
   return {
     plainForm: currentVersion,
@@ -162,14 +167,22 @@ function jsonEncoders(
       const body = toBody(encodeUnchecked(payload) as EncodedValue)
       if (schema === undefined) return { body, checking: undefined }
       try {
-        const json: unknown = JSON.parse(body.text)
+        const json = parseValue(body.text)
         const parsed = parseMaybeAsync(schema, codec ? codec.decode(json) : json, subject)
         return { body, checking: parsed instanceof Promise ? parsed : undefined }
       } catch (error) {
-        // If JSON is to blame, this throws the same with advice.
+        // If the encoding is to blame, this throws the same with advice.
         catchRejection(encodeChecked(payload), () => {})
         throw error
       }
+    },
+    forOthers(annotated) {
+      const { text, types } = splitTypes(annotated)
+      if (types === undefined) return annotated
+      const shared = `${subject}, which other programs read as JSON,`
+      jsonForOthers(shared, parseValue(annotated))
+      const parsed = parseMaybeAsync(schema, JSON.parse(text), shared)
+      return parsed instanceof Promise ? parsed.then(() => text) : text
     },
     encoded: (text, form) =>
       form.endsWith(bytesMark)
@@ -198,6 +211,7 @@ function byteEncoders(
   return {
     ...json,
     contentType: codec.contentType,
+    forOthers: (text) => text,
     encode(payload) {
       if (payload instanceof Body) return payload
       const { checking, text } = serialize(payload)

@@ -22,7 +22,7 @@ import type { HoldfastNode, Page, Part, Running } from '../../../core/ports/node
 import { trackWrites } from '../../../core/primitives/calls/pending-writes.ts'
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import type { ByteCodec } from '../../../core/values/byte-codec.ts'
-import type { AsJson, Codec } from '../../../core/values/codec.ts'
+import type { AsStored, Codec } from '../../../core/values/codec.ts'
 import type { Versioned } from '../../../core/values/schema.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { addConsumedQueue } from '../dispatch/consumed-queues.ts'
@@ -57,10 +57,9 @@ import { requireSupport } from './support.ts'
 
 export interface QueueOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
   /**
-   * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
+   * Replaces the default encoding, such as to keep your own classes. A consumer without
    * the codec leaves such messages in the queue.
    * For Avro, Protobuf or raw bytes, give a `ByteCodec`.
-   * @defaultValue plain JSON
    */
   readonly codec?: Codec | ByteCodec<Payload>
   /**
@@ -165,7 +164,7 @@ const queueNames = optionNames<QueueOptions<unknown>>(
  * Defines a durable job queue with at-least-once delivery. It connects when it is first used.
  *
  * A message is stored when `send` resolves. If a handler throws or its process crashes, the message is retried, so
- * handlers must be idempotent. Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec`.
+ * handlers must be idempotent.
  *
  * @example
  * const orders = queue<{ sku: string }>(node, 'orders')
@@ -180,7 +179,7 @@ export function queue<Payload = unknown>(
     readonly codec?: undefined
   },
   ...none: OnlyIfChanged<NoInfer<Payload>>
-): Queue<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
+): Queue<AsStored<NoInfer<Payload>>, NoInfer<Payload>>
 /**
  * Defines a durable job queue with at-least-once delivery. It connects when it is first used.
  *
@@ -227,7 +226,7 @@ function createQueue<Payload>(
       return writes.calls.drain(drainMs)
     },
   })
-  const payloads = createPayloads(node, `queue "${name}"`, options)
+  const payloads = createPayloads(`queue "${name}"`, options)
   const { send, sendAll } = createSender<Payload>(lazy, payloads, writes, lifecycle.signal)
   let consumers = 0
 

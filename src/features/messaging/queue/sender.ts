@@ -64,7 +64,7 @@ export function createSender<Payload>(
   const { runtime, observer } = node
   const labels = { queue: name }
   const spanName = `send ${name}`
-  const publish = createPublisher(queue)
+  const publish = createPublisher(queue, payloads)
   const sendSubject = `send() of queue "${name}"`
   const sendAllSubject = `sendAll() of queue "${name}"`
   const listedSubject = `a message in ${sendAllSubject}`
@@ -226,6 +226,7 @@ export function createSender<Payload>(
 /** Hands messages to the store in the order of the calls, though some wait for their schema or for the store. */
 function createPublisher(
   queue: LazyQueue,
+  payloads: Payloads<unknown>,
 ): (message: MaybePromise<QueueMessage>) => Promise<Published> {
   const { name } = queue
   /** Resolves when all earlier messages have been passed to the store. */
@@ -234,9 +235,11 @@ function createPublisher(
   async function publishInOrder(message: MaybePromise<QueueMessage>): Promise<Published> {
     const ready = Promise.all([message, queue.open(), tail])
     // The promise is wrapped, so that the next message waits for this call and not for its response.
-    const called = ready.then(([resolved, { store }]) => {
+    const called = ready.then(async ([resolved, { store }]) => {
       requireMessageSupport(name, store.capabilities, resolved)
-      return { published: store.publish(name, resolved) }
+      const isShared = store.isExisting?.(name)
+      const body = isShared ? await payloads.forOthers(resolved.body) : resolved.body
+      return { published: store.publish(name, { ...resolved, body }) }
     })
     const newTail: Promise<unknown> = Promise.allSettled([tail, called]).then(() => {
       if (tail === newTail) tail = undefined
@@ -248,7 +251,8 @@ function createPublisher(
   return (message) => {
     const opened = queue.current()
     const isReady = opened?.supportsAll && tail === undefined && !(message instanceof Promise)
-    return isReady ? opened.store.publish(name, message) : publishInOrder(message)
+    if (!isReady || opened.store.isExisting?.(name)) return publishInOrder(message)
+    return opened.store.publish(name, message)
   }
 }
 

@@ -99,7 +99,9 @@ export function createTopicSender<Payload>(
     let stored: Promise<unknown>
     try {
       const [checked, store] = await Promise.all([body, log.open(), previous])
-      stored = store.append(name, toEntry(checked, id, options, span))
+      const { text, form } = checked
+      const sent = store.isExisting?.(name) ? await payloads.forOthers(text) : text
+      stored = store.append(name, toEntry({ text: sent, form }, id, options, span))
     } finally {
       // Even after an early failure, the next message must wait for the previous ones.
       void previous.then(releaseNext)

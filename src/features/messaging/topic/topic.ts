@@ -21,7 +21,7 @@ import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import type { ByteCodec } from '../../../core/values/byte-codec.ts'
-import type { AsJson, Codec } from '../../../core/values/codec.ts'
+import type { AsStored, Codec } from '../../../core/values/codec.ts'
 import type { Versioned } from '../../../core/values/schema.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
@@ -39,10 +39,9 @@ import type { GroupOptions } from './types.ts'
 
 export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payload, Input> {
   /**
-   * `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `bigint` and other values that JSON changes. A consumer without
+   * Replaces the default encoding, such as to keep your own classes. A consumer without
    * the codec leaves the partition of such a message to other processes.
    * For Avro, Protobuf or raw bytes, give a `ByteCodec`.
-   * @defaultValue plain JSON
    */
   readonly codec?: Codec | ByteCodec<Payload>
   /**
@@ -110,7 +109,6 @@ const topicNames = optionNames<TopicOptions<unknown>>(
  * Defines a publish/subscribe topic. It connects when it is first used.
  *
  * Each consumer group gets every message at least once, in FIFO order for each `key`, so handlers must be idempotent.
- * Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec`.
  *
  * @example
  * const placed = topic<{ sku: string }>(node, 'order-placed')
@@ -125,14 +123,12 @@ export function topic<Payload = unknown>(
     readonly codec?: undefined
   },
   ...none: OnlyIfChanged<NoInfer<Payload>>
-): Topic<AsJson<NoInfer<Payload>>, NoInfer<Payload>>
+): Topic<AsStored<NoInfer<Payload>>, NoInfer<Payload>>
 /**
  * Defines a publish/subscribe topic. It connects when it is first used.
  *
  * Each consumer group gets every message at least once, in FIFO order for each `key`, so handlers must be idempotent. With
  * a `schema`, `send` takes the schema's input type and handlers get its output type.
- *
- * Payloads are stored as JSON, so handlers get a `Date` as a string unless you set `codec` or the schema converts it.
  *
  * @example
  * const placed = topic<{ sku: string }>(node, 'order-placed')
@@ -168,7 +164,7 @@ function createTopic<Payload>(
   const calls = trackCalls(node, `topic "${name}"`)
   const lifecycle = createLifecycle(`topic "${name}"`, { drain: calls.drain })
   const log = createLazyLog(node, name, options)
-  const payloads = createPayloads(node, `topic "${name}"`, options)
+  const payloads = createPayloads(`topic "${name}"`, options)
   const sender = createTopicSender<Payload>(log, payloads, calls, lifecycle.stopping)
   internals.set(sender.send, { log, payloads, options })
   const part: Topic<Payload> & Part = {

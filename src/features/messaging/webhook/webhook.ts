@@ -6,7 +6,7 @@
  * delivery, so receivers must deduplicate by `id`. A webhook that is given up waits 30 days for `redrive`.
  */
 
-import { KeyReusedError } from '../../../core/errors/errors.ts'
+import { InvalidArgumentError, KeyReusedError } from '../../../core/errors/errors.ts'
 import { creationContext } from '../../../core/observability/tracing/propagation.ts'
 import {
   requireInteger,
@@ -39,7 +39,7 @@ import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { storedCanonicalJson } from '../../../core/values/canonical-json.ts'
-import { checkedEncoder, type EncodedValue } from '../../../core/values/checked-encoder.ts'
+import { jsonForOthers } from '../../../core/values/json/encode.ts'
 import { parseMaybeAsync, type SchemaOption } from '../../../core/values/schema.ts'
 import { requireVersioned } from '../../../core/values/versioned.ts'
 import { listDeadLetters } from '../dispatch/dead-letter-page.ts'
@@ -210,7 +210,6 @@ function createWebhook(
   const lifecycle = createLifecycle(subject, { close })
   const payloadSubject = `payload of ${subject}`
   const sendSubject = `send() of ${subject}`
-  const encode = checkedEncoder(node, payloadSubject, {})
   const kind = webhookKind(node, {
     name,
     prefix,
@@ -243,11 +242,12 @@ function createWebhook(
   /** The receiver does not read it with our schema, so it need not match as JSON. */
   async function encodePayload(payload: unknown): Promise<string> {
     requireAwaited(payloadSubject, payload)
-    const [, { text }] = await Promise.all([
+    const [, text] = await Promise.all([
       parseMaybeAsync(schema, payload, payloadSubject),
-      new Promise<EncodedValue>((resolve) => resolve(encode(payload))),
+      new Promise<string | undefined>((resolve) => resolve(jsonForOthers(payloadSubject, payload))),
     ])
-    return text
+    if (text !== undefined) return text
+    throw new InvalidArgumentError(`${payloadSubject} is undefined; expected a JSON value`)
   }
 
   const openDecisions = async (): Promise<Decisions> =>

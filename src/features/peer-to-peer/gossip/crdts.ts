@@ -4,7 +4,7 @@
  */
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { requireInteger, requireText, shownType } from '../../../core/options/arguments.ts'
+import { requireInteger, requireText } from '../../../core/options/arguments.ts'
 import {
   LwwMapReplica,
   OrSetReplica,
@@ -13,8 +13,9 @@ import {
 import { keyLengthMax, valueLengthMax } from '../../../core/protocols/crdt/entry.ts'
 import type { Replica, ReplicaSettings } from '../../../core/protocols/crdt/replica.ts'
 import { canonicalJson } from '../../../core/values/canonical-json.ts'
-import type { AsJson, IfJsonChanges } from '../../../core/values/codec.ts'
-import { findJsonLoss } from '../../../core/values/json-loss.ts'
+import type { AsJson, AsStored, IfStoringChanges } from '../../../core/values/codec.ts'
+import { jsonForOthers } from '../../../core/values/json/encode.ts'
+import { parseValue, stringifySorted } from '../../../core/values/json/text.ts'
 
 export interface Crdt<State> {
   readonly crdt: string
@@ -82,20 +83,18 @@ function defineCrdt<Kind extends Replica, State>(
   return Object.defineProperty({ crdt, create, replicate }, 'replicate', { enumerable: false })
 }
 
-function encodeValue(subject: string, value: unknown, lengthMax: number): string {
-  const text = canonicalJson(subject, value, lengthMax)
-  const loss = findJsonLoss(value, text, true)
-  if (loss !== undefined && text !== 'null') {
-    const problem = loss.path === '' ? `is ${loss.what}` : `has ${loss.what} at ${loss.path}`
-    throw new InvalidArgumentError(
-      `${subject} ${problem}, which JSON turns into ${loss.becomes}; expected a JSON value, such as an array or a string`,
-    )
-  }
-  if (text !== 'null' || value === null) return text
-  throw new InvalidArgumentError(`${subject} is ${shownType(value)}; expected a JSON value`)
+function requireValue(subject: string, value: unknown): void {
+  if (value === undefined)
+    throw new InvalidArgumentError(`${subject} is undefined; expected a value`)
 }
 
-const encodeItem = (item: unknown): string => encodeValue('item of the set', item, keyLengthMax)
+/** Items are equal if their JSON is, so they are stored as only that. */
+function encodeItem(item: unknown): string {
+  const subject = 'item of the set'
+  requireValue(subject, item)
+  jsonForOthers(subject, item)
+  return canonicalJson(subject, item, keyLengthMax)
+}
 
 function validateKey(key: string): string {
   requireText('key of the map', key, keyLengthMax)
@@ -130,12 +129,13 @@ const maps = defineCrdt(
   LwwMapReplica,
   (replica, writable): LwwMap<unknown> => ({
     set(key, value) {
-      const text = encodeValue('value of the map', value, valueLengthMax)
+      requireValue('value of the map', value)
+      const text = stringifySorted('value of the map', value, valueLengthMax)
       writable().set(validateKey(key), text)
     },
     get(key) {
       const text = replica.get(validateKey(key))
-      return text === undefined ? undefined : JSON.parse(text)
+      return text === undefined ? undefined : parseValue(text)
     },
     delete: (key) => writable().delete(validateKey(key)),
     keys: () => replica.keys(),
@@ -143,7 +143,9 @@ const maps = defineCrdt(
 )
 
 /** An observed-remove set, a CRDT for `gossip`. An addition wins over a concurrent deletion. */
-export function orSet<Item>(...none: IfJsonChanges<Item, []>): Crdt<OrSet<AsJson<Item>, Item>>
+export function orSet<Item>(
+  ...none: IfStoringChanges<Item, [], never, AsJson<Item>>
+): Crdt<OrSet<AsJson<Item>, Item>>
 export function orSet<Item>(): Crdt<OrSet<Item>>
 export function orSet<Item>(): Crdt<OrSet<Item>> {
   return sets as Crdt<OrSet<Item>>
@@ -158,7 +160,9 @@ export function pnCounter(): Crdt<PnCounter> {
 }
 
 /** A last-writer-wins map, a CRDT for `gossip`. Wall clocks decide between concurrent writes. */
-export function lwwMap<Value>(...none: IfJsonChanges<Value, []>): Crdt<LwwMap<AsJson<Value>, Value>>
+export function lwwMap<Value>(
+  ...none: IfStoringChanges<Value, []>
+): Crdt<LwwMap<AsStored<Value>, Value>>
 export function lwwMap<Value>(): Crdt<LwwMap<Value>>
 export function lwwMap<Value>(): Crdt<LwwMap<Value>> {
   return maps as Crdt<LwwMap<Value>>

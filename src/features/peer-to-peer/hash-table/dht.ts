@@ -27,7 +27,7 @@ import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { abortedWaitError, untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
-import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../../core/values/codec.ts'
+import type { AsStored, DefaultEncoding, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import {
   requireVersioned,
   type VersionedOptions,
@@ -94,9 +94,9 @@ const dhtNames = optionNames<DhtOptions<unknown>>(
 export function dht<Value = unknown>(
   node: HoldfastNode,
   name: string,
-  options: DhtOptions<Value> & PlainJson,
-  ...none: OnlyIfJsonChanges<Value>
-): Dht<AsJson<Value>, Value>
+  options: DhtOptions<Value> & DefaultEncoding,
+  ...none: OnlyIfStoringChanges<Value>
+): Dht<AsStored<Value>, Value>
 export function dht<Value = unknown, Input = Value>(
   node: HoldfastNode,
   name: string,
@@ -126,7 +126,7 @@ function createDhtPart<Value>(
 ): Dht<Value> & Part {
   const { copies, retainMs } = options
   const subject = `the hash table "${name}"`
-  const values = versionedValues(node, `a value of ${subject}`, options)
+  const values = versionedValues(`a value of ${subject}`, options)
   const labels = { table: name }
   const opened = openOnce(async () => (await loadMember()).openMember(node, name, copies))
   const writes = trackCalls(node, subject)

@@ -24,7 +24,7 @@ import type { HoldfastNode, Part, Running, Waiting } from '../../../core/ports/n
 import type { CallResult, Consistency } from '../../../core/protocols/keyspace/types.ts'
 import { isVector, type Vector } from '../../../core/protocols/keyspace/vector.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
-import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../../core/values/codec.ts'
+import type { AsStored, DefaultEncoding, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import {
   requireVersioned,
   type StoredValue,
@@ -75,7 +75,7 @@ export interface KeyspaceCallOptions extends Waiting {
   readonly atLeast?: string | undefined
 }
 
-/** A key has 1 to 512 characters, and a value is JSON of at most 262_144. */
+/** A key has 1 to 512 characters, and a value at most 262_144 when encoded. */
 export interface Keyspace<Value, Input = Value> extends Running {
   /** Returns the value, or `undefined` if the key has none. */
   get(key: string, options?: KeyspaceCallOptions): Promise<Value | undefined>
@@ -143,9 +143,9 @@ const callNames = optionNames<KeyspaceCallOptions>(
 export function keyspace<Value>(
   node: HoldfastNode,
   name: string,
-  options: KeyspaceOptions<AsJson<Value>> & PlainJson,
-  ...none: OnlyIfJsonChanges<Value>
-): Keyspace<AsJson<Value>, Value>
+  options: KeyspaceOptions<AsStored<Value>> & DefaultEncoding,
+  ...none: OnlyIfStoringChanges<Value>
+): Keyspace<AsStored<Value>, Value>
 export function keyspace<Value, Input = Value>(
   node: HoldfastNode,
   name: string,
@@ -190,7 +190,7 @@ function createKeyspacePart<Value>(
 ): Keyspace<Value> & Part {
   const valueSubject = `a value of ${subject}`
   const callSubject = `a call of ${subject}`
-  const values = versionedValues(node, valueSubject, options)
+  const values = versionedValues(valueSubject, options)
   const { merge = (latest: Value) => latest } = options
 
   function parsePosition(text: string): readonly Vector[] {

@@ -4,14 +4,12 @@
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireOneOf, shownType, shownValue } from '../../../core/options/arguments.ts'
-import type { MisuseContext } from '../../../core/options/misuse.ts'
 import type { GlobalSnapshot } from '../../../core/protocols/chandy-lamport/messages.ts'
 import { localCharactersMax } from '../../../core/protocols/chandy-lamport/snapshot-machine.ts'
-import { findJsonLoss } from '../../../core/values/json-loss.ts'
-import { isNestingError, stringifyJson } from '../../../core/values/nesting.ts'
-import { checkJson } from '../../../core/values/serializer.ts'
+import { jsonForOthers } from '../../../core/values/json/encode.ts'
+import { parseValue, stringifyValue } from '../../../core/values/json/text.ts'
 
-/** A consistent global state. `JSON.stringify` writes `states` as a list of pairs, which `restore` takes as well. */
+/** A consistent global state. `JSON.stringify` writes `states` as a list of pairs, which `restore` takes as well, and throws if JSON would empty a part. */
 export interface Cut<State, Message = unknown> {
   /** The state of each member, by process name. */
   readonly states: ReadonlyMap<string, State>
@@ -28,37 +26,13 @@ export interface Cut<State, Message = unknown> {
 
 const messageCharactersMax = 65_536
 
-export const encodeMessage = (node: MisuseContext, message: unknown): string =>
-  toJson(node, 'message', message, messageCharactersMax)
-export const encodeState = (node: MisuseContext, state: unknown): string =>
-  toJson(node, 'state', state, localCharactersMax)
+export const encodeMessage = (message: unknown): string =>
+  toText('message', message, messageCharactersMax)
+export const encodeState = (state: unknown): string => toText('state', state, localCharactersMax)
 
-function toJson(
-  node: MisuseContext,
-  subject: string,
-  value: unknown,
-  charactersMax: number,
-): string {
-  let text: string | undefined
-  try {
-    // These would silently become `{}`.
-    const isOpaque = value instanceof Promise || value instanceof Map || value instanceof Set
-    text = isOpaque ? undefined : stringifyJson(subject, value)
-  } catch (error) {
-    if (isNestingError(error)) throw error
-    // A cycle or a bigint: refused below.
-  }
-  if (text !== undefined && text.length <= charactersMax) {
-    // A restore replaces the live state, so a loss there is more than a warning.
-    const loss = subject === 'state' ? findJsonLoss(value, text) : undefined
-    if (loss !== undefined) {
-      throw new InvalidArgumentError(
-        `state has ${loss.what} at ${loss.path || 'its root'}, which JSON turns into ${loss.becomes}; convert it in record and restore`,
-      )
-    }
-    checkJson(node, `a ${subject} of a distributed snapshot`, value, text)
-    return text
-  }
+function toText(subject: string, value: unknown, charactersMax: number): string {
+  const text = stringifyValue(subject, value)
+  if (text !== undefined && text.length <= charactersMax) return text
   const problem = text === undefined ? `is ${shownType(value)}` : `has ${text.length} characters`
   throw new InvalidArgumentError(
     `${subject} ${problem}; expected JSON of at most ${charactersMax} characters`,
@@ -68,22 +42,19 @@ function toJson(
 export function toCut<State, Message>(snapshot: GlobalSnapshot): Cut<State, Message> {
   const locals = [...snapshot].sort(([a], [b]) => (a < b ? -1 : 1))
   const states = new Map<string, State>(
-    locals.map(([member, { state }]) => [member, JSON.parse(state)]),
+    locals.map(([member, { state }]) => [member, parseValue(state) as State]),
   )
+  const toJSON = (): unknown => JSON.parse(jsonForOthers('the cut', [...states]) as string)
   return {
-    states: Object.defineProperty(states, 'toJSON', { value: () => [...states] }),
+    states: Object.defineProperty(states, 'toJSON', { value: toJSON }),
     inFlight: locals.flatMap(([to, { inFlight }]) =>
-      inFlight.map(([from, text]) => ({ from, to, message: JSON.parse(text) })),
+      inFlight.map(([from, text]) => ({ from, to, message: parseValue(text) as Message })),
     ),
   }
 }
 
 /** @throws {InvalidArgumentError} it is no cut of these members. */
-export function toGlobalSnapshot(
-  node: MisuseContext,
-  cut: Cut<unknown>,
-  members: readonly string[],
-): GlobalSnapshot {
+export function toGlobalSnapshot(cut: Cut<unknown>, members: readonly string[]): GlobalSnapshot {
   const rawStates: unknown = cut?.states
   const states =
     Array.isArray(rawStates) && rawStates.every(Array.isArray)
@@ -105,10 +76,10 @@ export function toGlobalSnapshot(
     requireOneOf('to of a message in the cut', sent.to, members)
   }
   const localOf = (member: string) => ({
-    state: encodeState(node, states.get(member)),
+    state: encodeState(states.get(member)),
     inFlight: inFlight
       .filter(({ to }) => to === member)
-      .map(({ from, message }) => [from, encodeMessage(node, message)] as const),
+      .map(({ from, message }) => [from, encodeMessage(message)] as const),
   })
   return new Map(members.map((member) => [member, localOf(member)]))
 }

@@ -38,6 +38,7 @@ import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
+import { parseValue } from '../../../core/values/json/text.ts'
 import { type Cut, encodeMessage, encodeState, toCut, toGlobalSnapshot } from './cut.ts'
 
 const requestNames = optionNames<Parameters<DistributedSnapshot<unknown>['take']>[0]>({
@@ -49,7 +50,7 @@ const requestNames = optionNames<Parameters<DistributedSnapshot<unknown>['take']
 export interface DistributedSnapshotOptions<State, Message> {
   /** The names of 1 to 64 processes, including this one. All members need the same list. */
   readonly members: readonly string[]
-  /** Returns this process's state as JSON. It is copied at once. */
+  /** Returns this process's state. It is copied at once. */
   readonly record: () => State
   /** Applies a message to the state. It may call `send`. */
   readonly receive: (message: Message, from: string) => void
@@ -107,7 +108,7 @@ export function createSnapshotPart<State, Message>(
     send(to, message) {
       requireOneOf('to', to, others)
       part.signal.throwIfAborted()
-      if (!machine.send(to, encodeMessage(node, message))) {
+      if (!machine.send(to, encodeMessage(message))) {
         throw new LimitExceededError(
           `too many messages of "${name}" wait for ${to}; this one was not sent`,
         )
@@ -123,7 +124,7 @@ export function createSnapshotPart<State, Message>(
       requireOptions('options of restore', callOptions)
       checkOptionNames(node, `restore() of the snapshot "${name}"`, callOptions, requestNames)
       const { timeoutMs = 30_000, signal } = callOptions ?? {}
-      const snapshot = toGlobalSnapshot(node, cut, members)
+      const snapshot = toGlobalSnapshot(cut, members)
       if (options.restore === undefined) {
         throw new ConfigurationError(
           `the snapshot "${name}" has no option restore; expected a function`,
@@ -271,7 +272,7 @@ function wrapCallbacks<State, Message>(
     return result
   }
   function restoreState(state: string): boolean {
-    reportRejection('restore', restore?.(JSON.parse(state)))
+    reportRejection('restore', restore?.(parseValue(state) as State))
     return restore !== undefined
   }
   // A member that stops still receives, but cannot send. So its state may be half changed, and is part of no cut.
@@ -279,9 +280,11 @@ function wrapCallbacks<State, Message>(
     record: () =>
       isStopping()
         ? undefined
-        : tryCallback('record', () => encodeState(node, reportRejection('record', record()))),
+        : tryCallback('record', () => encodeState(reportRejection('record', record()))),
     receive: (text, from) =>
-      tryCallback('receive', () => reportRejection('receive', receive(JSON.parse(text), from))),
+      tryCallback('receive', () =>
+        reportRejection('receive', receive(parseValue(text) as Message, from)),
+      ),
     restore: (state) => !isStopping() && tryCallback('restore', () => restoreState(state)) === true,
   }
 }

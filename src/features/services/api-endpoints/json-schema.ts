@@ -1,6 +1,9 @@
 /**
  * JSON Schema from a Standard Schema (https://standardschema.dev/json-schema), for the descriptions of procedures.
  */
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
+import { encodeJson } from '../../../core/values/json/encode.ts'
 import type { Schema } from '../../../core/values/schema.ts'
 
 /** The keywords that are read here. */
@@ -28,7 +31,13 @@ export function jsonSchemaOf(schema: Schema<unknown> | undefined, side: Side): J
   }
 }
 
-/** A bigint becomes a string of digits, and no value becomes `null`. */
+/** A bigint becomes a string of digits, and no value becomes `null`. @throws {OutcomeUnknownError} JSON would drop a part. */
 export function jsonText(value: unknown): string {
-  return JSON.stringify(value ?? null, (_, part) => (typeof part === 'bigint' ? `${part}` : part))
+  const options = { isForOthers: true, bigintJson: String }
+  try {
+    return encodeJson('the output', value, options)?.text ?? 'null'
+  } catch (cause) {
+    // The procedure has run.
+    throw new OutcomeUnknownError(errorMessage(cause), { cause })
+  }
 }

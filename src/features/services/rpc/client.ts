@@ -204,7 +204,7 @@ export function rpcClient<P extends Procedures>(
   }
 
   function encodePayload(target: Target, input: unknown, { key = '' }: CallOptions): Uint8Array {
-    const payload = codec.encode(input, target.inputDamaged)
+    const payload = codec.encode(input)
     return target.flags & requestFlag.ordered ? withKey(key, payload) : payload
   }
 
@@ -261,7 +261,7 @@ export function rpcClient<P extends Procedures>(
   }
 
   const methods = Object.entries(service.procedures).map(([name, procedure]) => {
-    const target = createTarget({ observer, strict: options.strict }, service, name, procedure)
+    const target = createTarget(service, name, procedure)
     return [
       name,
       (input: unknown, callOptions?: CallOptions) => call(target, input, callOptions),

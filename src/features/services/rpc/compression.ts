@@ -72,8 +72,8 @@ export function withCompression(
   if (compression === undefined) return codec
   return {
     name: codec.name,
-    encode(value, damaged) {
-      const plain = codec.encode(value, damaged)
+    encode(value) {
+      const plain = codec.encode(value)
       // What is too large stays so, and is refused before it is sent.
       if (plain.length < compression.sizeBytesMin || plain.length > messageBytesMax) return plain
       const packed = compression.compress(plain)

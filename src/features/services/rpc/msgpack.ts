@@ -9,7 +9,7 @@ import {
   requireDepth,
   requireEncodedDepth,
 } from '../../../core/values/nesting.ts'
-import { type Codec, type Damage, payloadFormat, withFormat } from './codec.ts'
+import { type Codec, payloadFormat, withFormat } from './codec.ts'
 
 /** The part of msgpackr that is used: the module, or a `Packr` without shared structures. */
 export interface Packer {
@@ -29,7 +29,7 @@ export function msgpack(packer: Packer): Codec {
   const changed = changedCollections(packer)
   return {
     name: msgpackName,
-    encode(value, damaged) {
+    encode(value) {
       let bytes: Uint8Array
       try {
         bytes = withFormat(payloadFormat.msgpack, packer.pack(value))
@@ -39,9 +39,14 @@ export function msgpack(packer: Packer): Codec {
         throw new InvalidArgumentError(message, { cause })
       }
       requireEncodedDepth('the value', value, bytes)
-      const damage = damaged && changed.length > 0 ? findDamage(value, changed, 0) : undefined
-      if (damage !== undefined) damaged?.(damage)
-      return bytes
+      const damage = changed.length > 0 ? findDamage(value, changed, 0) : undefined
+      if (damage === undefined) return bytes
+      const { path, what, becomes } = damage
+      const found = path === '' ? `is ${what}` : `has ${what} at ${path}`
+      throw new InvalidArgumentError(
+        `the value ${found}, which this packer turns into ${becomes}; convert it, or use the default codec`,
+        { details: { path } },
+      )
     },
     decode(bytes) {
       if (bytes[0] !== payloadFormat.msgpack) {
@@ -57,6 +62,12 @@ export function msgpack(packer: Packer): Codec {
       return value
     },
   }
+}
+
+interface Damage {
+  readonly path: string
+  readonly what: string
+  readonly becomes: string
 }
 
 type Collection = MapConstructor | SetConstructor

@@ -12,7 +12,7 @@ import {
   shownValue,
 } from '../../../core/options/arguments.ts'
 import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
-import type { AsJson } from '../../../core/values/codec.ts'
+import type { AsStored } from '../../../core/values/codec.ts'
 import { requireSchema, type Schema, type SchemaOption } from '../../../core/values/schema.ts'
 import type { Codec } from './codec.ts'
 import type { Compression } from './compression.ts'
@@ -79,7 +79,7 @@ export interface ProcedureOptions<Input, Output, Sent = unknown, Returned = unkn
   readonly ordered?: boolean
 }
 
-/** Defines a procedure without schemas whose types JSON changes. In a service without a `codec`, a `Date` arrives as a string. */
+/** Defines a procedure without schemas whose types have instances of classes. Without a `codec` they arrive as plain data. */
 export function procedure<Input = void, Output = void>(
   ...options: IfChanged<
     [Input, Output],
@@ -166,25 +166,22 @@ export type ReturnedOf<P> =
 type Given<Declared, Arrived> = unknown extends Declared ? Arrived : Declared
 type Unchecked = { readonly input?: undefined; readonly output?: undefined }
 
-/** The JSON of calls carries `bigint`. */
-type OverJson<Value> = AsJson<Value, bigint>
-
-/** Selects an overload. Types that JSON keeps and unresolved type parameters do not match it, and get the next one. */
-type IfChanged<Value, Parameters extends unknown[]> = [Value, OverJson<Value>] extends [
-  OverJson<Value>,
+/** Selects an overload. Types that are kept and unresolved type parameters do not match it, and get the next one. */
+type IfChanged<Value, Parameters extends unknown[]> = [Value, AsStored<Value>] extends [
+  AsStored<Value>,
   Value,
 ]
   ? [never, never]
   : Parameters
 type IfAnyUnchecked<P> = [Extract<P[keyof P], Unchecked>] extends [never] ? [never] : []
 
-type ProceduresOverJson<P extends Procedures> = {
+type StoredProcedures<P extends Procedures> = {
   readonly [Name in keyof P]: P[Name] extends Unchecked
     ? Procedure<
-        OverJson<InputOf<P[Name]>>,
-        OverJson<OutputOf<P[Name]>>,
-        InputOf<P[Name]> | OverJson<InputOf<P[Name]>>,
-        OutputOf<P[Name]> | OverJson<OutputOf<P[Name]>>
+        AsStored<InputOf<P[Name]>>,
+        AsStored<OutputOf<P[Name]>>,
+        InputOf<P[Name]> | AsStored<InputOf<P[Name]>>,
+        OutputOf<P[Name]> | AsStored<OutputOf<P[Name]>>
       >
     : P[Name]
 }
@@ -194,16 +191,15 @@ const namePattern = /^[A-Za-z][A-Za-z0-9._-]*$/
 /** A client is an object with one method for each procedure, so these names are taken. */
 const reserved: ReadonlySet<string> = new Set(['close', 'then', 'constructor', 'toJSON'])
 
-/** Defines a service over JSON, which changes the types of some procedures: a `Date` arrives as a string. */
+/** Defines a service in which some procedures have instances of classes, which arrive as plain data. */
 export function service<P extends Procedures>(
   name: string,
   options: Omit<ServiceOptions<P>, 'codec'> & { readonly codec?: undefined },
   ...none: IfAnyUnchecked<NoInfer<P>>
-): Service<ProceduresOverJson<P>>
+): Service<StoredProcedures<P>>
 /**
  * Defines a service, which both its clients and its servers import.
  *
- * Values are sent as JSON, so a `Date` arrives as a string unless you set `codec` or a schema converts it.
  * @param name 1 to 100 letters, digits, `.`, `_` or `-`, beginning with a letter.
  * @throws {InvalidArgumentError} a name or the version is outside its range.
  */

@@ -67,7 +67,6 @@ export function createSessionsPart<Data>(
   const customStorage = store.storage?.(node, name)
   const records = createSessionRecords(node, name, customStorage, options)
   const { values, encodeContent, encodeChange, decodeContent } = createContentCodec(
-    node,
     subject,
     options,
   )
@@ -275,12 +274,8 @@ function isSameRenewal<Data>(old: SessionLookup, next: Content<Data>): boolean {
   return text === JSON.stringify(data) && text !== JSON.stringify(old.data)
 }
 
-function createContentCodec<Data>(
-  node: HoldfastNode,
-  subject: string,
-  options: SessionsOptions<Data>,
-) {
-  const values = versionedValues(node, subject, options)
+function createContentCodec<Data>(subject: string, options: SessionsOptions<Data>) {
+  const values = versionedValues(subject, options)
 
   function requireData(input: Data): Data {
     if (!catchRejection(input, () => {})) return input
@@ -288,7 +283,7 @@ function createContentCodec<Data>(
   }
 
   function toContent(stored: StoredValue, data: Data): Content<Data> {
-    requireLength(subject, JSON.stringify(stored.value), dataLengthMax)
+    requireLength(subject, JSON.stringify(stored.value) + (stored.types ?? ''), dataLengthMax)
     return { stored, data, owner: deriveOwner(subject, options.owner, data) }
   }
 

@@ -15,7 +15,7 @@ import {
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import type { AsJson, OnlyIfJsonChanges, PlainJson } from '../../../core/values/codec.ts'
+import type { AsStored, DefaultEncoding, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import { requireVersioned } from '../../../core/values/versioned.ts'
 import { central } from './session-store.ts'
 import { createSessionsPart } from './sessions-part.ts'
@@ -57,9 +57,9 @@ const sessionsNames = optionNames<SessionsOptions<unknown>>(
 export function sessions<Data>(
   node: HoldfastNode,
   name: string,
-  options: SessionsOptions<Data> & PlainJson,
-  ...none: OnlyIfJsonChanges<Data>
-): Sessions<AsJson<Data>, Data>
+  options: SessionsOptions<Data> & DefaultEncoding,
+  ...none: OnlyIfStoringChanges<Data>
+): Sessions<AsStored<Data>, Data>
 export function sessions<Data, Input = Data>(
   node: HoldfastNode,
   name: string,

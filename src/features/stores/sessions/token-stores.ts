@@ -9,6 +9,8 @@ import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireList, requireObject, requireText } from '../../../core/options/arguments.ts'
 import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { toHex } from '../../../core/runtime/bytes.ts'
+import { encodeJson } from '../../../core/values/json/encode.ts'
+import { restore } from '../../../core/values/json/restore.ts'
 import type { StoredValue } from '../../../core/values/versioned.ts'
 import type { Claims, SessionStore } from './session-store.ts'
 
@@ -94,6 +96,7 @@ export function jwt(options: JwtOptions): SessionStore {
     store: 'jwt',
     carriesData: true,
     async encode(claims, { audience, nowMs, lifeMs }) {
+      requireReadableByOthers(claims)
       const { SignJWT } = await loadJose()
       const times = { nbf: Math.floor(nowMs / 1_000), exp: Math.ceil((nowMs + lifeMs) / 1_000) }
       const token = new SignJWT({ ...toPayload(claims, audience), iss: issuer, ...times })
@@ -157,6 +160,13 @@ function deriveKey(secret: Bytes, purpose: string, sizeBytes: number): Bytes {
   return new Uint8Array(hkdfSync('sha256', secret, '', info, sizeBytes))
 }
 
+/** @throws {InvalidArgumentError} another service that verifies the token would miss a part of the data. */
+function requireReadableByOthers({ data }: Claims): void {
+  if (data?.types === undefined) return
+  const value = restore(structuredClone(data.value), data.types)
+  encodeJson('the data of a JWT', value, { isForOthers: true, bigintJson: String })
+}
+
 function toPayload({ handle, secret, revision, data, owner }: Claims, aud: string): JWTPayload {
   const privateClaims = {
     sid: handle,
@@ -169,6 +179,7 @@ function toPayload({ handle, secret, revision, data, owner }: Claims, aud: strin
     aud,
     ...(owner !== undefined && { sub: owner }),
     ...privateClaims,
+    ...(data?.types && { vty: data.types }),
     ...(data?.codec && { cdc: true }),
   }
 }
@@ -180,6 +191,7 @@ function toClaims(payload: JWTPayload, hasOldKey: boolean): Claims | 'not-authen
   const data: StoredValue = {
     version,
     value: payload.data,
+    ...(typeof payload.vty === 'string' && { types: payload.vty }),
     ...(payload.cdc === true && { codec: true }),
   }
   return {

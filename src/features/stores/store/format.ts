@@ -1,14 +1,15 @@
 /**
  * The stored format of an entry. Its key is `:` and the user's key, in which characters that an engine cannot store are
- * escaped. A long key is truncated and gets a digest. Its value is the JSON `[version, needsCodec, value, long key?]`.
+ * escaped. A long key is truncated and gets a digest. Its value is the JSON `[version, needsCodec, value, long key?, annotations?]`.
  */
 
 import { SchemaMismatchError } from '../../../core/errors/errors.ts'
-import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { sha256Hex } from '../../../core/runtime/sha256.ts'
-import { checkedEncoder, type EncodedValue } from '../../../core/values/checked-encoder.ts'
+import { checkedEncoder } from '../../../core/values/checked-encoder.ts'
+import { type EncodedValue, restoreValue } from '../../../core/values/serializer.ts'
 import {
   type StoredValue,
+  toEncoded,
   type VersionedOptions,
   versionedValues,
   type WriteVersionOptions,
@@ -46,6 +47,8 @@ export function rangeOf(prefix: string): { from: string; before: string; isExact
   return { from, before: `${from}\u{10FFFF}`, isExact }
 }
 
+type StoredEntry = [version: number, needsCodec: 0 | 1, value: unknown, key: string, types?: string]
+
 export interface EntryFormat<Value> {
   /** Copies the value within the call. */
   encode(key: string, storedKey: string, value: unknown): string | Promise<string>
@@ -62,18 +65,17 @@ export interface EntryUpdate<Value> {
 }
 
 export function createEntryFormat<Value>(
-  node: HoldfastNode,
   subject: string,
   options: VersionedOptions<Value> & WriteVersionOptions<Value>,
 ): EntryFormat<Value> {
   const { schema, codec, version: currentVersion = 1, writeVersion = currentVersion } = options
-  const values = versionedValues(node, subject, options)
+  const values = versionedValues(subject, options)
   const encodeValue =
     writeVersion === currentVersion
-      ? checkedEncoder(node, subject, options)
+      ? checkedEncoder(subject, options)
       : async (value: unknown) => toEncoded(await values.store(value as Value))
 
-  function parse(text: string): [version: number, needsCodec: 0 | 1, value: unknown, key: string] {
+  function parse(text: string): StoredEntry {
     try {
       return JSON.parse(text)
     } catch (cause) {
@@ -82,8 +84,11 @@ export function createEntryFormat<Value>(
     }
   }
 
-  function toText(key: string, storedKey: string, { text, needsCodec }: EncodedValue): string {
-    const tail = isTruncated(storedKey) ? `,${JSON.stringify(key)}]` : ']'
+  function toText(key: string, storedKey: string, encoded: EncodedValue): string {
+    const { text, types, needsCodec } = encoded
+    const longKey = isTruncated(storedKey) ? JSON.stringify(key) : undefined
+    let tail = longKey === undefined ? ']' : `,${longKey}]`
+    if (types !== undefined) tail = `,${longKey ?? null},${JSON.stringify(types)}]`
     return `[${writeVersion},${needsCodec ? 1 : 0},${text}${tail}`
   }
 
@@ -94,14 +99,17 @@ export function createEntryFormat<Value>(
   }
 
   function toStored(text: string): StoredValue {
-    const [version, needsCodec, value] = parse(text)
+    const [version, needsCodec, value, , types] = parse(text)
+    if (types !== undefined) return { version, value, types }
     return needsCodec === 1 ? { version, value, codec: true } : { version, value }
   }
 
   function decode(text: string): Value | Promise<Value> {
     const stored = toStored(text)
     const isPlain = stored.version === currentVersion && !(stored.codec || schema || codec)
-    return isPlain ? (stored.value as Value) : values.read(stored)
+    return isPlain
+      ? (restoreValue(subject, stored.value, stored.types) as Value)
+      : values.read(stored)
   }
 
   async function beginUpdate(
@@ -137,8 +145,3 @@ export function createEntryFormat<Value>(
       isTruncated(storedKey) ? parse(text)[3] : fromStoredKey(storedKey),
   }
 }
-
-const toEncoded = ({ value, codec }: StoredValue): EncodedValue => ({
-  text: JSON.stringify(value),
-  needsCodec: codec === true,
-})

@@ -18,7 +18,7 @@ import type { VersionedEntry } from '../../../core/ports/data/entry-store.ts'
 import type { HoldfastNode, Part, Waiting } from '../../../core/ports/node.ts'
 import { createLifecycle, type Lifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
-import type { AsJson, OnlyIfJsonChanges } from '../../../core/values/codec.ts'
+import type { AsStored, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import type { SchemaOption } from '../../../core/values/schema.ts'
 import { requireVersioned } from '../../../core/values/versioned.ts'
 import { conflict, retryConflicts } from './conflicts.ts'
@@ -57,8 +57,6 @@ const listNames = optionNames<StoreListOptions>({
 /**
  * Defines a durable key-value store whose entries can expire. Unlike a cache, it never evicts an entry.
  *
- * Values are stored as JSON, so a `Date` comes back as a string unless the store has a `codec` or a `schema` that converts it.
- *
  * @param name 1 to 80 characters.
  * @example
  * const codes = store<string>(node, 'login-codes', { ttlMs: 600_000 })
@@ -75,12 +73,12 @@ export function store<Value, Input = Value>(
 export function store<Value>(
   node: HoldfastNode,
   name: string,
-  options?: StoreOptions<NoInfer<AsJson<Value>>> & {
+  options?: StoreOptions<NoInfer<AsStored<Value>>> & {
     readonly schema?: never
     readonly codec?: undefined
   },
-  ...none: OnlyIfJsonChanges<Value>
-): Store<AsJson<Value>, Value>
+  ...none: OnlyIfStoringChanges<Value>
+): Store<AsStored<Value>, Value>
 export function store<Value>(
   node: HoldfastNode,
   name: string,
@@ -127,7 +125,7 @@ function createStorePart(
       ),
   })
   const entries = createEntries(node, name, lifecycle)
-  const format = createEntryFormat(node, `a value of ${subject}`, settings)
+  const format = createEntryFormat(`a value of ${subject}`, settings)
   const context = { subject, entries, format, queues }
   const decode = (entry: VersionedEntry | undefined): unknown => entry && format.decode(entry.value)
   const read = (key: string) => queues.run(key, 'get', () => entries.get(key, false))

@@ -11,7 +11,7 @@ export interface StoreOptions<Value, Input = unknown>
     WriteVersionOptions<NoInfer<Value>> {
   /** The TTL of writes that give none, 1 ms to 100 years. Default: entries are kept until they are deleted. */
   readonly ttlMs?: number | undefined
-  /** `lossless` from `holdfast/codecs` keeps `Date`, `Map`, `Set`, `bigint` and bytes. Default: values are stored as JSON. */
+  /** Replaces the default encoding, such as to keep your own classes. */
   readonly codec?: Codec | undefined
 }
 

@@ -8,6 +8,7 @@
 
 import { deriveGid } from '../../../core/primitives/remote-branch/ids.ts'
 import { storedCanonicalJson } from '../../../core/values/canonical-json.ts'
+import { fromBlanks } from '../../../core/values/json/text.ts'
 import { parseWith, type Schema } from '../../../core/values/schema.ts'
 import { type CheckedInput, checkedOutput, checkInput } from '../steps/checked-input.ts'
 
@@ -24,8 +25,6 @@ export interface BranchInput {
 }
 
 const outputLengthMax = 16_384
-/** The digits of base 4. */
-const blanks = ' \t\n\r'
 
 const digestOf = (sent: unknown): string =>
   deriveGid(storedCanonicalJson('the input', sent)).slice(0, 12)
@@ -72,19 +71,8 @@ export async function readInput(
   }
 }
 
-export function toSuffix(stored: string): string {
-  let suffix = ''
-  for (const byte of new TextEncoder().encode(stored))
-    for (const shift of [6, 4, 2, 0]) suffix += blanks[(byte >> shift) & 3]
-  return suffix
-}
-
 /** @param result that of a marker. */
 export function fromSuffix(result: string): string | undefined {
   const suffix = result.slice(result.trimEnd().length)
-  if (suffix === '') return undefined
-  const bytes = new Uint8Array(suffix.length / 4).map((_, at) =>
-    [...suffix.slice(4 * at, 4 * at + 4)].reduce((byte, one) => 4 * byte + blanks.indexOf(one), 0),
-  )
-  return new TextDecoder().decode(bytes)
+  return suffix === '' ? undefined : fromBlanks(suffix)
 }

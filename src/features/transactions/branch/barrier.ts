@@ -8,6 +8,7 @@ import { throwIfRefusal, withUnknownOutcome } from '../../../core/errors/inner-o
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { notSynchronousError } from '../../../core/runtime/sqlite/synchronous-work.ts'
+import { toBlanks } from '../../../core/values/json/text.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { isSqlConflict } from '../isolation/transaction.ts'
 import {
@@ -19,8 +20,8 @@ import {
 } from '../participant/node-participant.ts'
 import { runAsync, runSync, type Steps } from '../participant/savepoints.ts'
 import type { MarkerState, Operation } from '../participant/transitions.ts'
-import { withoutBigInts } from '../remote/wire.ts'
-import { fromSuffix, toSuffix } from './accepted-input.ts'
+import { toWireValue } from '../remote/wire.ts'
+import { fromSuffix } from './accepted-input.ts'
 import { createJoins, type Joins } from './joins.ts'
 import { isSynchronous, markerDatabases } from './marker-databases.ts'
 import { refusedResponse, requireMarker, stateResponse } from './responses.ts'
@@ -98,7 +99,7 @@ export function barrierExecutor(
       // Nothing reads the result of a message, so it need not be JSON.
       return call.protocol === 'msg'
         ? void checkResponse(result)
-        : withoutBigInts(checkResponse(result))
+        : toWireValue('the result of the branch', checkResponse(result))
     } catch (error) {
       // A returned refusal is remembered. That of a message is not, so that it can be redriven.
       if (!isRefusal(error) || call.protocol === 'msg') throw error
@@ -118,7 +119,7 @@ export function barrierExecutor(
     const { id } = context
     if (call.operation === 'try' || call.operation === 'action') {
       const result = yield once.apply(tx, id, () => run(firstPhase(received, tx, progress)), {
-        [markerHook]: { suffix: input.stored && toSuffix(input.stored) },
+        [markerHook]: { suffix: input.stored && toBlanks(input.stored) },
       })
       // Nothing undoes a message, so its marker may expire.
       if (call.protocol === 'msg' && !isRefusal(result))

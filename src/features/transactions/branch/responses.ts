@@ -6,7 +6,7 @@ import { ConfigurationError, isOwnRefusal, type Refusal } from '../../../core/er
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
 import type { BranchResponse } from '../../../core/primitives/remote-branch/types.ts'
 import type { MarkerState } from '../participant/transitions.ts'
-import { withoutBigInts } from '../remote/wire.ts'
+import { toWireValue } from '../remote/wire.ts'
 
 const detailsLengthMax = 16_384
 
@@ -25,7 +25,7 @@ export function refusedResponse(refusal: Refusal, isStored: boolean): BranchResp
 
 function toJsonDetails(details: Refusal['details']): Refusal['details'] | undefined {
   try {
-    const text = JSON.stringify(withoutBigInts(details))
+    const text = JSON.stringify(toWireValue('the details', details))
     return text === '{}' || text.length > detailsLengthMax ? undefined : JSON.parse(text)
   } catch {
     return undefined // the refusal must arrive, with or without them

@@ -29,7 +29,7 @@ import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { statementRunner } from '../../../core/sql/join/statement-runner.ts'
 import { canonicalJson } from '../../../core/values/canonical-json.ts'
-import { withoutBigInts } from '../remote/wire.ts'
+import { toWireValue } from '../remote/wire.ts'
 import { databaseIdOf } from '../two-phase-commit/resources.ts'
 import { hasMoved } from '../two-phase-commit/termination.ts'
 import { createJoins, registerBranch } from './joins.ts'
@@ -81,10 +81,8 @@ export function xaExecutor(
     checkResponse(result)
     joins.end()
     await joins.done()
-    return (
-      JSON.parse(canonicalJson(`result of branch "${name}"`, withoutBigInts(result), 65_536)) ??
-      undefined
-    )
+    const subject = `result of branch "${name}"`
+    return JSON.parse(canonicalJson(subject, toWireValue(subject, result), 65_536)) ?? undefined
   }
 
   async function prepare(id: BranchId, received: ReceivedCall): Promise<BranchResponse> {

@@ -19,7 +19,7 @@ import type { Decisions } from '../../../core/primitives/decision/types.ts'
 import { createDeadline } from '../../../core/runtime/lifecycle/deadlines.ts'
 import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
-import { isSameInput } from '../saga/inputs.ts'
+import { isSameEmbedded } from '../../../core/values/json/embedded.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
 import { randomGid } from '../steps/step-ids.ts'
 import { adoptedPlan, withTargetHashes } from './adoption.ts'
@@ -162,7 +162,7 @@ export class Coordinator {
       return (await checkInput(options.input, inputValues.decode(input), subject)).checked
     } catch (error) {
       const decision = await this.#log.find<CommitState | null, CommitDecision>(commitKey(name, id))
-      if (decision?.state && isSameInput(decision.state.input, input)) return undefined
+      if (decision?.state && isSameEmbedded(decision.state.input, input)) return undefined
       throw error
     }
   }
@@ -210,7 +210,7 @@ export class Coordinator {
       ),
     )
     const before = opened.status === 'found' ? opened.decision.state : null
-    if (before === null || isSameInput(before.input, input)) return
+    if (before === null || isSameEmbedded(before.input, input)) return
     throw new KeyReusedError(
       `${protocolName} "${name}" with id "${id}" was already started with different input`,
       {

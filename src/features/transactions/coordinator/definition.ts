@@ -19,8 +19,8 @@ import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
 import { requireRemote } from '../../../core/primitives/remote-branch/require-remote.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
-import { canonicalJson } from '../../../core/values/canonical-json.ts'
 import { requireCodec } from '../../../core/values/codec.ts'
+import { embedText, sortedText } from '../../../core/values/json/embedded.ts'
 import { createSerializer } from '../../../core/values/serializer.ts'
 import { type JoinOptions, parseJoins } from '../joins/join-options.ts'
 import { registrationEndpoint } from '../joins/registration.ts'
@@ -90,7 +90,7 @@ export function defineCoordinated<Step extends object>(
     protocolName,
     name,
     options: { ...options, codec } as RetainedOptions<unknown>,
-    inputValues: createSerializer(node, `input of ${label}`, codec),
+    inputValues: createSerializer(`input of ${label}`, codec),
     steps: [],
     joins: names.remote && parseJoins(node, label, options),
     protocol: createProtocol(),
@@ -123,8 +123,8 @@ export function defineCoordinated<Step extends object>(
     requireText('id', id, 200)
     // Copy the input now, because the caller may change it while this call waits.
     const newest = part.newest(name)
-    const stored: unknown = JSON.parse(
-      canonicalJson(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
+    const stored = embedText(
+      sortedText(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
     )
     return admit(async () => {
       const coordinator = await part.activate(name)
@@ -209,8 +209,8 @@ function addStep(
   }
   const timeoutMs = plan.protocol.add(subject, step as never)
   const { codec } = plan.options
-  const values = createSerializer(node, `the result of ${subject}`, codec)
-  const inputValues = createSerializer(node, `the input of ${subject}`, codec)
+  const values = createSerializer(`the result of ${subject}`, codec)
+  const inputValues = createSerializer(`the input of ${subject}`, codec)
   plan.steps.push({
     name,
     timeoutMs,

@@ -9,6 +9,7 @@ import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { DecisionRunner } from '../../../core/primitives/decision/decision-runner.ts'
 import type { Ownership } from '../../../core/primitives/decision/types.ts'
 import type { RemoteBranch } from '../../../core/primitives/remote-branch/types.ts'
+import { recordBytes } from '../../../core/values/json/embedded.ts'
 import { parseWith } from '../../../core/values/schema.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 import type { Joins } from '../joins/join-options.ts'
@@ -28,7 +29,6 @@ import {
   collectResults,
   idOf,
   isDeclared,
-  jsonBytes,
   type ProtocolName,
 } from './state.ts'
 
@@ -179,7 +179,7 @@ export class Round {
   /** @throws {InvalidArgumentError} the record has no room for them. */
   reserveBytes(added: number): void {
     const { input, checked, steps } = this.state
-    const bytes = (this.#bytes ?? jsonBytes([input, checked]) + branchBytes(steps)) + added
+    const bytes = (this.#bytes ?? recordBytes([input, checked]) + branchBytes(steps)) + added
     if (bytes > stateBytesMax) {
       throw new InvalidArgumentError(
         `the inputs, items and results of the transaction need ${bytes} bytes; at most ${stateBytesMax} are kept`,
@@ -296,14 +296,14 @@ export class Round {
     const step = this.step(index)
     if (this.definitionOf(index)?.remote) {
       if (result === null) return
-      const bytes = jsonBytes(result)
+      const bytes = recordBytes(result)
       if (this.#bytes !== undefined || bytes > resultLengthMax) this.reserveBytes(bytes)
       step.result = result
       return
     }
     // Set first, so that `cancel` gets even the result that exceeds the limit.
     step.result = result
-    if (this.#bytes !== undefined) this.reserveBytes(jsonBytes(result))
+    if (this.#bytes !== undefined) this.reserveBytes(recordBytes(result))
   }
 
   #context(

@@ -7,6 +7,7 @@ import type { BranchOutcome } from '../../../core/ports/database-store.ts'
 import type { DecidedEnd, DurableView, End } from '../../../core/ports/durable.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
+import { recordBytes } from '../../../core/values/json/embedded.ts'
 import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
@@ -131,13 +132,9 @@ export function withRegistrations(
   return { ...state, steps }
 }
 
-const encoder = new TextEncoder()
-
-export const jsonBytes = (value: unknown): number => encoder.encode(JSON.stringify(value)).length
-
 /** Includes room for the fields that a branch gains when it is called. */
 export const branchBytes = (branches: readonly BranchState[]): number =>
-  jsonBytes(branches) + 80 * branches.length
+  recordBytes(branches) + 80 * branches.length
 
 /** The branches as views show them: items take the place of their step. */
 export function listBranches(steps: readonly BranchState[]): BranchState[] {

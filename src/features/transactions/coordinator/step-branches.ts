@@ -1,12 +1,14 @@
 /**
  * Turns the steps of a definition into branches: one for a step, or one for each of its items.
  */
+
 import { InvalidArgumentError, isRefusal } from '../../../core/errors/errors.ts'
 import { shownType } from '../../../core/options/arguments.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
+import { recordBytes } from '../../../core/values/json/embedded.ts'
 import { voteRemotely } from './remote-calls.ts'
 import { decodeInput, type PlanStep, type Round, type RoundPlan } from './round.ts'
-import { type BranchState, branchBytes, type CommitState, jsonBytes } from './state.ts'
+import { type BranchState, branchBytes, type CommitState } from './state.ts'
 
 /** Of all inputs that are stored with the first write. */
 const earlyInputBytesMax = 131_072
@@ -42,7 +44,7 @@ export async function initialBranches(
       // A refusal must vote against, and a promise needs its turn and a time limit.
       if (returned instanceof Error || catchRejection(returned, () => {})) continue
       const value = inputValues.encode(returned) ?? null
-      bytes += jsonBytes(value)
+      bytes += recordBytes(value)
       if (!needsResults && bytes <= earlyInputBytesMax) branch.input = value
     } catch {
       // `voteStep` calls it again, and reports a failure.
@@ -84,7 +86,7 @@ async function saveInputs(round: Round, index: number): Promise<number[]> {
   let indexes = [index]
   if (items === undefined) {
     const encoded = inputValues.encode(value) ?? null
-    round.reserveBytes(jsonBytes(encoded))
+    round.reserveBytes(recordBytes(encoded))
     step.input = encoded
   } else {
     if (!Array.isArray(value))

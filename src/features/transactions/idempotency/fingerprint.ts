@@ -5,11 +5,10 @@
 
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireLength } from '../../../core/options/arguments.ts'
-import type { MisuseContext } from '../../../core/options/misuse.ts'
 import { sha256Hex } from '../../../core/runtime/sha256.ts'
 import { canonicalJson, storedCanonicalJson } from '../../../core/values/canonical-json.ts'
+import { jsonForOthers } from '../../../core/values/json/encode.ts'
 import { isNestingError, requireDepth } from '../../../core/values/nesting.ts'
-import { checkJson } from '../../../core/values/serializer.ts'
 
 export interface Fingerprint {
   readonly request: string
@@ -18,7 +17,6 @@ export interface Fingerprint {
 }
 
 export interface FingerprintOptions {
-  readonly context: MisuseContext
   readonly subject: string
   /** Counts only in the second hash. */
   readonly scope?: string | undefined
@@ -34,12 +32,12 @@ interface Walk {
 const lengthMax = 1_048_576
 
 /**
- * Reads the request before it returns or waits. Warns once of an object whose content it cannot see.
- * @throws {InvalidArgumentError} it is circular, too large, too deep or still unread, as a stream is.
+ * Reads the request before it returns or waits.
+ * @throws {InvalidArgumentError} it is circular, too large, too deep, or has content that cannot be seen, as a stream has.
  */
 export async function computeFingerprint(
   request: unknown,
-  { context, subject, scope }: FingerprintOptions,
+  { subject, scope }: FingerprintOptions,
 ): Promise<Fingerprint> {
   const plain = plainJson(subject, request)
   if (plain !== undefined) requireLength(subject, plain, lengthMax)
@@ -49,7 +47,7 @@ export async function computeFingerprint(
   const walk: Walk = { isLossy: scope !== undefined, blobs: [], ancestors: new Set() }
   const expanded = expand(request, walk)
   const text = storedCanonicalJson(subject, expanded)
-  checkJson(context, subject, expanded, text)
+  jsonForOthers(subject, expanded)
   const blobs = await Promise.all(walk.blobs)
   const exact = walk.isLossy ? sha256Hex(JSON.stringify([scope, text, blobs])) : ''
   return { request: plain === undefined ? exact : sha256Hex(plain), exact }

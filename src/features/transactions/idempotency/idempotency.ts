@@ -54,8 +54,7 @@ export interface IdempotencyOptions {
    */
   readonly retainMs?: number
   /**
-   * `lossless` from `holdfast/codecs` preserves `Date`, `Map` and `bigint` in responses and progress.
-   * @defaultValue JSON
+   * Replaces the default encoding, such as to keep your own classes.
    */
   readonly codec?: Codec
   /**
@@ -76,7 +75,7 @@ export interface IdempotentAttempt<Chosen = undefined> extends Required<Waiting>
   readonly id: string
   /** The number of this attempt, from 1. */
   readonly attempt: number
-  /** What an earlier attempt saved, as JSON. `undefined`: this is the first, or it saved nothing. */
+  /** What an earlier attempt saved. `undefined`: this is the first, or it saved nothing. */
   readonly saved: unknown
   /**
    * Stores a checkpoint for the next attempt, at most 262_144 characters of JSON.
@@ -173,7 +172,7 @@ export function idempotency(
   name: string,
   options: IdempotencyOptions & { readonly codec: Codec },
 ): Idempotency<Codec>
-/** Defines a scope of idempotency keys, whose responses are stored as JSON. */
+/** Defines a scope of idempotency keys. */
 export function idempotency(
   node: HoldfastNode,
   name: string,
@@ -218,7 +217,7 @@ function createIdempotency(
       await responses.close()
     },
   })
-  const values = createSerializer(node, `a value of idempotency "${name}"`, codec)
+  const values = createSerializer(`a value of idempotency "${name}"`, codec)
   const runSubject = `run() of idempotency "${name}"`
   const subject = `the request of idempotency "${name}"`
   const keepMs = 2 * Math.max(retainMs, 2 * ttlMs)
@@ -276,7 +275,6 @@ function createIdempotency(
     const end = calls.begin()
     try {
       const fingerprint = await computeFingerprint(request, {
-        context: node,
         subject,
         scope: options?.[requestScope],
       })
@@ -302,7 +300,7 @@ function createIdempotency(
   const findUnscopedKey: FindUnscoped = async (id, request, scope) => {
     const record = await readUnscoped(keyOf(id))
     if (record === undefined) return undefined
-    const fingerprint = await computeFingerprint(request, { context: node, subject, scope })
+    const fingerprint = await computeFingerprint(request, { subject, scope })
     if (!isSameRequest(fingerprint, record)) return undefined
     if (record.answer !== undefined) return { response: decodeResponse(record.answer, values) }
     // With `exact` it is a copy, whose attempts the scoped key has counted too.

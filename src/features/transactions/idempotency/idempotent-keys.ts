@@ -138,7 +138,7 @@ export function createIdempotentKeys(
 ): IdempotentKeys {
   const { clock, timers, random } = runtime
   const { name, observer = silentObserver, holdMs, retainMs, track = (turn) => turn() } = options
-  const { values = createSerializer({ observer }, `a value of idempotency "${name}"`) } = options
+  const { values = createSerializer(`a value of idempotency "${name}"`) } = options
   const { conversion } = options
   const heartbeats = trackOutage(
     { runtime, observer },

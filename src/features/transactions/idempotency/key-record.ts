@@ -20,6 +20,9 @@ import {
   withUnknownOutcome,
 } from '../../../core/errors/inner-outcome.ts'
 import { shorten } from '../../../core/errors/shorten.ts'
+import { embed, parseRecordText, recordText } from '../../../core/values/json/embedded.ts'
+import type { EncodedJson } from '../../../core/values/json/encode.ts'
+import { joinTypes } from '../../../core/values/json/text.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 
 export interface KeyRecord {
@@ -31,7 +34,7 @@ export interface KeyRecord {
   readonly attempts: number
   /** The unique id of the running attempt, if there is one. */
   readonly owner?: string | undefined
-  /** What the last attempt saved, as JSON. */
+  /** What the last attempt saved, in its stored form. */
   readonly saved?: unknown
   /** Set if the work began under another key. It has passed that to other services, so later attempts must do the same. */
   readonly attemptId?: string | undefined
@@ -61,11 +64,11 @@ const savedLengthMax = 262_144
 export const keyPrefixOf = (name: string): string => `${name.length}:${name}/`
 
 export function encodeKey(record: KeyRecord): string {
-  return JSON.stringify({ v: formatVersion, ...record })
+  return recordText({ v: formatVersion, ...record })
 }
 
 export function decodeKey(key: string, text: string): KeyRecord {
-  const { v, ...record } = JSON.parse(text)
+  const { v, ...record } = parseRecordText<KeyRecord & { readonly v: number }>(text)
   if (v > formatVersion) throw new FormatTooNewError(`the key "${key}" has format ${v}`)
   if (v !== formatVersion || typeof record.request !== 'string') {
     throw new CorruptDataError(`the key "${key}" is not a record of an idempotency key`)
@@ -116,17 +119,18 @@ export function encodeResponse(key: string, response: unknown, values: Serialize
   }
 }
 
-/** @throws an error whose message is a predicate, such as "is not JSON". */
+/** @throws an error whose message is a predicate, such as "cannot be stored". */
 function encodeValue(value: unknown, values: Serializer, lengthMax: number): unknown {
-  let text: string | undefined
+  let encoded: EncodedJson | undefined
   try {
-    text = values.stringify(value)
+    encoded = values.stringify(value)
   } catch (cause) {
-    throw new Error(`is not JSON (${errorMessage(cause)})`, { cause })
+    throw new Error(`cannot be stored (${errorMessage(cause)})`, { cause })
   }
-  if (text === undefined) throw new Error('is not JSON')
-  if (text.length > lengthMax) throw new Error(`is ${text.length} characters long`)
-  return JSON.parse(text)
+  if (encoded === undefined) throw new Error('cannot be stored')
+  const { length } = joinTypes(encoded)
+  if (length > lengthMax) throw new Error(`is ${length} characters long`)
+  return embed(encoded)
 }
 
 export function encodeError(error: HoldfastError): StoredResponse {
@@ -138,14 +142,14 @@ export function encodeError(error: HoldfastError): StoredResponse {
   return { kind: 'error', code, message, ...doubt, ...details }
 }
 
-/** @throws {InvalidArgumentError} not JSON, or too long. */
+/** @throws {InvalidArgumentError} it cannot be stored, or is too long. */
 export function encodeProgress(key: string, progress: unknown, values: Serializer): unknown {
   if (progress === undefined) return undefined
   try {
     return encodeValue(progress, values, savedLengthMax)
   } catch (cause) {
     throw new InvalidArgumentError(
-      `the progress of "${key}" ${errorMessage(cause)}; expected JSON of at most ${savedLengthMax} characters`,
+      `the progress of "${key}" ${errorMessage(cause)}; expected data of at most ${savedLengthMax} characters`,
       { cause },
     )
   }

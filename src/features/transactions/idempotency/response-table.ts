@@ -17,6 +17,7 @@ import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
 import { deleteExpired } from '../../../core/sql/join/delete-expired.ts'
 import { joinLeased, locking } from '../../../core/sql/leased-row/leased-row.ts'
 import type { LeasedRow } from '../../../core/sql/leased-row/types.ts'
+import { parseRecordText, recordText } from '../../../core/values/json/embedded.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 import { encodeResponse, type StoredResponse } from './key-record.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
@@ -87,7 +88,7 @@ export function* insertOrReadResponse(
   response: StoredResponse,
 ): TransactionPart<StoredResponse | undefined> {
   const { id, request, forgetAtMs, encryption } = target
-  const text = encryption.encrypt(JSON.stringify(response), ['answer', id, request])
+  const text = encryption.encrypt(recordText(response), ['answer', id, request])
   if (yield* insertIfAbsent(dialect, [id, request, text, Math.round(forgetAtMs)], target.leased))
     return undefined
   const first = yield* readResponse(dialect, target)
@@ -108,7 +109,7 @@ export function* readResponse(
     values: [id, request],
   }
   const [row] = rows
-  return row && JSON.parse(encryption.decrypt(String(row.answer), ['answer', id, request]))
+  return row && parseRecordText(encryption.decrypt(String(row.answer), ['answer', id, request]))
 }
 
 /** It inserts without reading first, because two concurrent attempts would both read nothing. */

@@ -2,11 +2,12 @@
  * The marker of an effect on a `SqlDatabase`. Both are written in one atomic batch, so a duplicate finds the marker and
  * changes nothing. The marker is inserted without reading first, because two concurrent deliveries would both read nothing.
  */
+
 import { CapabilityMissingError, CorruptDataError } from '../../../core/errors/errors.ts'
 import { requireText } from '../../../core/options/arguments.ts'
 import type { SqlDatabase } from '../../../core/ports/sql-database.ts'
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
-import { canonicalJson } from '../../../core/values/canonical-json.ts'
+import { parseValue, stringifySorted } from '../../../core/values/json/text.ts'
 
 /** `at_ms` is the caller's wall time, and is used only for retention. Must agree with `migrations/`. */
 export const markerTable = `
@@ -58,7 +59,7 @@ export function effectMarker(db: SqlDatabase, key: EffectKey): EffectMarker {
     insert: (state, result) => ({
       sql: `INSERT INTO holdfast_effects (scope, id, state, result, at_ms) VALUES (?1, ?2, ?3, ?4, ?5)
         ON CONFLICT DO NOTHING`,
-      parameters: [scope, id, state, canonicalJson('result', result, resultLengthMax), atMs],
+      parameters: [scope, id, state, stringifySorted('result', result, resultLengthMax), atMs],
       expect: 1,
     }),
     change: (from, to) => ({
@@ -73,7 +74,7 @@ export function effectMarker(db: SqlDatabase, key: EffectKey): EffectMarker {
       const { results } = await db.run({ mode: 'read', statements })
       const row = results[0]?.rows[0]
       if (row === undefined) return undefined
-      return { state: parseState(row.state), result: JSON.parse(String(row.result)) }
+      return { state: parseState(row.state), result: parseValue(String(row.result)) }
     },
   }
 }

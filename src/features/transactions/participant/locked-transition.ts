@@ -10,6 +10,7 @@ import {
   withUnknownOutcome,
 } from '../../../core/errors/inner-outcome.ts'
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
+import { parseValue } from '../../../core/values/json/text.ts'
 import type { Marker } from './marker-table.ts'
 import type { Steps } from './savepoints.ts'
 import { type Operation, outOfOrderError, transitionOf } from './transitions.ts'
@@ -34,7 +35,7 @@ const inDoubtPrefix = ' '
 
 /** A program may pass a function whose parameter has a default, which must still apply. */
 const withResult = (work: Work, result: string) => () =>
-  work.length === 0 ? work() : work(JSON.parse(result))
+  work.length === 0 ? work() : work(parseValue(result))
 
 export function* runLockedTransition(
   operation: Operation,
@@ -61,7 +62,7 @@ export function* runLockedTransition(
     const text = textOf(result)
     yield change({ state: to, result: text })
     yield onApplied()
-    return result === undefined ? result : JSON.parse(text)
+    return result === undefined ? result : parseValue(text)
   }
   const call = transition.action === 'work' ? withResult(work, before.result) : ifNotApplied
   if (call) throwIfRefusal(checkResponse(yield guarded(call)))
@@ -76,7 +77,7 @@ function* replayResult(
   onRepeat: MarkerOps['onRepeat'],
 ): Steps {
   if (state === 'undone') throw markAsParticipants(refuse(`"${id}" was undone before it came`))
-  const value: unknown = JSON.parse(String(result))
+  const value = parseValue(String(result))
   if (state === 'refused') {
     const refusal = markAsParticipants(refuse(String(value ?? `"${id}" was refused`)))
     return String(result).startsWith(inDoubtPrefix) ? withUnknownOutcome(refusal) : refusal

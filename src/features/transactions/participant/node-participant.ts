@@ -38,9 +38,8 @@ import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { join, runPart } from '../../../core/sql/join/join.ts'
 import type { StatementRunner } from '../../../core/sql/join/runner.ts'
 import { statementRunner } from '../../../core/sql/join/statement-runner.ts'
-import { canonicalJson } from '../../../core/values/canonical-json.ts'
-import type { AsJson, IfConcrete } from '../../../core/values/codec.ts'
-import { checkJson } from '../../../core/values/serializer.ts'
+import type { AsStored, IfConcrete } from '../../../core/values/codec.ts'
+import { stringifySorted } from '../../../core/values/json/text.ts'
 import { bareScope } from './bare-scopes.ts'
 import { type DatabaseParticipant, databaseParticipant } from './database-participant.ts'
 import { type MarkerOps, runLockedTransition, type Work } from './locked-transition.ts'
@@ -94,12 +93,12 @@ type WorkIn<Tx, Values extends unknown[]> = Tx extends SqlDatabase
   ? Parameters<DatabaseParticipant['apply']>[2]
   : (...values: Values) => Tx extends AsyncTransaction ? Promise<unknown> : unknown
 
-/** A result is stored as JSON, and arrives as that the first time too. */
-export type EffectResult<Result> = Result extends Refusal ? Result : AsJson<Result>
+/** A result arrives as it is stored, the first time too. */
+export type EffectResult<Result> = Result extends Refusal ? Result : AsStored<Result>
 
 /** As `SyncParticipant`, in a transaction of an asynchronous client or an ORM. */
 export interface AsyncParticipant {
-  /** Runs the work once for this id. A repeat gets the first result, as JSON. @throws {Refusal} the id has been undone. */
+  /** Runs the work once for this id. A repeat gets the first result. @throws {Refusal} the id has been undone. */
   apply<Result>(
     tx: AsyncTransaction,
     id: string & IfConcrete<Result>,
@@ -128,7 +127,7 @@ export interface UndoOptions {
 
 export interface SyncParticipant {
   /**
-   * Runs the work once for this id. A repeat gets the first result, as JSON. If the work returns a refusal, its writes are
+   * Runs the work once for this id. A repeat gets the first result. If the work returns a refusal, its writes are
    * rolled back to a savepoint, and the refusal is recorded. An error from the work passes through: roll back, and nothing is
    * recorded.
    * @throws {Refusal} the id has been undone.
@@ -258,7 +257,6 @@ export function createParticipant(
   const { runtime, namespace, observer, encryption } = node
   const scope = `${namespace}/${name}`
   const wallMs = (): number => Math.round(runtime.clock.wallMs())
-  const resultSubject = `a result of participant "${name}"`
   const onDatabase = databaseParticipant(scope, { ...retention, wallMs }, onRepeat)
   const subject = `the participant "${name}"`
   const running = trackCalls(node, subject)
@@ -299,11 +297,8 @@ export function createParticipant(
     node.nameClaims?.assert('participant', name, database)
     const first = statementRunner(tx)
     const handle = first.handle ?? tx
-    const textOf = (result: unknown): string => {
-      const text = canonicalJson(`result of "${id}"`, result, resultLengthMax)
-      checkJson(node, resultSubject, result, text)
-      return text
-    }
+    const textOf = (result: unknown): string =>
+      stringifySorted(`result of "${id}"`, result, resultLengthMax)
     const refused = (refusal: Refusal): void =>
       trackRefusalMarker([tx, handle], {
         write: (other) => rewriteRefusal(other as Transaction, id, refusal),

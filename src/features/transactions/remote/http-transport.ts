@@ -11,7 +11,6 @@ import type {
   RemoteBranch,
 } from '../../../core/primitives/remote-branch/types.ts'
 import type { HttpClientResponse, HttpRequest } from '../../../core/runtime/network.ts'
-import { checkJson } from '../../../core/values/serializer.ts'
 import { type Fetch, sendByFetch } from './fetch-sender.ts'
 import { readReply } from './reply.ts'
 import {
@@ -97,8 +96,6 @@ export function httpTransport(
         url += `&phase2_url=${encode(targetOf(protocol, 'commit').address)}`
       }
       const body = toBody(request.input)
-      if (operation === 'try' || operation === 'action')
-        checkJson(caller, `the input of ${target.address}`, request.input, body)
       const { network, timers } = caller.runtime
       const exchange = (sent: HttpRequest) =>
         send === undefined ? network.request(sent) : sendByFetch(send, timers, sent)

@@ -22,7 +22,6 @@ import { rejectionOf } from '../../../core/primitives/remote-branch/failures.ts'
 import { deriveGid } from '../../../core/primitives/remote-branch/ids.ts'
 import { branchOperations } from '../../../core/primitives/remote-branch/require-remote.ts'
 import type {
-  BranchCaller,
   BranchOperation,
   BranchRequest,
   BranchResponse,
@@ -31,7 +30,6 @@ import type {
 import { upstreamName } from '../../../core/runtime/http/client.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
-import { checkJson } from '../../../core/values/serializer.ts'
 import type { Fetch } from './fetch-sender.ts'
 import {
   type HeaderValues,
@@ -191,16 +189,7 @@ function transportOf(target: string | object, options: HttpOptions): Transport {
 }
 
 /** The input as it would arrive over HTTP. */
-function sentInput(
-  caller: BranchCaller,
-  address: string,
-  { operation, input }: BranchCall,
-): unknown {
-  const body = toBody(input)
-  if (operation === 'try' || operation === 'action')
-    checkJson(caller, `the input of ${address}`, input, body)
-  return fromBody(body, true)
-}
+const sentInput = ({ input }: BranchCall): unknown => fromBody(toBody(input), true)
 
 function rpcTransport(address: string, method: Method<unknown, unknown>): Transport {
   const callMethod: typeof method = async (call, options) => {
@@ -221,9 +210,9 @@ function rpcTransport(address: string, method: Method<unknown, unknown>): Transp
   return {
     addressOf: () => address,
     reportsState: () => true,
-    async send(caller, { signal, ...call }, headers) {
+    async send(_, { signal, ...call }, headers) {
       const timeoutMs = Math.min(Math.ceil(call.timeoutMs), 3_600_000)
-      const input = sentInput(caller, address, call)
+      const input = sentInput(call)
       const response = await callMethod(
         { ...call, input },
         { timeoutMs, headers, ...(signal && { signal }) },
@@ -243,7 +232,7 @@ function localTransport({ name, rpc }: LocalBranch<unknown, unknown>): Transport
     reportsState: () => true,
     send(caller, { signal, ...call }, headers) {
       const { timeoutMs } = call
-      const input = sentInput(caller, `local:${name}`, call)
+      const input = sentInput(call)
       const response = new Promise<BranchResponse>((resolve, reject) => {
         const timer = caller.runtime.timers.schedule(timeoutMs, () =>
           reject(new Error(`waited ${timeoutMs} ms`)),

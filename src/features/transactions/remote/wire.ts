@@ -6,7 +6,7 @@ import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { BranchRequest } from '../../../core/primitives/remote-branch/types.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import { parseExactJson } from '../../../core/runtime/text/exact-json.ts'
-import { isStackOverflow, nestingError } from '../../../core/values/nesting.ts'
+import { encodeJson, jsonForOthers } from '../../../core/values/json/encode.ts'
 
 /** The input of an RPC procedure that serves a branch. */
 export type BranchCall<Input = unknown> = Omit<BranchRequest<Input>, 'signal'>
@@ -47,13 +47,10 @@ export const JsonText: typeof RawJson = processWide('wire.JsonText', () => RawJs
 
 /** `undefined` becomes an empty body. @throws {InvalidArgumentError} */
 export function toBody(input: unknown): string {
-  let text: string
-  try {
-    text = input instanceof JsonText ? input.text : (JSON.stringify(input) ?? '')
-  } catch (cause) {
-    if (isStackOverflow(cause)) throw nestingError('the input of a remote branch')
-    throw new InvalidArgumentError('the input of a remote branch is not JSON', { cause })
-  }
+  const text =
+    input instanceof JsonText
+      ? input.text
+      : (jsonForOthers('the input of a remote branch', input) ?? '')
   if (!isOversized(text)) return text
   throw new InvalidArgumentError(`the input of a remote branch has more than ${bodyBytesMax} bytes`)
 }
@@ -61,18 +58,13 @@ export function toBody(input: unknown): string {
 export const fromBody = (text: string, isFromJavaScript = false): unknown =>
   text === '' ? undefined : parseExactJson(text, isFromJavaScript)
 
-/** Turns each `bigint`, as in the rows of Prisma, into the string of its digits. A value without one is returned as it is. */
-export function withoutBigInts(value: unknown): unknown {
-  let hasBigInt = false
-  try {
-    const text = JSON.stringify(value, (_, member: unknown) => {
-      hasBigInt ||= typeof member === 'bigint'
-      return typeof member === 'bigint' ? String(member) : member
-    })
-    return hasBigInt ? JSON.parse(text) : value
-  } catch {
-    return value // its caller reports that it is not JSON
-  }
+/**
+ * A value as other programs get it. Each `bigint`, as in the rows of Prisma, is the string of its digits.
+ * @throws {InvalidArgumentError} JSON would drop a part.
+ */
+export function toWireValue(subject: string, value: unknown): unknown {
+  const encoded = encodeJson(subject, value, { isForOthers: true, bigintJson: String })
+  return encoded && JSON.parse(encoded.text)
 }
 
 /** `encodeURIComponent` throws on a lone surrogate. */

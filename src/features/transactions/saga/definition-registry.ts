@@ -2,9 +2,11 @@
  * The definitions this process knows, by name and version. During a rolling deploy two versions live side
  * by side, and each instance ends on the one it began with.
  */
+
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { Observer } from '../../../core/observability/observer.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
+import { restoreEmbedded } from '../../../core/values/json/embedded.ts'
 import { type PlannedStep, type SagaPlan, shapeLetter } from './definition.ts'
 import type { ParkedInfo, ResultReader, SagaState, StepState } from './state.ts'
 import {
@@ -108,7 +110,7 @@ export function isClaimable(
 export function resultReader(plan: SagaPlan | undefined): ResultReader {
   return (stored, name) => {
     const values = plan?.steps.find((step) => step.name === name)?.resultValues ?? plan?.inputValues
-    return values === undefined ? JSON.parse(JSON.stringify(stored)) : values.decode(stored)
+    return values === undefined ? restoreEmbedded(stored) : values.decode(stored)
   }
 }
 

@@ -134,7 +134,7 @@ export function defineSaga<Input = unknown>(
   requireRetention(`of the saga "${name}"`, retainMs)
   requireCodec(`codec of the saga "${name}"`, codec)
   const schema = input === undefined ? {} : { input }
-  const inputValues = createSerializer(context, `input of saga "${name}"`, codec)
+  const inputValues = createSerializer(`input of saga "${name}"`, codec)
   const { parkedRetryMs = parkedRetryMsDefault } = options
   const settings = { name, version, timeoutMs, concurrency, ttlMs, retainMs, context, codec }
   return withSteps({ ...settings, ...schema, parkedRetryMs, inputValues, steps: [], shape: '' }, [])
@@ -274,8 +274,8 @@ function planStep(
       kind,
     ),
     refusalIsFinal,
-    resultValues: createSerializer(context, `the result of ${subject}`, codec),
-    inputValues: createSerializer(context, `the input of ${subject}`, codec),
+    resultValues: createSerializer(`the result of ${subject}`, codec),
+    inputValues: createSerializer(`the input of ${subject}`, codec),
     ...target,
   }
 }

@@ -14,6 +14,8 @@ import type { Begun, DecisionKind } from '../../../core/primitives/decision/deci
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { canonicalJson } from '../../../core/values/canonical-json.ts'
+import { embedText } from '../../../core/values/json/embedded.ts'
+import { joinTypes } from '../../../core/values/json/text.ts'
 import { resumeParked } from '../steps/parking.ts'
 import { createGid } from '../steps/step-ids.ts'
 import { withEarlyInput } from './calls/arguments.ts'
@@ -133,7 +135,7 @@ export function createSagaEngine(
     if (kind === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
     const id = requestedId ?? newId()
     requireText('id', id, 200)
-    const text = plan.inputValues.stringify(input) ?? 'null'
+    const text = joinTypes(plan.inputValues.stringify(input) ?? { text: 'null' })
     requireLength(`input of saga "${name}"`, text, inputLengthMax)
     const key = keyOf(name, id)
     const checked =
@@ -262,12 +264,7 @@ export function createSagaEngine(
 function withFirstIntent(plan: SagaPlan, state: SagaState, inputText: string): SagaState {
   const intent = recordIntent(state, { kind: 'run', index: 0 }, state.startedAtMs)
   if (plan.steps[0]?.derive === undefined) return intent
-  return withEarlyInput(
-    { plan, nested: new Map() },
-    intent,
-    0,
-    state.input ?? JSON.parse(inputText),
-  )
+  return withEarlyInput({ plan, nested: new Map() }, intent, 0, state.input ?? embedText(inputText))
 }
 
 /** Ids sort by time, so that concurrent sagas are adjacent in the store. */

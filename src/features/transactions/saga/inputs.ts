@@ -8,7 +8,8 @@ import type { RecordStore } from '../../../core/ports/record-store.ts'
 import { withStoreRetries } from '../../../core/primitives/decision/conditional-write.ts'
 import { centuryMs } from '../../../core/primitives/decision/decision.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
-import { storedCanonicalJson } from '../../../core/values/canonical-json.ts'
+import { embedText, isSameEmbedded } from '../../../core/values/json/embedded.ts'
+import { splitTypes } from '../../../core/values/json/text.ts'
 import { type CheckedInput, checkInput } from '../steps/checked-input.ts'
 import type { SagaPlan } from './definition.ts'
 import type { SagaState } from './state.ts'
@@ -37,12 +38,14 @@ export function createInputStore(
 ): SagaInputStore {
   return {
     async store(key, text) {
-      if (text.length <= inlineLengthMax) return { input: JSON.parse(text) }
+      // As in 0.6, the JSON alone decides where the input is, so that a repeat finds it.
+      const length = splitTypes(text).text.length
+      if (length <= inlineLengthMax) return { input: embedText(text) }
       const write = { space, key, expected: 'absent', value: text } as const
       while ((await withStoreRetries(runtime, () => records.put(write))) === undefined) {
         const existing = await records.get(space, key)
         if (existing === undefined) continue
-        if (!isSameInput(JSON.parse(existing.value), JSON.parse(text))) {
+        if (!isSameEmbedded(embedText(existing.value), embedText(text))) {
           throw new KeyReusedError(`"${key}" was already used with different input`, {
             details: { key },
           })
@@ -56,7 +59,7 @@ export function createInputStore(
     async load(key, state) {
       if (state.inputLength === undefined) return state.input
       const stored = await withStoreRetries(runtime, () => records.get(space, key))
-      if (stored !== undefined) return JSON.parse(stored.value)
+      if (stored !== undefined) return embedText(stored.value)
       throw new CorruptDataError(
         `the input of "${key}" is missing from the store; the saga cannot continue`,
       )
@@ -72,12 +75,6 @@ export function createInputStore(
   }
 }
 
-/** Compares two inputs, ignoring the order of properties. */
-export function isSameInput(a: unknown, b: unknown): boolean {
-  const text = (input: unknown): string => storedCanonicalJson('input', input)
-  return text(a) === text(b)
-}
-
 /**
  * Validates the input as the steps will get it. A repeat joins its saga even if a rule of the schema, such as "in the
  * future", no longer holds.
@@ -90,10 +87,12 @@ export async function validateInput(
 ): Promise<CheckedInput | undefined> {
   if (schema === undefined) return undefined
   try {
-    return (await checkInput(schema, inputValues.parse(text), `input of saga "${name}"`)).checked
+    return (
+      await checkInput(schema, inputValues.parse(splitTypes(text)), `input of saga "${name}"`)
+    ).checked
   } catch (error) {
     const existing = await readExisting()
-    if (existing !== undefined && isSameInput(existing, JSON.parse(text))) return undefined
+    if (existing !== undefined && isSameEmbedded(existing, embedText(text))) return undefined
     throw error
   }
 }
@@ -113,7 +112,7 @@ export async function joinExisting(
   if (state === null) return // cancelled before it was started, whatever the input
   // `store` has already compared large inputs.
   if (isSeparate && wasSeparate) return
-  if (!isSeparate && !wasSeparate && isSameInput(state.input, inputRef.input)) return
+  if (!isSeparate && !wasSeparate && isSameEmbedded(state.input, inputRef.input)) return
   throw new KeyReusedError(
     `saga "${name}" with id "${id}" was already started with different input`,
     {

@@ -34,7 +34,7 @@ import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.
 import type { RemoteBranch } from '../../../core/primitives/remote-branch/types.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
-import type { AsJson, Codec, IfConcrete } from '../../../core/values/codec.ts'
+import type { AsStored, Codec, IfConcrete } from '../../../core/values/codec.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
 import { runTransaction } from '../steps/run-transaction.ts'
 import type {
@@ -241,7 +241,7 @@ export function saga<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options?: Partial<RetainedOptions<Input>> & { readonly input?: never },
-): Saga<Input, None, AsJson<Input>>
+): Saga<Input, None, AsStored<Input>>
 /**
  * Defines a saga: durable steps that all complete or are compensated in reverse order. If the process crashes, another one
  * continues. A step can run more than once, so make it idempotent by its `id`.

@@ -16,6 +16,8 @@ import { adoptRefusal, innerOutcomeOf } from '../../../core/errors/inner-outcome
 import { refusalLengthMax, shorten } from '../../../core/errors/shorten.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import type { Deadline, Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
+import { embed, recordBytes } from '../../../core/values/json/embedded.ts'
+import { type EncodedJson, encodedLength } from '../../../core/values/json/encode.ts'
 import type { Serializer } from '../../../core/values/serializer.ts'
 import { type SagaOwnership, type SagaState, toStepError } from './state.ts'
 import type { StepResult } from './transitions.ts'
@@ -165,28 +167,30 @@ function isPromise(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { then?: unknown } | null | undefined)?.then === 'function'
 }
 
-/** Later steps see what a step would see after a restart: the result as JSON. */
+/** Later steps see what a step would see after a restart: a copy of the result. */
 function successResult(value: unknown, { values, isRemote }: AttemptOptions): StepResult {
   if (values === undefined || value === null || typeof value === 'boolean') {
     return { kind: 'done', result: value ?? null }
   }
-  let text: string
+  let encoded: EncodedJson
   try {
-    text = values.stringify(value) ?? 'null'
+    encoded = values.stringify(value) ?? { text: 'null' }
   } catch (error) {
     return unstorableResult(errorMessage(error))
   }
-  if (isRemote || text.length <= resultLengthMax) return { kind: 'done', result: JSON.parse(text) }
+  const length = encodedLength(encoded)
+  if (isRemote || length <= resultLengthMax) return { kind: 'done', result: embed(encoded) }
   return unstorableResult(
-    `its result is ${text.length} characters long; at most ${resultLengthMax} are kept`,
+    `its result is ${length} characters long; at most ${resultLengthMax} are kept`,
   )
 }
 
 /** Rejects a result that would make the saga outgrow its record. The limit leaves room to record a full rollback. */
 export function enforceSizeLimit(state: SagaState, ending: AttemptResult): AttemptResult {
   if (ending.kind !== 'done' || typeof ending.result === 'number') return ending
-  if (JSON.stringify(ending.result).length < smallResultLength) return ending
-  return requireRoom(stateBytes(state) + jsonBytes(ending.result), ending)
+  const bytes = recordBytes(ending.result)
+  if (bytes < smallResultLength) return ending
+  return requireRoom(stateBytes(state) + bytes, ending)
 }
 
 export function requireRoom(bytes: number, ending: AttemptResult): AttemptResult {
@@ -198,15 +202,12 @@ export function requireRoom(bytes: number, ending: AttemptResult): AttemptResult
 
 /** Includes room for the progress that items have yet to record. */
 export function stateBytes(state: SagaState): number {
-  let bytes = jsonBytes(state) + (state.inputLength ?? 0)
+  let bytes = recordBytes(state) + (state.inputLength ?? 0)
   for (const { items = [] } of state.steps)
     for (const { status } of items)
       bytes += status === 'done' ? itemUndoBytes : itemRunBytes + itemUndoBytes
   return bytes
 }
-
-export const jsonBytes = (value: unknown): number =>
-  new TextEncoder().encode(JSON.stringify(value)).length
 
 /** The failure is final, because the effect has happened and another attempt would return the same result. */
 function unstorableResult(reason: string): StepResult & { readonly thrown: unknown } {

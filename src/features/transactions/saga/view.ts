@@ -8,6 +8,7 @@ import type { DecisionRunner } from '../../../core/primitives/decision/decision-
 import { parkedWatch } from '../../../core/primitives/decision/parked-watch.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision, Decisions } from '../../../core/primitives/decision/types.ts'
+import { restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 import { toStepSummary } from '../steps/step-summary.ts'
 import { type DefinitionRegistry, resultReader } from './definition-registry.ts'
@@ -85,7 +86,9 @@ function viewFields(
     name,
     version,
     // The history of attempts is for the console's page of one saga, which reads the record.
-    steps: listSteps(steps).map(({ failed: _, input: __, rejected: ___, ...step }) => step),
+    steps: listSteps(steps).map(({ failed: _, input: __, rejected: ___, ...step }) =>
+      typesOf(step.result) ? { ...step, result: restoreEmbedded(step.result) } : step,
+    ),
     startedAtMs,
     ...(cause ? { cause } : {}),
     ...(parked ? { parked } : {}),

@@ -4,7 +4,7 @@
 import type { Refusal } from '../../../core/errors/errors.ts'
 import type { Waiting } from '../../../core/ports/node.ts'
 import type { RemoteBranch } from '../../../core/primitives/remote-branch/types.ts'
-import type { AsJson, Codec } from '../../../core/values/codec.ts'
+import type { AsStored, Codec } from '../../../core/values/codec.ts'
 
 export type With<Results, Name extends string, Result> = Results & {
   readonly [Key in Name]: Result
@@ -15,14 +15,14 @@ export type Without<Name extends string> = { readonly [Key in Name]?: undefined 
 
 export type Answer<Result> = Result | Refusal | Promise<Result | Refusal>
 
-/** A result as later steps get it. Without a codec it is JSON, and `undefined` is `null`. */
+/** A result as later steps get it. Without a codec, `undefined` is `null`. */
 export type StoredResult<Result, Chosen = undefined> = [Chosen] extends [Codec]
   ? Result
   : unknown extends Result
     ? Result
     : Result extends undefined
       ? null
-      : AsJson<Result>
+      : AsStored<Result>
 
 export interface SagaStep<Input, Results, Result, Stored = Result> {
   /**

@@ -51,8 +51,7 @@ export interface RetainedOptions<Input> extends TransactionOptions<Input> {
    */
   readonly retainMs?: number
   /**
-   * `lossless` from `holdfast/codecs` preserves `Date`, `Map` and `bigint` in the input and results.
-   * @defaultValue JSON
+   * Replaces the default encoding, such as to keep your own classes.
    */
   readonly codec?: Codec
 }

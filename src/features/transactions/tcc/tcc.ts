@@ -12,7 +12,7 @@ import { optionNames } from '../../../core/options/option-names.ts'
 import type { DurableTransaction, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { requireRetention } from '../../../core/primitives/decision/decision.ts'
-import type { AsJson, Codec, IfConcrete } from '../../../core/values/codec.ts'
+import type { AsStored, Codec, IfConcrete } from '../../../core/values/codec.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
 import { defineCoordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
@@ -190,7 +190,7 @@ export function tcc<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options?: Partial<RetainedOptions<Input>> & JoinOptions & { readonly input?: never },
-): Tcc<Input, Record<never, never>, AsJson<Input>>
+): Tcc<Input, Record<never, never>, AsStored<Input>>
 /**
  * Defines a TCC (try, confirm, cancel) transaction: every step reserves, and then all reservations are confirmed or all
  * are cancelled. If the process crashes, another one finishes. `confirm` and `cancel` must be idempotent.

@@ -1,6 +1,7 @@
 /**
  * Keeps what a local `try` returned until its `cancel` needs it. The result may be the only handle on the reservation.
  */
+
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { outcomeOf } from '../../../core/errors/errors.ts'
 import { withStoreRetries } from '../../../core/primitives/decision/conditional-write.ts'
@@ -8,6 +9,7 @@ import { centuryMs, retainMsDefault } from '../../../core/primitives/decision/de
 import type { DecisionDocument } from '../../../core/primitives/decision/decision-document.ts'
 import { updateDecision } from '../../../core/primitives/decision/update-decision.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
+import { embeddedText, embedText } from '../../../core/values/json/embedded.ts'
 import type { Round } from '../coordinator/round.ts'
 import type { BranchState, CommitState } from '../coordinator/state.ts'
 
@@ -25,7 +27,7 @@ export async function saveResult(round: Round, index: number): Promise<void> {
   if (state.steps.every(({ status }) => status === 'prepared')) return
   if (state.steps.length <= inlineBranchesMax) return round.save()
   const records = await node.port('records')
-  const record = { space, key: `${state.gid}/${index}`, value: JSON.stringify(step.result) }
+  const record = { space, key: `${state.gid}/${index}`, value: embeddedText(step.result) }
   await withStoreRetries(node.runtime, () =>
     records.put({ ...record, expected: 'absent', expiresInMs: retainMsDefault }),
   )
@@ -41,7 +43,7 @@ export async function loadResults({ node, state }: Round): Promise<void> {
     const page = await withStoreRetries(node.runtime, () => records.list(space, range))
     for (const { key, value } of page) {
       const step = key.startsWith(prefix) && state.steps[Number(key.slice(prefix.length))]
-      if (step) step.result = JSON.parse(value)
+      if (step) step.result = embedText(value)
     }
     after = page.at(-1)?.key
   }

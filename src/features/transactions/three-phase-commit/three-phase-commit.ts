@@ -10,7 +10,7 @@ import { requireOneOf } from '../../../core/options/arguments.ts'
 import { type Optional, withDefault } from '../../../core/options/defaults.ts'
 import { optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import type { AsJson, IfConcrete } from '../../../core/values/codec.ts'
+import type { AsStored, IfConcrete } from '../../../core/values/codec.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
 import { defineCoordinated } from '../coordinator/definition.ts'
 import { type TransactionOptions, transactionOptions } from '../steps/transaction-options.ts'
@@ -71,7 +71,7 @@ export function threePhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options: Optional<ThreePhaseOptions<Input>, 'version'> & { readonly input?: never },
-): Atomic<Input, Record<never, never>, AsJson<Input>>
+): Atomic<Input, Record<never, never>, AsStored<Input>>
 /**
  * Defines a three-phase commit (experimental), with the steps of `twoPhaseCommit`. It releases locks without the
  * coordinator, but during a network partition one database can commit while another rolls back.

@@ -11,14 +11,14 @@ import {
 } from '../../../core/errors/errors.ts'
 import { markCrossed, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { requireInteger, requireText } from '../../../core/options/arguments.ts'
-import { canonicalJson } from '../../../core/values/canonical-json.ts'
-import type { AsJson, IfConcrete } from '../../../core/values/codec.ts'
+import type { AsStored, IfConcrete } from '../../../core/values/codec.ts'
+import { parseValue, stringifySorted } from '../../../core/values/json/text.ts'
 import { type RedoLog, storedLength, writesLengthMax } from './redo-log.ts'
 import { Conflict, type ScheduledAttempt, type Scheduler, type Table } from './scheduler.ts'
 
 /** Keys have 1 to 200 characters. Values go through JSON, at most 65_536 characters each. */
 export interface StoreTransaction<Value> {
-  get(key: string & IfConcrete<Value>): Promise<AsJson<Value> | undefined>
+  get(key: string & IfConcrete<Value>): Promise<AsStored<Value> | undefined>
   /** In generic code, where the stored form of `Value` is not known. */
   get(key: string): Promise<Value | undefined>
   /** Writes the key in this transaction. */
@@ -40,18 +40,16 @@ const valueLengthMax = 65_536
 interface AttemptOptions {
   /** Rejects when the work must end. A commit that has begun goes on without its caller. */
   readonly interrupted: Promise<never>
-  /** Reports what JSON loses of a value. */
-  check(value: unknown, text: string): void
 }
 
 export async function runStoreAttempt<Value, Result>(
   { table, scheduler, log }: OpenStore,
   startOrder: number,
   work: (tx: StoreTransaction<Value>) => Result | Promise<Result>,
-  { interrupted, check }: AttemptOptions,
+  { interrupted }: AttemptOptions,
 ): Promise<Result> {
   const scheduled = scheduler.begin(startOrder)
-  const { tx, writes, finished, end } = createWorkspace<Value>(scheduled, table, check)
+  const { tx, writes, finished, end } = createWorkspace<Value>(scheduled, table)
   const working = (async () => work(tx))()
   let durable: Promise<void>
   let hasWritten = false
@@ -85,11 +83,7 @@ export async function runStoreAttempt<Value, Result>(
   }
 }
 
-function createWorkspace<Value>(
-  scheduled: ScheduledAttempt,
-  table: Table,
-  check: AttemptOptions['check'],
-) {
+function createWorkspace<Value>(scheduled: ScheduledAttempt, table: Table) {
   const writes = new Map<string, string | undefined>()
   let last: Promise<unknown> = Promise.resolve()
   /** The first call that failed fails the attempt, even if the work catches its error. */
@@ -124,14 +118,13 @@ function createWorkspace<Value>(
     get: (key: string) =>
       enqueue(key, async () => {
         const text = writes.has(key) ? writes.get(key) : await scheduled.read(key)
-        return text === undefined ? undefined : JSON.parse(text)
+        return text === undefined ? undefined : (parseValue(text) as never)
       }),
     set(key, value) {
       // Serialize now, because the work may change the value before the queued call runs.
       let text: string
       try {
-        text = canonicalJson(`value of "${key}"`, value, valueLengthMax)
-        check(value, text)
+        text = stringifySorted(`value of "${key}"`, value, valueLengthMax)
       } catch (error) {
         return enqueue(key, () => Promise.reject(error))
       }

@@ -28,7 +28,6 @@ import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { onAbort } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
-import { checkJson } from '../../../core/values/serializer.ts'
 import { retryConflicts } from '../isolation/conflict-retry.ts'
 import { runOptionNames } from '../steps/transaction-options.ts'
 import { type ConcurrencyControl, isConflict } from './scheduler.ts'
@@ -110,8 +109,6 @@ function createStore<Value>(
   const calls = trackCalls(node, `the store "${name}"`)
   const lifecycle = createLifecycle(`the store "${name}"`, { drain: calls.drain })
   const runSubject = `run() of store "${name}"`
-  const valueSubject = `a value of store "${name}"`
-  const check = (value: unknown, text: string): void => checkJson(node, valueSubject, value, text)
   const opener = createStoreOpener(node, name, control, lifecycle.signal)
   /** Settles when all transactions that must run alone have ended. */
   let starving: Promise<unknown> = Promise.resolve()
@@ -153,7 +150,7 @@ function createStore<Value>(
       const startedMs = clock.monotonicMs()
       try {
         const store = await opener.opened(interrupted)
-        return await runStoreAttempt(store, startOrder, work, { interrupted, check })
+        return await runStoreAttempt(store, startOrder, work, { interrupted })
       } finally {
         progress.longestMs = Math.max(progress.longestMs, clock.monotonicMs() - startedMs)
       }

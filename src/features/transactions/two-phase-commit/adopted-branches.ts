@@ -2,8 +2,10 @@
  * The branches of a transaction whose definition this process lacks. Each is looked for in all databases that the process has,
  * because steps may have been renamed, reordered or moved since.
  */
+
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import type { BranchOutcome } from '../../../core/ports/database-store.ts'
+import { embedText } from '../../../core/values/json/embedded.ts'
 import type { CommitPlan, Participants, StepStore } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
 import { type BranchState, isDeclared } from '../coordinator/state.ts'
@@ -62,7 +64,7 @@ export function adoptedParticipants(round: Round, plans: readonly CommitPlan[]):
       return agree(await Promise.all(local.map((step) => locate(step))), key, outcome)
     const note = await (await locate(last)).note(key, 'rolled-back')
     if (note === 'rolled-back') return note
-    last.result = JSON.parse(node.encryption.decrypt(note, ['branch', key]))
+    last.result = embedText(node.encryption.decrypt(note, ['branch', key]))
     last.status = 'done'
     return 'committed'
   }

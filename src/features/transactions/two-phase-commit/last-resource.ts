@@ -6,7 +6,7 @@
 import { isEndedByWork } from '../../../core/errors/ended-transaction.ts'
 import { ConfigurationError, InvalidArgumentError, isRefusal } from '../../../core/errors/errors.ts'
 import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
-import { canonicalJson } from '../../../core/values/canonical-json.ts'
+import { embedText, sortedText } from '../../../core/values/json/embedded.ts'
 import type { Arbiter } from '../coordinator/protocol.ts'
 import type { Round } from '../coordinator/round.ts'
 import type { StepContext } from '../steps/step.ts'
@@ -32,7 +32,7 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
       if (catchRejection(result, () => {})) {
         throw new InvalidArgumentError('it returned a promise; expected synchronous work on SQLite')
       }
-      const text = canonicalJson(
+      const text = sortedText(
         'its result',
         round.plan.steps[index]?.values.encode(result),
         resultLengthMax,
@@ -57,7 +57,7 @@ export function lastResourceArbiter(resources: Resources, round: Round): Arbiter
       // The record of a commit is the step's result as JSON, so it cannot equal this word.
       const record = await store.note(key(), 'rolled-back')
       if (record === 'rolled-back') return record
-      step.result = JSON.parse(encryption.decrypt(record, ['branch', key()]))
+      step.result = embedText(encryption.decrypt(record, ['branch', key()]))
       step.status = 'done'
       return 'committed'
     },

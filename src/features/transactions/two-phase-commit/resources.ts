@@ -27,7 +27,7 @@ export interface AtomicStep<Input, Results, Result, Tx> {
   readonly database: BranchDatabase<Tx>
   /**
    * Runs at most once, in the open transaction `tx`: do not commit it, and do not keep it. On SQLite it is synchronous.
-   * The result is kept as JSON, at most 16_384 characters.
+   * The result has at most 16_384 characters when encoded.
    */
   readonly run: (
     input: Input,

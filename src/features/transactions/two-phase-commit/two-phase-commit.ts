@@ -12,7 +12,7 @@ import type { LastResort } from '../../../core/options/last-overload.ts'
 import { optionNames } from '../../../core/options/option-names.ts'
 import type { DurableTransaction, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import type { AsJson, IfConcrete } from '../../../core/values/codec.ts'
+import type { AsStored, IfConcrete } from '../../../core/values/codec.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
 import { defineCoordinated } from '../coordinator/definition.ts'
 import type { OperatorActions } from '../coordinator/operator.ts'
@@ -126,7 +126,7 @@ export function twoPhaseCommit<Input = unknown>(
   node: HoldfastNode,
   name: string & IfConcrete<Input>,
   options?: Partial<TransactionOptions<Input>> & JoinOptions & { readonly input?: never },
-): TwoPhaseCommit<Input, Record<never, never>, AsJson<Input>>
+): TwoPhaseCommit<Input, Record<never, never>, AsStored<Input>>
 /**
  * Defines a two-phase commit: one atomic transaction over several databases. If the process crashes, another one finishes,
  * and prepared transactions keep their row locks until then.

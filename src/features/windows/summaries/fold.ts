@@ -18,7 +18,7 @@ export interface FoldOptions<Value, State, Result> {
   readonly add: (state: State, value: Value) => State
   /** Returns the state of the values of both, as when slices or sessions are combined. It may change its arguments. */
   readonly merge: (state: State, other: State) => State
-  /** Returns the result of a window, which is sent as JSON. */
+  /** Returns the result of a window. */
   readonly result: (state: State) => Result
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { requireInteger, requireList, requireNumber } from '../../../core/options/arguments.ts'
-import type { AsJson, OnlyIfJsonChanges } from '../../../core/values/codec.ts'
+import type { AsJson, OnlyIfStoringChanges } from '../../../core/values/codec.ts'
 import { createSummary, jsonInput, numberInput, type Summary } from './summary.ts'
 
 const countersMax = 10_000
@@ -44,7 +44,7 @@ function createCounters<Item>(sizeMax: number) {
  */
 export function top<Value>(
   count: number,
-  ...none: OnlyIfJsonChanges<Value>
+  ...none: OnlyIfStoringChanges<Value, AsJson<Value>>
 ): Summary<Value, readonly AsJson<Value>[]>
 export function top<Value>(count: number): Summary<Value, readonly Value[]>
 export function top<Value>(count: number): Summary<Value, readonly Value[]> {
@@ -52,7 +52,6 @@ export function top<Value>(count: number): Summary<Value, readonly Value[]> {
   return createSummary<string, Map<string, number>, readonly Value[]>({
     ...createCounters<string>(countersMax),
     name: 'top',
-    readsJson: true,
     // A hundred of them fit into one message.
     input: (value) => jsonInput(value, 500),
     result: (counts) =>

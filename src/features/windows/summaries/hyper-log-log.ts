@@ -52,7 +52,6 @@ export function distinct(): Summary<unknown, number> {
   const hash = textHash()
   return createSummary<number, Sketch, number>({
     name: 'distinct',
-    readsJson: true,
     input(value) {
       const { high, low } = hash(jsonInput(value, 262_144))
       return (high % registers) * 2 ** 32 + low

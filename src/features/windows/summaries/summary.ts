@@ -6,7 +6,7 @@
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireDataNumber, requireLength, shownValue } from '../../../core/options/arguments.ts'
 import { processWide } from '../../../core/runtime/modules/process-wide.ts'
-import { stringifyJson } from '../../../core/values/nesting.ts'
+import { jsonForOthers } from '../../../core/values/json/encode.ts'
 
 export interface Summary<Value, Result> {
   /** The result of a window with these values. */
@@ -20,8 +20,6 @@ export interface Summary<Value, Result> {
 export interface Accumulator<Input = unknown, State = unknown, Result = unknown> {
   /** Stored, so that no other summary reads its states. */
   readonly name: string
-  /** It compares values by their JSON. */
-  readonly readsJson?: boolean
   /** Called once for each event. @throws {InvalidArgumentError} */
   input(value: unknown): Input
   empty(): State
@@ -54,7 +52,6 @@ function combine(unsorted: readonly (readonly [string, Accumulator])[]): Accumul
     parts.map(([, part], index) => call(part, index))
   const combined: Accumulator<unknown[], unknown[], unknown> = {
     name: `{ ${parts.map(([name, part]) => `${name}: ${part.name}`).join(', ')} }`,
-    readsJson: parts.some(([, part]) => part.readsJson),
     input: (value) => each((part) => part.input(value)),
     empty: () => each((part) => part.empty()),
     add: (states, inputs) => each((part, index) => part.add(states[index], inputs[index])),
@@ -97,7 +94,7 @@ export function numberInput(value: unknown): number {
 
 /** Values are equal if their JSON is. */
 export function jsonInput(value: unknown, lengthMax: number): string {
-  const text = stringifyJson('value', value) as string
+  const text = jsonForOthers('value', value) as string
   requireLength('value as JSON', text, lengthMax)
   return text
 }

@@ -10,6 +10,7 @@ import {
 } from '../../../core/errors/describe-error.ts'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { toHex } from '../../../core/runtime/bytes.ts'
+import { restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
 import type { WorkAttempt, WorkValue } from './types.ts'
 
 /** Shared references are written out each time, so a small value can be a huge tree. */
@@ -36,6 +37,7 @@ export function toPlainJson(root: unknown): unknown {
     if (typeof value === 'bigint') return { $bigint: String(value) }
     if (typeof value === 'number' && !Number.isFinite(value)) return { $number: String(value) }
     if (typeof value !== 'object' || value === null) return value
+    if (typesOf(value) !== undefined) return convert(restoreEmbedded(value))
     if (ancestors.has(value)) return { $circular: true }
     if (parts > partsMax || ancestors.size >= depthMax) return { $truncated: true }
     ancestors.add(value)

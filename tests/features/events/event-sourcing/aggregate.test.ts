@@ -213,10 +213,11 @@ test('CQ-5: a snapshot uses the codec, unless that would change the state', asyn
     let calls = 0
     function apply(state: Map<number, bigint>, event: number) {
       calls += 1
-      return state.set(event, (state.get(event) ?? 0n) + 1n)
+      // Only a codec keeps a cycle.
+      return state.set(event, (state.get(event) ?? 0n) + 1n).set(0, state as never)
     }
     const { get } = aggregate(reader, 'a', { initial: new Map(), apply, codec, snapshotVersion })
-    expect(await get('ann')).toEqual(new Map([[1, 40n]]))
+    expect((await get('ann')).get(1)).toBe(40n)
     return calls
   }
   expect([await replays(lossless, 1), await replays(lossless, 1)]).toEqual([40, 0])

@@ -63,7 +63,7 @@ test('CQ-1: nothing is stored that could not be replayed', async ({ node, ask })
     apply: (state, event) => (event === 'forgotten' ? (undefined as never) : state),
   })
   expect(await code(run('k', () => ['good', 'bad']))).toBe('schema-mismatch')
-  for (const events of [['forgotten'], [1n], ['x'.repeat(300_000)], Promise.resolve([])]) {
+  for (const events of [['forgotten'], [Symbol()], ['x'.repeat(300_000)], Promise.resolve([])]) {
     expect(await code(run('k', () => events as never))).toBe('invalid-argument')
   }
   expect(await code(run('k\0', () => []))).toBe('invalid-argument')
@@ -71,9 +71,9 @@ test('CQ-1: nothing is stored that could not be replayed', async ({ node, ask })
   expect(ask('SELECT * FROM holdfast_event')).toEqual([])
 })
 
-test('CQ-1: an event that JSON would damage is refused', async ({ node, ask }) => {
+test('CQ-1: an event that would lose a part is refused', async ({ node, ask }) => {
   const { run } = aggregate(node, 'a', { initial: 0, apply: (state) => state })
-  for (const event of [{ cents: Number.NaN }, { seats: new Set(['12a']) }]) {
+  for (const event of [{ cents: () => 1 }, { seats: new WeakSet() }]) {
     expect(await code(run('k', () => [event]))).toBe('invalid-argument')
   }
   expect(ask('SELECT * FROM holdfast_event')).toEqual([])
@@ -137,7 +137,10 @@ test('CQ-5: a snapshot saves the replay, unless it is damaged, of another versio
   expect([await replays(1), await replays(1), await replays(2)]).toEqual([260, 0, 260])
   ask(`UPDATE holdfast_event_snapshot SET state = '{'`)
   expect([await replays(1), await replays(1)]).toEqual([260, 0])
-  expect([await replays(3, new Set()), await replays(3, new Set())]).toEqual([260, 260])
+  const dates = new Set([new Date(0)])
+  expect([await replays(3, dates), await replays(3, dates)]).toEqual([260, 0])
+  const instance = new (class Money {})()
+  expect([await replays(4, instance), await replays(4, instance)]).toEqual([260, 260])
 })
 
 test('SC-5: events and snapshots are encrypted', async ({ another, ask }) => {

@@ -35,8 +35,8 @@ describe.each(Object.entries(kinds))('%s', (_, make) => {
   it(
     'refuses to the sender a Date that its consumers would reject',
     withNode(async ({ node }) => {
-      const { sender } = make(node, { schema: dated })
-      const advice = { code: 'schema-mismatch', message: expect.stringContaining('lossless codec') }
+      const { sender } = make(node, { schema: z.object({ at: z.iso.datetime() }) })
+      const advice = { code: 'schema-mismatch', message: expect.stringContaining('kept as a Date') }
       await expect(sender.send({ at: new Date(7) })).rejects.toMatchObject(advice)
       await expect(sender.sendAll([{ payload: { at: new Date(7) } }])).rejects.toMatchObject(advice)
     }),
@@ -182,7 +182,7 @@ describe.each(Object.entries(kinds))('%s', (_, make) => {
         const { sender, reader } = make(node)
         await expect(sender.send(1, { jobId: 'a' })).rejects.toThrow('did you mean "id"?')
         await expect(sender.sendAll([{ data: 1 }])).rejects.toThrow('did you mean "payload"?')
-        await expect(sender.send(new Map())).rejects.toThrow('is a Map')
+        await expect(sender.send(new WeakMap())).rejects.toThrow('is a WeakMap')
         expect(() => reader.consume(() => {}, { concurrency: 1, attempts: 3 })).toThrow(
           '"attemptsMax"',
         )

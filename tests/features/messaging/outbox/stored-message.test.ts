@@ -46,20 +46,20 @@ describe.each(Object.entries(variants))('%s', (_, sender) => {
     withDatabase(async ({ node, database }) => {
       const send = sender(node, database, queue(node, 'orders', { schema: dated }))
       await node.start()
-      await expect(send({ at: new Date(7) }, { id: 'a' })).rejects.toThrow('lossless codec')
+      await expect(send({ at: 7 }, { id: 'a' })).rejects.toThrow('does not match its schema')
       await expect(send({}, { id: 'a', delay: 5 })).rejects.toThrow('did you mean "delayMs"?')
     }),
   )
 
   it(
-    'accepts a Date where the schema takes its JSON form',
+    'delivers a Date as a Date',
     withDatabase(async ({ node, database, pass }) => {
-      const orders = queue(node, 'orders', { schema: z.iso.datetime() })
+      const orders = queue(node, 'orders', { schema: z.date() })
       const [send, payloads] = [sender(node, database, orders), received(orders)]
       await node.start()
       await send(new Date(0), { id: 'a' })
       await pass()
-      expect(payloads).toEqual([new Date(0).toISOString()])
+      expect(payloads).toEqual([new Date(0)])
     }),
   )
 

@@ -102,21 +102,22 @@ it('items are compared by value, and what JSON would turn into null is refused',
   for (const item of [{ a: 1, b: 2 }, { b: 2, a: 1 }, 1, '1']) set.add(item)
   set.delete(1)
   expect(set.values()).toEqual(['1', { a: 1, b: 2 }])
-  expect(() => set.add(Number.NaN)).toThrow('item of the set is NaN; expected a JSON value')
+  expect(() => set.add(Number.NaN)).toThrow('item of the set is NaN, which JSON cannot carry')
 })
 
 it.each([new Set([1]), new Map([[1, 2]]), /a/, Number.NaN, new Date(Number.NaN), 1n])(
-  'sets and maps refuse %o, which JSON cannot hold',
+  'sets refuse %o, which JSON cannot hold, and maps keep it',
   (part) => {
     const [set, map] = [orSet().create('a'), lwwMap().create('a')]
     set.add({ part: {} })
-    for (const call of [set.add, set.has, set.delete, (value: unknown) => map.set('key', value)])
+    for (const call of [set.add, set.has, set.delete])
       expect(() => call({ part })).toThrow(expect.objectContaining({ code: 'invalid-argument' }))
-    expect([set.values(), map.keys()]).toEqual([[{ part: {} }], []])
+    map.set('key', { part })
+    expect([set.values(), map.get('key')]).toEqual([[{ part: {} }], { part }])
   },
 )
 
-it.each([new Date(0), undefined, new Set(), new Map(), new Uint8Array(), new URL('a:b')])(
+it.each([new Date(0), undefined, new Uint8Array(), new URL('a:b')])(
   'sets and maps accept %o, which loses no content as JSON',
   (part) => {
     const [set, map] = [orSet().create('a'), lwwMap().create('a')]
@@ -124,7 +125,7 @@ it.each([new Date(0), undefined, new Set(), new Map(), new Uint8Array(), new URL
     set.add(value)
     map.set('key', value)
     const stored = JSON.parse(JSON.stringify(value))
-    expect([set.has(value), set.values(), map.get('key')]).toEqual([true, [stored], stored])
+    expect([set.has(value), set.values(), map.get('key')]).toEqual([true, [stored], value])
     expect(() => set.add([part, new Set([1])])).toThrow('has a Set at [1]')
   },
 )

@@ -141,7 +141,8 @@ describe('hello', () => {
         callId: 'k',
         keyed: true,
         headers: encodeHeaders({ h: 'v' }),
-        payload: jsonCodec.encode({ n: 1n }),
+        // Without the annotations, which follow as whitespace.
+        payload: jsonCodec.encode({ n: 1n }).filter((byte, at) => at === 0 || byte > 32),
       },
       1_500,
     )

@@ -73,12 +73,13 @@ it(
 )
 
 it(
-  'reports input that JSON would lose',
+  'refuses input that JSON would lose',
   withNode(async (fixture) => {
     const { node } = await fakeServices(fixture)
-    const event = vi.spyOn(node.observer, 'event')
-    await caller(node, remoteBranch('http://127.0.0.1/'))('try', 'a', { tags: new Set([1]) })
-    expect(event).toHaveBeenCalledWith('valueNotJson', expect.objectContaining({ path: 'tags' }))
+    const sending = caller(node, remoteBranch('http://127.0.0.1/'))('try', 'a', {
+      tags: new Set([1]),
+    })
+    await expect(sending).rejects.toThrow('has a Set at tags')
     await node.stop()
   }),
 )

@@ -54,7 +54,7 @@ describe('idempotency', () => {
       const dated = await charges.run('date', {}, async () => results.date)
       expect(dated).toStrictEqual({
         status: 'replayed',
-        response: { at: '1970-01-01T00:00:00.000Z', list: [null] },
+        response: { at: new Date(0), list: [undefined] },
       })
     }),
   )

@@ -32,7 +32,7 @@ describe('keep', () => {
           return reply
         })
       await expect(charge('first', true)).rejects.toThrow('the power went')
-      const response = { receipt: 'first', at: '1970-01-01T00:00:00.000Z' }
+      const response = { receipt: 'first', at: new Date(0) }
       expect(await charge('second')).toEqual({ status: 'replayed', response })
       expect(await charge('third')).toEqual({ status: 'replayed', response })
       expect(taken()).toBe(499)
@@ -75,7 +75,7 @@ describe('keep', () => {
   )
 
   it(
-    'what is rolled back is not kept, and an answer that is no JSON is refused before the commit',
+    'what is rolled back is not kept, and an answer that cannot be stored is refused before the commit',
     withNode(async ({ node }) => {
       const { database, taken } = bank()
       const charges = idempotency(node, 'charge', { ttlMs })
@@ -93,7 +93,7 @@ describe('keep', () => {
       const odd = charges.run('r-2', {}, async ({ keep }) =>
         database.transact(() => {
           database.exec('INSERT INTO charge VALUES (1)')
-          return keep(database, 1n)
+          return keep(database, Symbol())
         }),
       )
       await expect(odd).rejects.toMatchObject({ code: 'invalid-argument' })

@@ -219,7 +219,7 @@ describe('a definition', () => {
       trip.step('a', { run })
       await expect(trip.begin({}, { id: '' })).rejects.toMatchObject(refused)
       await expect(trip.begin('x'.repeat(10_000_000))).rejects.toMatchObject(refused)
-      await expect(trip.begin(1n)).rejects.toMatchObject(refused)
+      await expect(trip.begin(Symbol())).rejects.toMatchObject(refused)
     }),
   )
 })

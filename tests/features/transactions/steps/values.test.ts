@@ -75,6 +75,16 @@ describe.each(Object.entries(variants))('%s', (_, define) => {
   )
 
   it(
+    'an id is reused if only the content of a Map differs',
+    withNode(async ({ node }) => {
+      const made = define(node, {}, { first: (given) => given, second() {} })
+      const run = (count: number) => made.run({ lines: new Map([['soap', count]]) }, { id: '1' })
+      expect(await run(1)).toEqual(await run(1))
+      await expect(run(2)).rejects.toMatchObject({ code: 'id-reused' })
+    }),
+  )
+
+  it(
     'a codec keeps values, also for a process that only waits',
     withNode(async ({ node, another }) => {
       const input = { at: new Date(5), cents: 5n, tags: new Set(['a']) }
@@ -89,19 +99,19 @@ describe.each(Object.entries(variants))('%s', (_, define) => {
   )
 
   it(
-    'in strict mode a Map is refused as input, and is undone as a result',
+    'what would lose content is refused as input, and is undone as a result',
     withNode(
       async ({ node }) => {
         const undone = []
         const made = define(
           node,
           {},
-          { first: () => new Map(), second() {}, undo: () => void undone.push('a') },
+          { first: () => new WeakMap(), second() {}, undo: () => void undone.push('a') },
         )
-        await expect(made.run({ tags: new Set() })).rejects.toThrow('a Set at tags')
+        await expect(made.run({ tags: new WeakSet() })).rejects.toThrow('a WeakSet at tags')
         expect(await made.run(1)).toMatchObject({
           status: 'rolled-back',
-          reason: expect.stringContaining('a Map'),
+          reason: expect.stringContaining('a WeakMap'),
         })
         expect(undone).toEqual(['a'])
       },
@@ -130,7 +140,7 @@ describe.each(Object.entries(variants))('%s', (_, define) => {
   it(
     'the schema validates what the steps will get',
     withNode(async ({ node }) => {
-      const made = define(node, { input: z.date() }, { first() {}, second() {} })
+      const made = define(node, { input: z.iso.datetime() }, { first() {}, second() {} })
       await expect(made.run(new Date(5), { id: '1' })).rejects.toMatchObject({
         code: 'schema-mismatch',
       })

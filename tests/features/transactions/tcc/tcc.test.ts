@@ -55,7 +55,7 @@ it.each([
   ['refuses', () => refuse('sold out'), /^sold out$/, []],
   ['throws', () => Promise.reject(new Error('halfway')), /"b" failed: halfway/, ['cancel b']],
   ['is silent', never, /no answer within 30000 ms/, ['cancel b']],
-  ['returns no JSON', () => 1n, /"b" failed.*not JSON/, ['cancel b']],
+  ['returns a symbol', () => Symbol(), /"b" failed.*is a symbol/, ['cancel b']],
   ['returns too much', () => 'x'.repeat(20_000), /at most 16384/, ['cancel b']],
 ])('TC-3, TC-5: a try that %s rolls back', (_, reserve, reason, more) =>
   withNode(async ({ node }) => {
@@ -169,7 +169,9 @@ it(
       '"order" is defined already, with another way',
     )
     expect(() => made.step('a', {} as never)).toThrow('is defined twice')
-    await expect(made.run(1n, { id: 'x' })).rejects.toThrow('input of TCC "order" is not JSON')
+    await expect(made.run(Symbol(), { id: 'x' })).rejects.toThrow(
+      'input of TCC "order" is a symbol',
+    )
     await expect(tcc(node, 'empty', { version: 1 }).run(1, { id: 'x' })).rejects.toThrow(
       'has no steps',
     )

@@ -51,7 +51,7 @@ describe.each([twoPhaseLocking(), timestampOrdering(), optimistic(), mvcc()])(
         const endings: Record<string, (tx: StoreTransaction<unknown>) => unknown> = {
           refused: () => refuse('no'),
           'deadline-exceeded': () => new Promise(() => {}),
-          'invalid-argument': (tx) => tx.set('c', 1n).catch(() => {}),
+          'invalid-argument': (tx) => tx.set('c', Symbol()).catch(() => {}),
         }
         for (const [code, ending] of Object.entries(endings)) {
           const ended = store.run((tx) =>

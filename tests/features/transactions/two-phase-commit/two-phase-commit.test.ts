@@ -67,7 +67,7 @@ it(
   withNode(async ({ node, world }) => {
     const [{ model, file }] = banksOf(world)
     const server = { database: model.database(async () => {}), run: () => 1 }
-    const last = { database: sqlite(file as unknown as SyncSqlite), run: () => 1n }
+    const last = { database: sqlite(file as unknown as SyncSqlite), run: () => Symbol() }
     const two = twoPhaseCommit(node, 'two', { version: 1 }).step('a', server)
     expect(() => two.step('b', server)).toThrow('one step for each database')
     expect(() => two.step('b', { ...last, run: async () => 1 })).toThrow(
@@ -82,7 +82,7 @@ it(
     expect(() => two.step('b', last).step('c', last)).toThrow('as the last step')
     expect(await two.run(1)).toEqual({
       status: 'rolled-back',
-      reason: expect.stringMatching(/^step "b" failed: .* is not JSON/),
+      reason: expect.stringMatching(/^step "b" failed: .* cannot be stored/),
     })
     const three = threePhaseCommit(node, 'three', { version: 1, network: 'never-splits' })
     expect(() => three.step('a', last)).toThrow('without prepared transactions')

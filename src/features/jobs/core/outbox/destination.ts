@@ -54,7 +54,7 @@ export function getDestination(node: HoldfastNode): JobDestination {
         ? addDeduplicated(client, aliases, { ...relayed, job: due }, group)
         : addOnce(client, { ...relayed, job: due })
     }
-    return registerDestination(node, {
+    return registerDestination({
       name: outboxName,
       ...createLifecycle('the relay of jobs', { close }).running,
       send,
@@ -66,7 +66,7 @@ export function getDestination(node: HoldfastNode): JobDestination {
 export function getExtendedDestination(node: HoldfastNode): JobDestination {
   const { send } = getDestination(node)
   return node.part('job-inlet', extendedName, {}, () =>
-    registerDestination(node, {
+    registerDestination({
       name: extendedName,
       ...createLifecycle('the relay of jobs with tags or keys', { close() {} }).running,
       send,
@@ -74,9 +74,9 @@ export function getExtendedDestination(node: HoldfastNode): JobDestination {
   )
 }
 
-function registerDestination(node: HoldfastNode, destination: JobDestination): JobDestination {
+function registerDestination(destination: JobDestination): JobDestination {
   senders.set(destination, {
-    payloads: createPayloads(node, 'a job in the outbox', {}),
+    payloads: createPayloads('a job in the outbox', {}),
     optionNames: messageOptionNames,
     sendInGroup: (relayed, group, ageMs) => destination.send(relayed as RelayedJob, group, ageMs),
   })

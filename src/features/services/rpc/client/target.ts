@@ -5,10 +5,9 @@
 import { InvalidArgumentError, isRefusal } from '../../../../core/errors/errors.ts'
 import { withUnknownOutcome } from '../../../../core/errors/inner-outcome.ts'
 import { shownType } from '../../../../core/options/arguments.ts'
-import type { MisuseContext } from '../../../../core/options/misuse.ts'
 import { captureContinuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import type { Schema } from '../../../../core/values/schema.ts'
-import { type Codec, type Damage, damageReporter } from '../codec.ts'
+import type { Codec } from '../codec.ts'
 import { readPayload } from '../payload.ts'
 import { flagsOf, requestFlag, routeBytes, streamFlags, wireRoute } from '../request.ts'
 import type { Procedure, Procedures, Service } from '../service.ts'
@@ -25,12 +24,10 @@ export interface Target {
   readonly subject: string
   readonly flags: number
   readonly outputSchema: Schema<unknown> | undefined
-  inputDamaged(damage: Damage): void
   labels(outcome: string): Readonly<Record<string, string>>
 }
 
 export function createTarget(
-  context: MisuseContext,
   definition: Service<Procedures>,
   name: string,
   procedure: Procedure<unknown, unknown>,
@@ -51,7 +48,6 @@ export function createTarget(
     subject: `output of ${service}/${name}`,
     flags,
     outputSchema: messageSchema(procedure.output),
-    inputDamaged: damageReporter(context, `input of ${service}/${name}`),
     labels: (outcome) => labels.get(outcome) ?? {},
   }
 }
@@ -102,7 +98,7 @@ export function createStreamPlan(
     inputBegun: false,
     inCallerContext: captureContinuation(),
     cancellation,
-    encode: (item) => codec.encode(item, target.inputDamaged),
+    encode: (item) => codec.encode(item),
     decode(bytes) {
       if (signal?.aborted) throw aborted(false, signal.reason)
       try {

@@ -63,10 +63,10 @@ export async function execute(
       holdsSlot = false
       context.liftDeadline(call)
       group.queue.ended(context.nowMs() - call.startedMs)
-      const encode = (item: unknown): Uint8Array => codec.encode(item, target.outputDamaged)
+      const encode = (item: unknown): Uint8Array => codec.encode(item)
       await session.stream(call, requireStream(value, target), encode, target.stallMaxMs)
     } else if (!call.isFinished) {
-      session.succeed(call, codec.encode(value, target.outputDamaged))
+      session.succeed(call, codec.encode(value))
     }
     observer.count('rpcCallsServed', labels)
   } catch (error) {
@@ -177,10 +177,7 @@ function handle(
   const cached = idempotency.once(
     cacheKeyOf(call),
     fingerprintOf(request.route, call.payload),
-    async () =>
-      codec
-        .encode(throwIfRefusal(await runHandler(call, target, input, view)), target.outputDamaged)
-        .slice(),
+    async () => codec.encode(throwIfRefusal(await runHandler(call, target, input, view))).slice(),
   )
   call.hasStarted = true
   return cached.then((response) => codec.decode(response))

@@ -3,7 +3,7 @@
 import { type HoldfastError, InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import type { MisuseContext } from '../../../../core/options/misuse.ts'
 import type { Authorize } from '../../access/access-control.ts'
-import { type Codec, damageReporter } from '../codec.ts'
+import type { Codec } from '../codec.ts'
 import { withCompression } from '../compression.ts'
 import type { Interceptor } from '../interceptors.ts'
 import type { KeyLeases } from '../ordering/key-lock.ts'
@@ -63,7 +63,6 @@ export function servedProcedures(
       interceptors,
       stallMaxMs,
       codecOf,
-      outputDamaged: damageReporter(server, `output of ${route}`),
       authorize,
       handle: handle as ServedProcedure['handle'],
     }

@@ -5,7 +5,7 @@ import type { Continuation } from '../../../../core/runtime/lifecycle/continuati
 import type { Deadline } from '../../../../core/runtime/lifecycle/deadlines.ts'
 import type { Schema } from '../../../../core/values/schema.ts'
 import type { Authorize } from '../../access/access-control.ts'
-import type { Codec, Damage } from '../codec.ts'
+import type { Codec } from '../codec.ts'
 import type { Interceptor } from '../interceptors.ts'
 import type { KeyLeases, KeyLock } from '../ordering/key-lock.ts'
 import type { Headers, Request } from '../request.ts'
@@ -53,7 +53,6 @@ export interface ServedProcedure {
   readonly leases: KeyLeases | undefined
   /** A caller is answered in the format in which it asks. */
   codecOf(flags: number): Codec
-  outputDamaged(damage: Damage): void
   readonly authorize: Authorize | undefined
   handle(input: unknown, call: RpcCall): unknown
 }

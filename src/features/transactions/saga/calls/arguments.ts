@@ -6,6 +6,7 @@ import { InvalidArgumentError } from '../../../../core/errors/errors.ts'
 import { throwIfRefusal } from '../../../../core/errors/inner-outcome.ts'
 import { shownType } from '../../../../core/options/arguments.ts'
 import { catchRejection } from '../../../../core/runtime/lifecycle/guarded-call.ts'
+import { recordBytes } from '../../../../core/values/json/embedded.ts'
 import { parseWith } from '../../../../core/values/schema.ts'
 import { type CheckedInput, checkedOutput, checkInput } from '../../steps/checked-input.ts'
 import type { PlannedStep, SagaPlan } from '../definition.ts'
@@ -133,7 +134,7 @@ export function withEarlyInput(
     const value = derive(step, buildArguments(source, state, step, stored) as StepArguments)
     if (catchRejection(value, () => {})) return state
     const input = encodeDerived(step, value)
-    if (JSON.stringify(input).length > earlyInputLengthMax) return state
+    if (recordBytes(input) > earlyInputLengthMax) return state
     return withStep(state, index, (progress) => ({ ...progress, input }))
   } catch {
     return state // the attempt derives it again, and reports the failure

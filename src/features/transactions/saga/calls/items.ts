@@ -2,10 +2,11 @@
  * Runs or compensates one batch of the items of an `each` step. Items follow the rules of steps, but one stored intent covers
  * the whole batch, because a write for each item would make the cost quadratic.
  */
+import { recordBytes } from '../../../../core/values/json/embedded.ts'
 import type { PlannedStep } from '../definition.ts'
 import { isDeferred } from '../progress/partial-results.ts'
 import type { SagaState, StepState } from '../state.ts'
-import { jsonBytes, requireRoom, stateBytes } from '../step-attempt.ts'
+import { requireRoom, stateBytes } from '../step-attempt.ts'
 import {
   applyResult,
   applyTimeout,
@@ -81,7 +82,7 @@ async function performBatch(
       const item = { index, progress: state.steps[index] as StepState }
       let result = await performStep(execution, owner, { ...call, item })
       if (kind === 'run' && result.kind === 'done') {
-        bytes += jsonBytes(result.result)
+        bytes += recordBytes(result.result)
         result = requireRoom(bytes, result)
       }
       state = applyResult(ofItems, state, move, result, clock.wallMs())
