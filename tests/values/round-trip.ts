@@ -48,7 +48,7 @@ function connect(api, engine: Engine, url: string, folder: string, cleanUps: (()
     const pool = engine === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url)
     cleanUps.push(() => pool.end())
     const database = api[engine](pool)
-    return { options: { database }, inTransaction: (work) => database.transaction(work) }
+    return { options: { otherwise: database, database }, inTransaction: (work) => database.transaction(work) }
   }
   if (engine === 'redis') return { options: { otherwise: api.redis(url) } }
   const file = join(folder, 'store.db')
@@ -56,7 +56,7 @@ function connect(api, engine: Engine, url: string, folder: string, cleanUps: (()
     const ports = Object.fromEntries(served[engine].map((port) => [port, api[engine](url)]))
     return { options: { ...ports, otherwise: api.sqlite(file) } }
   }
-  const connection = new DatabaseSync(file, { timeout: 30_000 })
+  const connection = new DatabaseSync(join(folder, 'app.db'), { timeout: 30_000 })
   cleanUps.push(() => connection.close())
   async function inTransaction(work) {
     connection.exec('BEGIN IMMEDIATE')
@@ -66,7 +66,7 @@ function connect(api, engine: Engine, url: string, folder: string, cleanUps: (()
       connection.exec('COMMIT')
     }
   }
-  return { options: { database: api.sqlite(connection) }, inTransaction }
+  return { options: { database: api.sqlite(connection), otherwise: api.sqlite(file) }, inTransaction }
 }
 
 export function testRoundTrips({ engine, isEncrypted, runs, readerBuild }: Plan): void {

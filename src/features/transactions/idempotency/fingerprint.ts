@@ -134,7 +134,7 @@ function expandObject(value: object, walk: Walk): unknown {
   }
   if (Array.isArray(value)) return value.map(expandMember)
   const entries = Object.entries(value)
-  return entries.length === 0
-    ? value
-    : Object.fromEntries(entries.map(([key, member]) => [key, expandMember(member)]))
+  if (entries.length === 0) return value
+  const data = entries.filter(([, member]) => typeof member !== 'function')
+  return Object.fromEntries(data.map(([key, member]) => [key, expandMember(member)]))
 }
