@@ -21,7 +21,7 @@ import { holdfast } from '../../../../src/node/index.ts'
 
 const node = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
 const { encryption } = node
-const values = createSerializer(node, 'a response', undefined)
+const values = createSerializer('a response')
 const engineSuite = engineSuiteWith(describe)
 
 interface Connection {

@@ -163,7 +163,7 @@ for (const [engine, start] of [
       expect(await balance()).toBe(30)
     })
 
-    it('TP-6: a step that hangs, throws or returns no JSON rolls back and frees its locks', async () => {
+    it('TP-6: a step that hangs, throws or returns a symbol rolls back and frees its locks', async () => {
       const { node, database, add, balance } = await fixture(server)
       const sleep = engine === 'postgres' ? 'SELECT pg_sleep(600)' : 'SELECT SLEEP(600)'
       const pay = twoPhaseCommit<string>(node, 'pay', { version: 1, timeoutMs: 500 }).step('a', {
@@ -171,7 +171,7 @@ for (const [engine, start] of [
         run: (text, { tx }) =>
           add(tx)
             .then(() => tx.query(text))
-            .then(() => 1n),
+            .then(() => Symbol()),
       })
       for (const text of [sleep, 'nonsense', 'SELECT 1'])
         expect((await pay.run(text)).status).toBe('rolled-back')

@@ -19,6 +19,7 @@ import { traceHeaders } from '../../../../core/observability/tracing/propagation
 import { encryptedBodyBytesMax } from '../../../../core/ports/data/encryption.ts'
 import type { LogEntry, StoredEntry } from '../../../../core/ports/log-store.ts'
 import type { Page } from '../../../../core/ports/node.ts'
+import { parseValue, stringifyValue } from '../../../../core/values/json/text.ts'
 import { idHeader } from '../../dispatch/consumed-queues.ts'
 import { checkDiscard } from '../../dispatch/dead-letter-page.ts'
 import { checkRedrive, type DeadLetter } from '../../queue/dead-letters.ts'
@@ -83,7 +84,7 @@ export function createDeadQueue<Payload>({
   const originalStore = createOriginalStore(node, label)
   const keys = new HeldKeys(node, label)
   const sender = new LetterSender({ node, label, queue: inner, keys, originals: originalStore })
-  const letterPayloads = createPayloads<unknown>(node, `queue "${name}"`, {
+  const letterPayloads = createPayloads<unknown>(`queue "${name}"`, {
     version: chainedVersion,
     upgrade: [(payload: unknown) => payload],
   })
@@ -102,7 +103,7 @@ export function createDeadQueue<Payload>({
     return {
       id,
       key: original.key ?? headers[keyHeader] ?? key,
-      body: original.body ?? (original.isText ? String(payload) : JSON.stringify(payload)),
+      body: original.body ?? (original.isText ? String(payload) : stringifyPayload(payload)),
       headers: {
         ...userHeaders,
         ...(hasVersion && { [versionHeader]: version }),
@@ -307,10 +308,13 @@ function splitForQueue({ key, headers = {}, body }: LogEntry, isEncrypted: boole
   }
 }
 
+const stringifyPayload = (payload: unknown): string =>
+  stringifyValue('the payload', payload) as string
+
 /** The body as it will be after a queue has parsed it. `undefined`: it is not JSON. */
 function reserialize(body: string): string | undefined {
   try {
-    return JSON.stringify(JSON.parse(body))
+    return stringifyPayload(parseValue(body))
   } catch {
     return undefined
   }
