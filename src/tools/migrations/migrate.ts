@@ -23,13 +23,13 @@ import {
   migrationNames,
   type SqlSchema,
 } from '../../core/runtime/migrations/sql-schema.ts'
-import { sqlTarget } from '../../core/runtime/migrations/sql-target.ts'
+import { revokeDefaultGrants, sqlTarget } from '../../core/runtime/migrations/sql-target.ts'
 import { nodeRuntime } from '../../core/runtime/nodejs/node-runtime.ts'
 import { requireSchemaName } from '../../core/runtime/text/sql-schema-names.ts'
 import { joinedSchemas, storeSchemas } from './catalogue.ts'
 import { grantStatements } from './grants.ts'
 import { type JoinedTables, joinedNames } from './joined-names.ts'
-import { buildScript, buildSection, type ScriptSection } from './script.ts'
+import { buildScript, buildSection, revocationSection, type ScriptSection } from './script.ts'
 
 export interface MigrateOptions {
   /**
@@ -88,6 +88,7 @@ export function migrate(
       const names = await runMigrations(target, context)
       applied.push(...names.map((name) => `${target.schema}/${name}`))
     }
+    if (sql) await revokeDefaultGrants(context, sql.database)
     for (const text of sql?.grants ?? []) await sql?.database.run({ text, values: [] })
     return applied
   })
@@ -119,9 +120,15 @@ export async function migrationSql(
 ): Promise<string> {
   requireMigrateOptions(options)
   const { delimiter = true, grant, schema: schemaName } = options
-  const script = (dialect: Dialect, sections: ScriptSection[], statements: readonly string[]) => {
+  const script = (
+    dialect: Dialect,
+    sections: ScriptSection[],
+    statements: readonly string[],
+    schema?: string,
+  ) => {
+    const revokes = dialect === 'postgres' && sections.length > 0 ? [revocationSection(schema)] : []
     const grants = statements.length === 0 ? [] : [{ title: `privileges of ${grant}`, statements }]
-    return buildScript(dialect, [...sections, ...grants], delimiter)
+    return buildScript(dialect, [...sections, ...revokes, ...grants], delimiter)
   }
   if (typeof source === 'string') {
     requireOneOf('engine', source, ['postgres', 'mariadb', 'mysql', 'sqlite'])
@@ -137,7 +144,7 @@ export async function migrationSql(
         buildSection(schema, dialect, name, schemaName),
       ),
     )
-    return script(dialect, sections, grants)
+    return script(dialect, sections, grants, schemaName)
   }
   return withStore(source, options, async ({ context, sql }) => {
     if (sql === undefined) {
@@ -151,7 +158,7 @@ export async function migrationSql(
         ...pending.map((name) => buildSection(schema, database.dialect, name, database.schema)),
       )
     }
-    return script(database.dialect, sections, grants)
+    return script(database.dialect, sections, grants, database.schema)
   })
 }
 

@@ -6,7 +6,9 @@ import {
   migrationStatements,
   mysqlSession,
   qualifyStatements,
+  revokeDefaultGrantsSql,
 } from '../../core/runtime/migrations/sql-statements.ts'
+import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 
 export interface ScriptSection {
   readonly title: string
@@ -24,6 +26,11 @@ export function buildSection(
   const note = isOnline ? ': run these statements one by one, outside a transaction' : ''
   return { title: `${schema.name}/${name}${note}`, statements }
 }
+
+export const revocationSection = (schemaName: string | undefined): ScriptSection => ({
+  title: 'default privileges',
+  statements: [inSchema(revokeDefaultGrantsSql, schemaName)],
+})
 
 /** @param delimiter whether to wrap MySQL procedures in `DELIMITER`, which is a command of the client and not SQL. */
 export function buildScript(

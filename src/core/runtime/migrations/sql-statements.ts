@@ -2,6 +2,7 @@
  * The statements of one SQL migration. A driver runs exactly what `holdfast migrate --print` prints.
  */
 import { inSchema } from '../text/sql-schema-names.ts'
+import { revokeDefaultGrantsBlock } from './default-grants.ts'
 import { baseline, routinesStep } from './migrator.ts'
 import {
   allExistSql,
@@ -85,6 +86,9 @@ PERFORM pg_advisory_xact_lock(${postgresMigrationLock});
 SET LOCAL lock_timeout = '${postgresLockTimeout}';
 ${body}
 END $holdfast$`
+
+/** Run it after objects have been created on Postgres. */
+export const revokeDefaultGrantsSql: string = lockedBlock(revokeDefaultGrantsBlock)
 
 /** Qualifies the statements of a migration, and first creates their Postgres schema. */
 export function qualifyStatements(

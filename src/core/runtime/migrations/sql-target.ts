@@ -15,6 +15,7 @@ import {
 import { mysqlOutcome } from '../../errors/mysql-outcome.ts'
 import { settledWithin } from '../sleep.ts'
 import { inSchema } from '../text/sql-schema-names.ts'
+import { hasDefaultGrantsSql } from './default-grants.ts'
 import {
   defaultWaitMs,
   type MigrationContext,
@@ -36,7 +37,12 @@ import {
   routinesOf,
   type SqlSchema,
 } from './sql-schema.ts'
-import { migrationStatements, mysqlSession, qualifyStatements } from './sql-statements.ts'
+import {
+  migrationStatements,
+  mysqlSession,
+  qualifyStatements,
+  revokeDefaultGrantsSql,
+} from './sql-statements.ts'
 
 /** The part of a `DatabaseStore` that migrations use. */
 export interface MigratedDatabase {
@@ -56,16 +62,47 @@ interface Session {
 }
 
 /** Creates or updates the schema. If it is up to date, this only reads. @throws as `runMigrations` does. */
-export function ensureSchema(
+export async function ensureSchema(
   context: MigrationContext,
   database: MigratedDatabase,
   schema: SqlSchema,
 ): Promise<readonly string[]> {
   const migrations = schema.migrations.filter(({ isOptional }) => !isOptional)
-  const { pending } = sqlTarget(context, database, { ...schema, migrations })
+  const seen = { hasDefaultGrants: false }
+  const pending = () =>
+    findPending(runnerOf(database), database.dialect, { ...schema, migrations }, seen)
   const target = { ...sqlTarget(context, database, schema), pending }
-  return runMigrations(target, context, database.migrate)
+  const applied = await runMigrations(target, context, database.migrate)
+  if (database.migrate !== false && (applied.length > 0 || seen.hasDefaultGrants))
+    await revokeDefaultGrants(context, database)
+  return applied
 }
+
+const runnerOf =
+  (database: MigratedDatabase): RunSql =>
+  async (text) =>
+    (await database.run({ text: inSchema(text, database.schema), values: [] })).rows
+
+/** See `default-grants.ts`. @throws as `runMigrations` does. */
+export async function revokeDefaultGrants(
+  context: MigrationContext,
+  database: MigratedDatabase,
+): Promise<void> {
+  if (database.dialect !== 'postgres') return
+  const run = runnerOf(database)
+  const target: MigrationTarget = {
+    schema: 'privileges',
+    command: commandFor(database),
+    pending: async () =>
+      (await run(`SELECT 1 WHERE ${hasDefaultGrantsSql}`)).map(() => 'revoke-defaults'),
+    apply: async () => void (await run(revokeDefaultGrantsSql)),
+    isContention,
+  }
+  await runMigrations(target, context)
+}
+
+const commandFor = ({ dialect, schema }: MigratedDatabase): string =>
+  `npx holdfast migrate ${dialect === 'sqlite' ? 'sqlite:FILE' : 'URL'}${schema ? ` --schema ${schema}` : ''}`
 
 /** Reads the catalog, for a caller that must not create the table. */
 export async function hasTable(database: MigratedDatabase, name: string): Promise<boolean> {
@@ -86,8 +123,7 @@ export function sqlTarget(
   schema: SqlSchema,
 ): MigrationTarget {
   const { dialect } = database
-  const run: RunSql = async (text) =>
-    (await database.run({ text: inSchema(text, database.schema), values: [] })).rows
+  const run = runnerOf(database)
   async function runAll(runSql: RunSql, name: string): Promise<void> {
     for (const statement of qualifyStatements(
       database.schema,
@@ -100,7 +136,7 @@ export function sqlTarget(
   }
   return {
     schema: schema.name,
-    command: `npx holdfast migrate ${dialect === 'sqlite' ? 'sqlite:FILE' : 'URL'}${database.schema ? ` --schema ${database.schema}` : ''}`,
+    command: commandFor(database),
     routinesHint: dialect === 'mysql' ? mysqlGrantHint : undefined,
     pending: () => findPending(run, dialect, schema),
     apply(name) {
@@ -117,17 +153,20 @@ async function findPending(
   run: RunSql,
   dialect: Dialect,
   schema: SqlSchema,
+  seen?: { hasDefaultGrants: boolean },
 ): Promise<readonly string[]> {
   await schema.check?.(run)
   const conditions = {
     has_baseline: allExistSql(dialect, findCreatedObjects(schema.baseline[dialect])),
     has_ledger: ledgerExistsSql(dialect),
     has_routines: allExistSql(dialect, routinesOf(schema, dialect)),
+    ...(seen && dialect === 'postgres' && { has_default_grants: hasDefaultGrantsSql }),
   }
   const columns = Object.entries(conditions).map(
     ([column, condition]) => `CASE WHEN ${condition} THEN 1 ELSE 0 END AS ${column}`,
   )
   const [found] = await run(`SELECT ${columns.join(', ')}`)
+  if (seen) seen.hasDefaultGrants = Number(found?.has_default_grants) === 1
   if (!Number(found?.has_baseline)) return migrationNames(schema, dialect)
 
   const later = laterMigrations(schema, dialect)

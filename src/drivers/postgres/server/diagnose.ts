@@ -32,7 +32,7 @@ export async function diagnoseServer(
   ]
 }
 
-/** Supabase's API acts as `anon` or `authenticated`. Default privileges count, because features create tables on first use. */
+/** Supabase's API acts as `anon` or `authenticated`. */
 const exposureQuery = `with grantee (name, id) as (
     select 'public', 0::oid union all select rolname::text, oid from pg_roles where rolname in ('anon', 'authenticated'))
   select string_agg(replace(name, 'public', 'PUBLIC'), ', ' order by name) as roles from grantee g
@@ -40,11 +40,7 @@ const exposureQuery = `with grantee (name, id) as (
       where starts_with(relname, 'holdfast_') and coalesce(nspname = $1::text, pg_table_is_visible(c.oid))
         and relkind in ('r', 'p', 'v') and has_schema_privilege(g.name, n.oid, 'USAGE')
         and (not relrowsecurity or exists (select from pg_policy where polrelid = c.oid and polroles && array[0::oid, g.id]))
-        and (has_any_column_privilege(g.name, c.oid, 'SELECT, INSERT, UPDATE') or has_table_privilege(g.name, c.oid, 'DELETE')))
-    or exists (select from pg_namespace n join pg_default_acl on defaclnamespace in (0, n.oid), aclexplode(defaclacl) a
-      where nspname = coalesce($1::text, current_schema()) and has_schema_privilege(g.name, n.oid, 'USAGE')
-        and pg_get_userbyid(defaclrole) = current_user and defaclobjtype = 'r' and a.grantee = g.id
-        and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE'))`
+        and (has_any_column_privilege(g.name, c.oid, 'SELECT, INSERT, UPDATE') or has_table_privilege(g.name, c.oid, 'DELETE')))`
 
 async function exposureFinding(
   connection: PostgresConnection,
@@ -54,8 +50,8 @@ async function exposureFinding(
   if (!row?.roles) return finding('public access', 'none', false)
   return finding('public access', `granted to ${row.roles}`, [
     'warning',
-    "these roles can read or change Holdfast's present or future tables, on Supabase with the project's public key",
-    'revoke their privileges and default privileges, or keep the tables in a private schema with the option `schema`',
+    "these roles can read or change Holdfast's tables, on Supabase with the project's public key",
+    'run "npx holdfast migrate URL" as the owner, and revoke what remains',
   ])
 }
 

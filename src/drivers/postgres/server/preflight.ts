@@ -9,6 +9,7 @@ import {
   UnavailableError,
 } from '../../../core/errors/errors.ts'
 import type { ServerFinding } from '../../../core/ports/data/server-findings.ts'
+import { hasDefaultGrantsSql } from '../../../core/runtime/migrations/default-grants.ts'
 import { tooOldError } from '../../shared/connection/versions.ts'
 import type { PostgresConnection, SessionDefaults } from '../client.ts'
 
@@ -34,6 +35,8 @@ export interface ServerFacts extends SessionDefaults {
   /** The tables and sequences of Holdfast that the role may read, separated by spaces. */
   readonly tables: string | null
   readonly functions: string | null
+  /** Whether this role can revoke any. */
+  readonly has_default_grants: boolean
 }
 
 const settings = ['fsync', 'full_page_writes', 'autovacuum']
@@ -47,7 +50,8 @@ const factColumns = `current_setting('server_version_num')::int as version,
     where c.relname = 'holdfast_format' and pg_table_is_visible(c.oid)) as found_schema,
   (select string_agg(relname, ' ') from pg_class where relname like 'holdfast%' and relkind in ('r', 'p', 'S')
     and pg_table_is_visible(oid) and has_schema_privilege(relnamespace, 'USAGE') and has_table_privilege(oid, 'SELECT')) as tables,
-  (select string_agg(proname, ' ') from pg_proc where proname like 'holdfast%' and pg_function_is_visible(oid)) as functions`
+  (select string_agg(proname, ' ') from pg_proc where proname like 'holdfast%' and pg_function_is_visible(oid)) as functions,
+  ${hasDefaultGrantsSql} as has_default_grants`
 
 /** Also adapts the connection to the server. */
 export async function readServerFacts(connection: PostgresConnection): Promise<ServerFacts> {

@@ -8,7 +8,7 @@ import { reportFindings } from '../../../core/ports/data/server-findings.ts'
 import type { DriverContext, DriverStores, Port } from '../../../core/ports/driver.ts'
 import type { SearchStore } from '../../../core/ports/search/search-store.ts'
 import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
-import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
+import { ensureSchema, revokeDefaultGrants } from '../../../core/runtime/migrations/sql-target.ts'
 import { servesMovablePorts, trackMarkReadings } from '../../shared/connection/move-guard.ts'
 import type { Outages } from '../../shared/connection/outages.ts'
 import { publishPool } from '../../shared/pool-snapshot.ts'
@@ -109,6 +109,9 @@ export async function openStores(
     const facts = await checkServer(rawConnection, observer, schema)
     if (direct !== undefined) await requireSameDatabase(rawConnection)
     state = await readStateAndGuard(rawConnection, context, facts, { schema, ownsPool }, readings)
+    // Tools that only read open no port.
+    if (facts.has_default_grants && migrate !== false && ports?.length !== 0)
+      await revokeDefaultGrants(context, database)
     if (ports?.some((port) => !lazyPorts.includes(port)) ?? true) {
       if (!state.wasUpToDate(postgresStoreSchema)) await ensure(postgresStoreSchema)
       if (!state.hadArrivalsIndex)

@@ -13,7 +13,11 @@ import { ConfigurationError, InvalidArgumentError, outcomeOf } from '../../../co
 import type { PartTables } from '../../../core/ports/transaction.ts'
 import { type MigrationContext, runMigrations } from '../../../core/runtime/migrations/migrator.ts'
 import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
-import { ensureSchema, sqlTarget } from '../../../core/runtime/migrations/sql-target.ts'
+import {
+  ensureSchema,
+  revokeDefaultGrants,
+  sqlTarget,
+} from '../../../core/runtime/migrations/sql-target.ts'
 import { joinByKey } from '../../../core/runtime/text/mysql-key-join.ts'
 import type { Row, Statement } from './dialects.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
@@ -78,6 +82,7 @@ export async function ensureShardTables(
       if (outcomeOf(error) !== 'invalid') throw error
     },
   )
+  await revokeDefaultGrants(context, migrated)
 }
 
 export const isHeld = (bucket: Pick<Bucket, 'state'> | undefined): boolean =>

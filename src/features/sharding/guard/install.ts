@@ -4,6 +4,7 @@
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, StoreBusyError } from '../../../core/errors/errors.ts'
+import { revokeDefaultGrants } from '../../../core/runtime/migrations/sql-target.ts'
 import { planRecording } from '../broadcast/recording/recorder.ts'
 import { ensureShardTables } from '../database/ownership.ts'
 import type { Shard } from '../database/shard.ts'
@@ -103,6 +104,11 @@ export async function installGuardIn(
       await shard.write(steps, signal).catch((error: unknown) => failures.push(error))
       if (failures.length === failuresMax) break
     }
+    await revokeDefaultGrants(set.node, {
+      dialect: dialect.name,
+      schema: shard.database.schema,
+      run: shard.run,
+    })
     if (failures.length > 0) throw failures[0]
   } catch (error) {
     const { errno } = ((isHoldfastError(error) && error.cause) || {}) as { errno?: number }

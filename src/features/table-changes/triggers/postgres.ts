@@ -2,6 +2,8 @@
  * The triggers on Postgres. They send no `NOTIFY`, which would make the writers commit one at a time, and forbid
  * `PREPARE TRANSACTION`.
  */
+
+import { revokeDefaultGrantsBlock } from '../../../core/runtime/migrations/default-grants.ts'
 import type { Rows } from '../../../core/runtime/migrations/sql-schema.ts'
 import { cancelAutovacuum, lockedBlock } from '../../../core/runtime/migrations/sql-statements.ts'
 import type { Feed } from '../options.ts'
@@ -76,6 +78,7 @@ END IF;
 REVOKE ALL ON FUNCTION ${name}() FROM PUBLIC;
 EXECUTE format('GRANT EXECUTE ON FUNCTION %s() TO %s', to_regproc('${name}'),
   (SELECT relowner::regrole FROM pg_class WHERE oid = ${oid}));
+${revokeDefaultGrantsBlock}
 ${trigger('row', 'INSERT OR UPDATE OR DELETE', 'ROW')}
 ${trigger('truncate', 'TRUNCATE', 'STATEMENT')}`),
   ]

@@ -1,7 +1,6 @@
 /** History, revisions, erasure, publishing and deploys of aggregates. */
 import { expect, it } from 'vitest'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
-import { UnavailableError } from '../../../../src/core/errors/errors.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import type { SyncSqlite } from '../../../../src/core/runtime/sqlite/sqlite.ts'
 import { lossless } from '../../../../src/core/values/codecs/lossless.ts'

@@ -44,7 +44,7 @@ engineSuite(['postgres', 'pgbouncer'], 'holdfast doctor on Postgres', () => {
     expect(text).toMatch(/to fix: if the service uses the tables in jobs, add --schema/)
   })
 
-  it('warns while public roles can reach the tables, or will reach new ones', async () => {
+  it('warns while public roles can reach the tables', async () => {
     await using server = await postgresServer()
     const owner = new pg.Client(server.url).on('error', () => {})
     await owner.connect()
@@ -59,7 +59,7 @@ engineSuite(['postgres', 'pgbouncer'], 'holdfast doctor on Postgres', () => {
       await accessAfter('CREATE SCHEMA own; CREATE TABLE own.holdfast_job (id int)', 'own'),
       await accessAfter('GRANT SELECT ON holdfast_job TO PUBLIC'),
       await accessAfter('ALTER TABLE holdfast_job ENABLE ROW LEVEL SECURITY'),
-    ]).toEqual(['none', 'granted to anon', 'none', 'granted to anon, PUBLIC', 'granted to anon'])
+    ]).toEqual(['none', 'none', 'none', 'granted to anon, PUBLIC', 'none'])
     await owner.end()
   })
 })

@@ -4,8 +4,10 @@
  * ALTER SYSTEM cannot be conditional, so each command checks the term and acts under an advisory lock of its session.
  * A newer coordinator ends the session that has the lock: one that was paused after its check can send nothing more.
  */
+
 import { LeaseLostError } from '../../../../core/errors/errors.ts'
 import type { Database, PartAnswer } from '../../../../core/ports/transaction.ts'
+import { revokeDefaultGrantsBlock } from '../../../../core/runtime/migrations/default-grants.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import { sleep } from '../../../../core/runtime/sleep.ts'
 import {
@@ -154,6 +156,7 @@ class CommandSession {
     await this.#query('SET LOCAL synchronous_commit = local')
     await this.#query(`CREATE TABLE IF NOT EXISTS holdfast_replication
       (term integer PRIMARY KEY, server text NOT NULL, definition text NOT NULL)`)
+    await this.#query(`DO $holdfast$ ${revokeDefaultGrantsBlock} $holdfast$`)
     const row = [this.#term, this.#settings.name, encodeDefinition(this.#settings)]
     await this.#query('INSERT INTO holdfast_replication VALUES (?, ?, ?)', ...row)
     await this.#query('COMMIT')

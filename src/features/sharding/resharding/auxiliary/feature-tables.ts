@@ -3,6 +3,7 @@
  */
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { allExistSql } from '../../../../core/runtime/migrations/sql-schema.ts'
+import { revokeDefaultGrantsSql } from '../../../../core/runtime/migrations/sql-statements.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
 import type { Field } from '../rows/row-sql.ts'
@@ -57,6 +58,7 @@ function* readDefinition(source: Shard, target: Shard, table: FeatureTable): Ste
     ...indexes.map(
       ({ name, rest }) => `CREATE INDEX ${source.dialect.quote(String(name))} ON ${to}${rest}`,
     ),
+    target.sql(revokeDefaultGrantsSql).text,
   ]
 }
 

@@ -147,6 +147,17 @@ function* inheritGrants(
     built,
     table,
   )
+  const preset = yield sql(
+    `SELECT DISTINCT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS grantee
+      FROM pg_class c, pg_default_acl d, aclexplode(defaclacl) a WHERE c.oid = to_regclass(?) AND a.grantee <> c.relowner
+        AND defaclobjtype = 'r' AND defaclrole = c.relowner AND defaclnamespace IN (0, c.relnamespace)`,
+    table,
+  )
+  // Default privileges would give the new table what was revoked from the live one.
+  for (const { grantee } of preset.rows) {
+    if (/^(PUBLIC|anon|authenticated)$/.test(String(grantee)))
+      yield sql(`REVOKE ALL ON "${built}" FROM ${grantee}`)
+  }
   for (const { privilege, scope, grantee, passes } of rows) {
     const option = Number(passes) === 1 ? ' WITH GRANT OPTION' : ''
     yield sql(`GRANT ${privilege}${scope} ON "${built}" TO ${grantee}${option}`)
