@@ -6,6 +6,7 @@ import { ConfigurationError } from '../../../core/errors/errors.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { unref } from '../../../core/runtime/lifecycle/process-hold.ts'
+import { canPipeline, sendPipelined } from '../../../core/sql/pg-pipeline.ts'
 import { guardClient } from '../../shared/connection/client-errors.ts'
 import type { PgPool, PgPoolClient, PostgresClient, PostgresJs } from '../server/client-types.ts'
 import {
@@ -15,11 +16,19 @@ import {
   sendPlainCancelRequest,
 } from './cancel-request.ts'
 
+/** A statement that changes a setting for one transaction. */
+export interface LocalSetting {
+  readonly text: string
+  /** For a pipeline, where `text` would log a warning. */
+  readonly pipelined: string
+}
+
 export interface Statement {
   readonly text: string
   readonly values?: unknown[]
   /** Prepares it under this name. */
   readonly name?: string
+  readonly settings?: readonly LocalSetting[]
 }
 
 export interface Session {
@@ -61,13 +70,38 @@ interface PgClientDetails {
 /** pg's `query_timeout` would abandon a statement without cancelling it, and 0 does not turn it off. */
 const noQueryTimeout = { query_timeout: 2 ** 31 - 1 }
 
+/** A transaction of several round trips holds its locks while it waits for this process, which may be paused. */
+const withIdleLimit = (settings: readonly LocalSetting[]): string =>
+  `${settings.map(({ text }) => text).join('; ')}; set local idle_in_transaction_session_timeout = '5s'`
+
+/** A pipeline is one transaction, on one session of a pooler, and takes one round trip. pg-native has none. */
+async function queryAfter(
+  client: PgPoolClient,
+  settings: readonly LocalSetting[],
+  statement: Statement,
+): ReturnType<PgPoolClient['query']> {
+  if (canPipeline(client)) {
+    const preludes = settings.map(({ pipelined }) => ({ text: pipelined }))
+    const result = await sendPipelined(client, preludes, { ...statement }, (error) =>
+      Promise.reject(error),
+    )
+    return result as { rows: unknown[] }
+  }
+  await client.query({ text: `begin; ${withIdleLimit(settings)}` })
+  // After an error, COMMIT rolls back.
+  return client.query(statement).finally(() => client.query({ text: 'commit' }))
+}
+
 export function pgSession(pool: PgPool, client: PgPoolClient): Omit<Session, 'close'> {
   const { processID, connectionParameters } = client as PgClientDetails
   return {
-    async send(statement) {
-      const result = await client.query(
-        connectionParameters?.query_timeout ? { ...statement, ...noQueryTimeout } : statement,
-      )
+    async send(given) {
+      const statement = connectionParameters?.query_timeout
+        ? { ...given, ...noQueryTimeout }
+        : given
+      const result = await (given.settings
+        ? queryAfter(client, given.settings, statement)
+        : client.query(statement))
       // pg returns a list of results for a text with several statements.
       return (Array.isArray(result) ? result.at(-1) : result).rows
     },
@@ -149,6 +183,7 @@ interface PostgresJsInstance extends PostgresJs {
   readonly options?: Readonly<Record<string, unknown>> & {
     readonly transform?: Readonly<Record<string, { readonly from?: unknown } | undefined>>
   }
+  begin<Result>(work: (tx: PostgresJs) => Promise<Result>): Promise<Result>
   end(options: { readonly timeout: number }): Promise<void>
 }
 type PostgresJsFactory = (options: object) => PostgresJsInstance
@@ -176,18 +211,29 @@ const copiedOptions = [
 
 function postgresJsStatements(sql: PostgresJs): Pick<Session, 'send' | 'cancel'> {
   const inFlight = new Set<PromiseLike<readonly unknown[]> & { cancel?(): unknown }>()
+  async function sendOn(
+    to: PostgresJs,
+    { text, values, name }: Statement,
+  ): Promise<readonly unknown[]> {
+    const query = values
+      ? to.unsafe(text, values as never[], { prepare: name !== undefined })
+      : to.unsafe(text)
+    inFlight.add(query)
+    try {
+      const result = await query
+      return Array.isArray(result[0]) ? (result.at(-1) as unknown[]) : result
+    } finally {
+      inFlight.delete(query)
+    }
+  }
   return {
-    async send({ text, values, name }) {
-      const query = values
-        ? sql.unsafe(text, values as never[], { prepare: name !== undefined })
-        : sql.unsafe(text)
-      inFlight.add(query)
-      try {
-        const result = await query
-        return Array.isArray(result[0]) ? (result.at(-1) as unknown[]) : result
-      } finally {
-        inFlight.delete(query)
-      }
+    send(statement) {
+      const { settings } = statement
+      if (settings === undefined) return sendOn(sql, statement)
+      return (sql as PostgresJsInstance).begin(async (tx) => {
+        await tx.unsafe(withIdleLimit(settings))
+        return sendOn(tx, statement)
+      })
     },
     async cancel() {
       await Promise.all([...inFlight].map((query) => query.cancel?.()))

@@ -9,7 +9,7 @@ import { withInstalledNames } from '../../../core/runtime/migrations/sql-routine
 import { mapSqlCode } from '../../../core/runtime/text/sql-lexer.ts'
 import { inSchema } from '../../../core/runtime/text/sql-schema-names.ts'
 import { routineNames } from '../server/routine-names.ts'
-import type { Statement } from './sessions.ts'
+import type { LocalSetting, Statement } from './sessions.ts'
 
 export type PostgresValue = string | number | bigint | boolean | null | Uint8Array
 export type PostgresArgument = PostgresValue | readonly (string | number | bigint | null)[]
@@ -30,18 +30,28 @@ export type BuildStatement = (text: string, values?: readonly PostgresArgument[]
 
 const outsideTransaction = /^\s*(create (unique )?index concurrently|vacuum)\b/i
 
+const readCommitted: LocalSetting = {
+  text: 'set transaction isolation level read committed',
+  pipelined: "set transaction_isolation = 'read committed'",
+}
+const durableCommit: LocalSetting = {
+  text: 'set local synchronous_commit = on',
+  pipelined: "select set_config('synchronous_commit', 'on', true)",
+}
+
 export function createStatementBuilder(
   traits: SessionTraits,
   schema: string | undefined,
 ): BuildStatement {
   const cache = new Map<string, { readonly text: string; readonly name: string }>()
   return (source, values) => {
-    const settings =
-      (traits.setsIsolation ? 'set transaction isolation level read committed; ' : '') +
-      (traits.setsDurability ? 'set local synchronous_commit = on; ' : '')
-    if (values === undefined) {
-      return { text: (outsideTransaction.test(source) ? '' : settings) + inSchema(source, schema) }
-    }
+    const settings = [
+      ...(traits.setsIsolation ? [readCommitted] : []),
+      ...(traits.setsDurability ? [durableCommit] : []),
+    ]
+    if (settings.length > 0 && outsideTransaction.test(source)) settings.length = 0
+    const prefix = settings.map(({ text }) => `${text}; `).join('')
+    if (values === undefined) return { text: prefix + inSchema(source, schema) }
     let form = cache.get(source)
     if (form === undefined) {
       const text = inSchema(withInstalledNames(source, routineNames), schema)
@@ -50,11 +60,8 @@ export function createStatementBuilder(
     }
     const { text, name } = form
     const encoded = values.map(encodeArgument)
-    // One message is one transaction, on one session of a pooler, and holds no lock while it waits for this process.
-    // But a message with several statements takes no parameters.
-    if (settings !== '' && !outsideTransaction.test(text)) {
-      return { text: settings + withLiterals(text, encoded) }
-    }
+    if (settings.length > 0 && values.length === 0) return { text: prefix + text }
+    if (settings.length > 0) return { text, values: encoded, settings }
     return traits.isPrepared ? { text, name, values: encoded } : { text, values: encoded }
   }
 }
@@ -69,6 +76,7 @@ function encodeArgument(value: PostgresArgument): unknown {
   return `{${items.join()}}`
 }
 
+/** Not for the user's values, which `pg_stat_activity` and the server's log would show. */
 export const withLiterals = (text: string, values: readonly unknown[]): string =>
   mapSqlCode(text, 'postgres', (code) =>
     code.replaceAll(

@@ -4,6 +4,7 @@
  */
 
 import { toHex } from '../../../../core/runtime/bytes.ts'
+import { canPipeline, type Prelude, sendPipelined } from '../../../../core/sql/pg-pipeline.ts'
 import { advisoryKey } from '../../database/fenced-transaction.ts'
 import type { Shard } from '../../database/shard.ts'
 import { clearGuardOnMysql, digestOf, guardValues, type Variable } from '../../guard/settings.ts'
@@ -14,7 +15,6 @@ import { logicalName } from '../../migrate/names.ts'
 import type { QueryCatalog } from '../../query/logical-catalog.ts'
 import { catalogOf } from '../../query/query-catalog.ts'
 import { nameCustomTypes } from '../../sql/pool/custom-types.ts'
-import { canPipeline, type Prelude, sendPipelined } from '../../sql/pool/pg-pipeline.ts'
 import {
   canPipelineSettings,
   type Settings,

@@ -2,11 +2,12 @@
  * The SET state of a pool session. A session borrows a real connection for each statement or transaction, so it keeps the values
  * itself, applies them to each connection, and restores the connection before it returns to its pool.
  */
+
+import { canPipeline, withPreludes } from '../../../../core/sql/pg-pipeline.ts'
 import { dialects } from '../../database/dialects.ts'
 import { unsupportedSql } from '../refusal.ts'
 import type { Call, Expression, ParsedStatement } from '../syntax/tree.ts'
 import { sqlClients } from './clients.ts'
-import { canPipeline, withPreludes } from './pg-pipeline.ts'
 import type { SqlRequest, SqlResult } from './types.ts'
 
 type Engine = keyof typeof sqlClients

@@ -2,8 +2,7 @@
  * Sends statements of Holdfast's own ahead of a query, in the same round trip. Postgres runs all messages before a Sync as one
  * transaction, and skips the rest after an error.
  */
-import { processWide } from '../../../../core/runtime/modules/process-wide.ts'
-import type { SqlResult } from './types.ts'
+import { processWide } from '../runtime/modules/process-wide.ts'
 
 export interface Prelude {
   readonly text: string
@@ -64,13 +63,13 @@ export function sendPipelined<Skipped>(
   preludes: readonly Prelude[],
   { text, values, ...options }: Readonly<Record<string, unknown>>,
   onPreludeError: (error: unknown) => Promise<Skipped>,
-): Promise<SqlResult | Skipped> {
+): Promise<object | Skipped> {
   const client = Object(connection)
   const { Query } = client.constructor
   const base: PgQuery = Query.prototype
   let completed = 0
   return new Promise((resolve, reject) => {
-    function callback(error: { code?: string } | null, result: SqlResult): void {
+    function callback(error: { code?: string } | null, result: object): void {
       if (completed === 0 && error?.code === unknownStatement) preparedNames.set(client, false)
       if (!error) resolve(result)
       else if (completed < preludes.length) resolve(onPreludeError(error))
@@ -104,7 +103,7 @@ const wrappers = new WeakMap<object, object>()
 
 /** Returns a client that sends the preludes with each query, until the next call for this connection. */
 export function withPreludes(connection: object, preludes: readonly Prelude[]): object {
-  function query(statement: string | object, values?: unknown): Promise<SqlResult> {
+  function query(statement: string | object, values?: unknown): Promise<object> {
     const config = typeof statement === 'string' ? { text: statement } : statement
     return sendPipelined(connection, preludes, { values, ...config }, (error) =>
       Promise.reject(error),
