@@ -221,7 +221,7 @@ it(
     banks[0].model.crash(1e9)
     const transfer = transfers(context.node, 'two-phase', banks)
     await context.node.start()
-    expect(await transfer.wait(id)).toMatchObject({ status: 'rolled-back' })
+    expect(await transfer.wait(id, { until: 'decided' })).toMatchObject({ status: 'rolled-back' })
   }),
 )
 
