@@ -7,6 +7,7 @@
  * process crashes between `save` and their removal; `invalidate` has no such gap.
  */
 
+import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import {
   requireList,
   requireNode,
@@ -27,7 +28,7 @@ import type { SchemaOption } from '../../core/values/schema.ts'
 import { replicatedStoreOpener } from '../peer-to-peer/keyspace/cache-option.ts'
 import { createCacheContext, releaseMs } from './context.ts'
 import { createCleanup } from './entries/cleanup.ts'
-import { type CacheKey, reservedPrefix, toKeyText, toStoredKey } from './entries/keys.ts'
+import { type CacheKey, reservedPrefix, tagPrefix, toKeyText, toStoredKey } from './entries/keys.ts'
 import { createReader } from './entries/reader.ts'
 import { createTags } from './entries/tags.ts'
 import { createWriter } from './entries/writer.ts'
@@ -94,7 +95,7 @@ export interface Cache<Value, Miss, Input = Value> {
   clear(): Promise<void>
   /**
    * Removes one entry, or those of `{ keys, tags }`, in all processes soon after your transaction commits, and only then. Meanwhile
-   * this process reads them from the source, so it sees its own write. Requires `node.start()`.
+   * this process reads them from the source, so it sees its own write. Requires `node.start()`. With `saveEveryMs`, keys are refused.
    */
   invalidate<Tx extends Transaction>(tx: Tx, key: CacheKey | CacheSelection): Joined<Tx, void>
   /** Preloads up to 1_000_000 keys. It never overwrites a newer value, and stops at the first failure. */
@@ -359,7 +360,13 @@ function createCachePart<Value>(
       calls.run(async () => reader.isLive(await writer.take(keyText(key))).catch(() => true)),
     invalidate(tx, selection) {
       requireOpen()
-      return outbox.write(tx, resolveSelection(context, selection, requireKey))
+      const stored = resolveSelection(context, selection, requireKey)
+      if (settings.saveEveryMs !== undefined && stored.some((key) => !key.startsWith(tagPrefix))) {
+        throw new InvalidArgumentError(
+          `invalidate() of a key cannot stop a write-behind save of the cache "${name}" from overwriting your change; use set(), or call delete(key) before and after the change`,
+        )
+      }
+      return outbox.write(tx, stored)
     },
     async warm(keys, options) {
       if (!Array.isArray(keys) || keys.length > 0) requireList('keys', keys, keysMax)

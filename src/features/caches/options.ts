@@ -48,7 +48,7 @@ export interface CacheSetOptions {
 
 export type Load<Value> = (key: string, options: CacheLoadOptions) => Promise<Value>
 
-/** Loads 1 to 1_000 distinct keys. A key that the map lacks is "not found", and keys that were not asked for are ignored. */
+/** Loads 1 to 1_000 distinct keys. A key that the map lacks is "not found", or has failed if the map has keys that were not asked for. */
 export type LoadAll<Value> = (
   keys: string[],
   options: CacheLoadAllOptions,

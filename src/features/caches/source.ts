@@ -23,6 +23,15 @@ export type SourceLoadAll = (
   options: CacheLoadAllOptions,
 ) => Promise<Map<string, unknown>>
 
+/** Stands in the result of a `SourceLoadAll` for a key that has failed alone. */
+export class FailedKey {
+  readonly reason: string
+
+  constructor(reason: string) {
+    this.reason = reason
+  }
+}
+
 export interface Source<Value> {
   readonly load: SourceLoad | undefined
   readonly loadAll: SourceLoadAll | undefined
@@ -126,7 +135,7 @@ function withTextKeys(name: string, loadAll: LoadAll<unknown>): SourceLoadAll {
   const subject = `the result of loadAll of the cache "${name}"`
   const keySubject = `a key in ${subject}`
   return async (keys, options) => {
-    const result = throwIfRefusal(await loadAll(keys, options))
+    const result = throwIfRefusal(await loadAll([...keys], options))
     if (typeof result?.get !== 'function' || typeof result[Symbol.iterator] !== 'function') {
       throw new InvalidArgumentError(
         `${subject} is ${shownType(result)}; expected a Map from keys to values`,
@@ -134,6 +143,12 @@ function withTextKeys(name: string, loadAll: LoadAll<unknown>): SourceLoadAll {
     }
     const values = new Map<string, unknown>()
     for (const [key, value] of result) values.set(toKeyText(keySubject, key), value)
+    const missing = keys.filter((key) => !values.has(key))
+    const unaskedCount = values.size - (keys.length - missing.length)
+    if (unaskedCount === 0) return values
+    // The missing values may be among the others, and must not count as "not found".
+    const message = `${subject} has ${unaskedCount} keys that were not asked for, and lacks this one; expected a Map keyed by the keys that it is given`
+    for (const key of missing) values.set(key, new FailedKey(message))
     return values
   }
 }

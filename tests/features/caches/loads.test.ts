@@ -252,21 +252,31 @@ describe('loadAll', () => {
     expect(sizes).toEqual([2, 3, 4, 1_000, 1])
   })
 
-  test('takes integer keys, caches missing ones, and ignores extra ones', async ({
-    rows,
-    pass,
-  }) => {
-    const loadAll = async () =>
-      new Map([
-        [1, 'a'],
-        [2n, 'b'],
-        ['4', 'extra'],
-      ])
+  test('takes integer keys, and caches missing ones', async ({ rows, pass }) => {
+    const loadAll = async (keys) =>
+      new Map(
+        keys.length > 1
+          ? [
+              [1, 'a'],
+              [2n, 'b'],
+            ]
+          : [],
+      )
     const one = rows({ loadAll })
     for (const _ of range(2)) expect(await one.getAll(['1', 2, 3])).toEqual(['a', 'b', undefined])
-    expect([one.stats().loads, await rows({}).get(4)]).toEqual([1, undefined])
-    await pass(5_100).then(() => one.get(3))
+    expect(one.stats().loads).toBe(1)
+    await pass(5_100).then(() => one.getAll([1, 2, 3]))
     expect(one.stats().loads).toBe(2)
+  })
+
+  test('fails the keys that it lacks if it returns others, and caches neither', async ({
+    rows,
+  }) => {
+    const one = rows({ loadAll: async () => new Map(Object.entries({ a: 1, ann: 2 })) })
+    const results = ['a', 'Ann'].map((key) => one.get(key).catch(({ code }) => code))
+    expect(await Promise.all(results)).toEqual([1, 'invalid-argument'])
+    const corrected = rows({ loadAll: recording([]) })
+    expect(await corrected.getAll(['Ann', 'ann'])).toEqual(['Ann', 'ann'])
   })
 
   test('refuses a wrong result, and a wrong value only for its key', async ({ rows }) => {

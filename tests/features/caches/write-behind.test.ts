@@ -5,7 +5,7 @@ import { sleep } from '../../../src/core/runtime/sleep.ts'
 import { cache } from '../../../src/features/caches/cache.ts'
 import { inVirtualTime } from '../../../src/testing/world.ts'
 
-/** Two started nodes before one source, whose saves take 200 ms. */
+/** Two started nodes before one source, whose saves take 200 ms. A third, with write-through, invalidates. */
 const test = (name, body) =>
   it(name, () =>
     inVirtualTime(async (world, runtime) => {
@@ -20,20 +20,21 @@ const test = (name, body) =>
         rows.set(key, value)
       }
       const options = { otherwise: sqlite('/test.db'), observe: [] }
-      const nodes = [1, 2].map(() => world.node(runtime, { ...options, database: sqlite(db) }))
-      const [one, two] = nodes.map((node) =>
-        cache(node, 'rows', { freshMs: 60_000, saveEveryMs: 1_000, load, save }),
-      )
+      const nodes = [1, 2, 3].map(() => world.node(runtime, { ...options, database: sqlite(db) }))
+      const [one, two] = nodes
+        .slice(0, 2)
+        .map((node) => cache(node, 'rows', { freshMs: 60_000, saveEveryMs: 1_000, load, save }))
+      const through = cache(nodes[2], 'rows', { freshMs: 60_000, load, save })
       await Promise.all(nodes.map((node) => node.start()))
       function invalidate(key, end = 'COMMIT') {
         db.exec('BEGIN')
-        two.invalidate(db, key)
+        through.invalidate(db, key)
         db.exec(end)
       }
       async function untilSaving() {
         while (saves.length === 0) await pass(10)
       }
-      await body({ one, two, rows, saves, pass, invalidate, untilSaving, nodes }).finally(() =>
+      await body({ one, two, db, rows, saves, pass, invalidate, untilSaving, nodes }).finally(() =>
         Promise.all(nodes.map((node) => node.stop())),
       )
     }),
@@ -60,6 +61,16 @@ for (const isSetAgain of [false, true]) {
   })
 }
 
+test('CW-3: the invalidation of a key is refused, and that of a tag is not', async ({
+  one,
+  db,
+}) => {
+  db.exec('BEGIN')
+  expect(() => one.invalidate(db, 'a')).toThrow('delete(key)')
+  one.invalidate(db, { tags: ['brand'] })
+  db.exec('COMMIT')
+})
+
 test('CW-3: a committed invalidation discards earlier values, and only those', async (given) => {
   const { one, two, rows, pass, invalidate } = given
   for (const key of ['committed', 'rolled back', 'set again']) await one.set(key, 1)
@@ -67,6 +78,7 @@ test('CW-3: a committed invalidation discards earlier values, and only those', a
   invalidate('committed')
   invalidate('rolled back', 'ROLLBACK')
   invalidate('set again')
+  await pass(5)
   await two.set('set again', 2)
   await pass(60_000)
   expect(Object.fromEntries(rows)).toEqual({ 'rolled back': 1, 'set again': 2 })
@@ -77,7 +89,7 @@ test('CW-3: an invalidation overtakes a save, though its process is gone', async
   await one.set('a', 1)
   await pass(900)
   invalidate('a')
-  await nodes[1].stop({ drainMs: 0 })
+  await nodes[2].stop({ drainMs: 0 })
   await pass(60_000)
   expect(saves).toEqual([])
 })

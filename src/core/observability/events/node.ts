@@ -130,9 +130,6 @@ export const node: Section = {
   searchRowRejected: error(
     '{index}: the row {id} cannot be indexed[: {error}]; its document is missing or outdated until the row or the code is corrected',
   ),
-  searchIdsUnexpected: warn(
-    '{index}: load returned {rows} ids that were not asked for, such as "{id}", and they are ignored; expected ids such as "{asked}"',
-  ),
   searchLoadFailed: warn(
     '{index}: load failed for {rows} rows, such as {id}[: {error}]; their documents may be outdated until a retry succeeds',
   ),

@@ -2,7 +2,7 @@
  * Calls `load` and `loadAll` within the time limit and the concurrency limit of the cache.
  */
 
-import { isRefusal } from '../../../core/errors/errors.ts'
+import { InvalidArgumentError, isRefusal } from '../../../core/errors/errors.ts'
 import { markCrossed, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { requireInteger } from '../../../core/options/arguments.ts'
 import { isAborted } from '../../../core/resilience/attempt-scope.ts'
@@ -15,7 +15,7 @@ import { type CacheKey, toKeyText, toTagKeys } from '../entries/keys.ts'
 import type { LoadSlots } from '../load-slots.ts'
 import { retainMaxMs, type Settings } from '../options.ts'
 import type { Flight } from '../single-flight.ts'
-import type { Source, SourceLoad, SourceLoadAll } from '../source.ts'
+import { FailedKey, type Source, type SourceLoad, type SourceLoadAll } from '../source.ts'
 import { createBatches } from './batches.ts'
 
 /** The load of one key. The source sets `tagKeys` and `freshMs`. */
@@ -131,7 +131,9 @@ export function createSourceCalls<Value>(
     if (!values) return loadOne(request)
     const value = values.get(request.key)
     if (isRefusal(value)) throw markCrossed(value)
-    return value
+    if (!(value instanceof FailedKey)) return value
+    counters.forUpdate().loadFailures += 1
+    throw new InvalidArgumentError(value.reason)
   }
   return {
     expect: batches.expect,

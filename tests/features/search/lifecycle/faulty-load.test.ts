@@ -76,19 +76,32 @@ it(
 )
 
 it(
-  'an id may have padding, and another that was not asked for is reported and does not go live',
+  'an id may have padding, and another that was not asked for removes no document',
   inShop(async ({ insert, follow, table, pass, named }) => {
     insert(3)
     const padded = await follow(first, { entryOf: (id, row) => [`${id}   `, row] })
     await padded.index.ready()
-    expect([await documentsOf(padded.index), named('searchIdsUnexpected')]).toEqual([
-      table(first),
-      [],
-    ])
+    expect([await documentsOf(padded.index), named('searchLoadFailed')]).toEqual([table(first), []])
     const { index } = await follow(second, { entryOf: (id, row) => [`S${id}`, row] })
     await pass(4_000)
-    expect(named('searchIdsUnexpected')).toMatchObject([{ rows: 3, id: 'S1', asked: '1' }])
+    expect(named('searchLoadFailed')[0].error).toContain('not asked for')
     expect((await index.status()).serving).toBe(1)
+  }),
+)
+
+it(
+  'a load with other ids keeps the documents of changed rows, while deleted rows still go',
+  inShop(async ({ db, insert, follow, table, pass }) => {
+    insert(3)
+    let isFaulty = false
+    const entryOf = (id, row) => [isFaulty && id === 1 ? 'S1' : id, row]
+    const { index } = await follow(first, { entryOf })
+    await index.ready()
+    isFaulty = true
+    db.exec('UPDATE products SET id = id; DELETE FROM products WHERE id = 2')
+    await pass(4_000)
+    expect(await documentsOf(index)).toEqual(table(first))
+    expect((await index.status()).source.failedRows).toBe(1)
   }),
 )
 

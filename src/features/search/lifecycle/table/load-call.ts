@@ -10,12 +10,6 @@ import { scheduleTimeout } from '../../../../core/runtime/sleep.ts'
 import type { IndexContext } from '../context.ts'
 import type { TableSource } from './source-option.ts'
 
-export interface LoadedRows {
-  readonly rows: ReadonlyMap<string, unknown>
-  /** The ids in the result that were not asked for. */
-  readonly unasked: readonly string[]
-}
-
 /** Clients return a `char(n)` with its padding, which a key lacks. */
 const withoutPadding = ({ changes }: TableSource, id: string): string =>
   id.replace(changes.hasListKey ? /(?<! ) +(?="[,\]])/g : /(?<! ) +$/, '')
@@ -24,7 +18,7 @@ export async function callLoad(
   { node, name, source, calls, stopping, signal }: IndexContext & { readonly source: TableSource },
   ids: readonly string[],
   timeoutMs: number,
-): Promise<LoadedRows> {
+): Promise<ReadonlyMap<string, unknown>> {
   const { timers } = node.runtime
   const subject = `load() of the search index "${name}"`
   const ended = new AbortController()
@@ -54,7 +48,7 @@ export async function callLoad(
   }
   const asked = new Set(ids)
   const rows = new Map<string, unknown>()
-  const unasked: string[] = []
+  let unaskedCount = 0
   for (const [id, document] of loaded) {
     // Otherwise every row would look deleted.
     if (!['string', 'number', 'bigint'].includes(typeof id))
@@ -62,8 +56,14 @@ export async function callLoad(
         `${subject} returned the id ${shownValue(id)}; expected text or an integer`,
       )
     const text = asked.has(String(id)) ? String(id) : withoutPadding(source, String(id))
-    if (!asked.has(text)) unasked.push(String(id))
+    if (!asked.has(text)) unaskedCount += 1
     else if (text === String(id) || !rows.has(text)) rows.set(text, document)
   }
-  return { rows, unasked }
+  // The missing rows may be among the others, and must not count as deleted.
+  if (unaskedCount > 0 && rows.size < asked.size) {
+    throw new InvalidArgumentError(
+      `${subject} returned ${unaskedCount} ids that were not asked for, and lacks some that were; expected a Map keyed by the ids that it is given`,
+    )
+  }
+  return rows
 }

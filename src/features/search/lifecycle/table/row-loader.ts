@@ -13,7 +13,7 @@ import { encodeDocument, lenientContent, strictContent, tombstone } from '../con
 import type { IndexContext } from '../context.ts'
 import type { Generation } from '../generations.ts'
 import { clockVersion } from '../versions.ts'
-import { callLoad, type LoadedRows } from './load-call.ts'
+import { callLoad } from './load-call.ts'
 import { carryOverFields } from './removed-fields.ts'
 import type { TableSource } from './source-option.ts'
 
@@ -40,7 +40,7 @@ export interface LoadResult {
   readonly rejected: string[]
   /** The ids whose load has failed. Their documents are unchanged. */
   readonly failed: string[]
-  /** Counts the rows whose key is no valid id, or that `load` has returned under another id. */
+  /** Counts the rows whose key is no valid id. */
   misnamedCount: number
   error?: unknown
 }
@@ -80,14 +80,6 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
   function reject(id: string, error: unknown): undefined {
     report(id, error)
     result.rejected.push(id)
-  }
-
-  function reportUnasked(ids: readonly string[], { rows, unasked }: LoadedRows): void {
-    const missing = ids.filter((id) => !rows.has(id))
-    result.misnamedCount += Math.min(missing.length, unasked.length)
-    if (unasked.length === 0 || ++eventCount > eventsMax) return
-    const examples = { id: unasked[0]?.slice(0, 200), asked: missing[0] ?? ids[0] }
-    node.observer.event('searchIdsUnexpected', { index, rows: unasked.length, ...examples })
   }
 
   function isValidId(id: string): boolean {
@@ -146,10 +138,9 @@ export async function loadRows(context: TableContext, request: LoadRequest): Pro
       result.error = error
     })
     if (!loaded) return false
-    reportUnasked(ids, loaded)
     const previous = generation.number === context.generation ? undefined : await shards.fetch(ids)
     const newer = await Promise.all(
-      ids.map((id) => write(id, loaded.rows.get(id), previous?.get(id), version)),
+      ids.map((id) => write(id, loaded.get(id), previous?.get(id), version)),
     )
     const outrun = ids.filter((_, at) => newer[at] !== undefined)
     if (outrun.length === 0 || isLast) return true
