@@ -169,6 +169,7 @@ const holdfast = (engine, shards) => async () => {
     schema,
     fields: { title: 'text', body: 'text' },
     shards,
+    match: 'all', // as the peers do
   })
   await node.start()
   const size = 'select sum(pg_total_relation_size(name)) size from unnest($1::regclass[]) name'

@@ -1,4 +1,4 @@
-// How good is the order of the hits? Prints nDCG@10 of `match: 'best'` on SQLite for each judged collection.
+// How good is the order of the hits? Prints nDCG@10 on SQLite for each judged collection.
 //
 //   node bench/search/ranking.mjs FOLDER…
 //
@@ -46,7 +46,7 @@ const node = holdfast({ namespace: 'bench', otherwise: sqlite(join(scratch, 'sea
 for (const folder of process.argv.slice(2)) {
   const read = existsSync(join(folder, 'cranqrel')) ? readCranfield : readJsonLines
   const [documents, queries] = read(folder)
-  const options = { fields: { text: 'text' }, language: 'english', match: 'best' }
+  const options = { fields: { text: 'text' }, language: 'english' }
   const index = searchIndex(node, basename(folder), options)
   await Promise.all(documents.map(({ id, text }) => index.set(id, { text })))
   const scores = []

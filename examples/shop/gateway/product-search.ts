@@ -85,7 +85,6 @@ async function filledIndex(node: HoldfastNode): Promise<SearchIndex<Listing>> {
   const index = searchIndex(node, 'products', {
     // A data folder of 0.5 has generation 1, with fewer fields.
     generation: 2,
-    match: 'best',
     language: 'english',
     schema,
     fields: {

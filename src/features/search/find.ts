@@ -14,6 +14,7 @@ import {
 } from '../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import type { HoldfastNode, Waiting } from '../../core/ports/node.ts'
+import type { StoredDocument } from '../../core/ports/search/search-store.ts'
 import { termsOf, textConditionOf } from '../../core/ports/search/text-conditions.ts'
 import { extractContent, type Mapping } from './documents.ts'
 import { compareValues, type Fields, textsOf } from './fields.ts'
@@ -102,7 +103,7 @@ export interface Found<Document> {
   readonly hits: readonly Hit<Document>[]
   readonly total: number
   readonly facets: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** Present if `match: 'best'` has added documents with only some of the words. `total` and `facets` then count them too. */
+  /** Whether documents with only some of the words were added. `total` and `facets` then count them too. Absent with `match: 'all'`. */
   readonly isRelaxed?: boolean
   /** The shards that did not respond. Empty unless you set `partial`. */
   readonly missing: readonly string[]
@@ -117,6 +118,7 @@ export interface SearchedIndex<Document> extends Mapping<Document> {
   /** Identifies the generation in cursors. `undefined` for the first one of an index in format 1. */
   readonly generation: string | undefined
   shards(): Promise<readonly ReplicaSet[]>
+  bodyOf(stored: StoredDocument): string
 }
 
 interface FindRequest extends SearchRequest {
@@ -190,7 +192,7 @@ function buildRequest<Document>(
   const { count, ...parsed } = analysis.parse(text, { isPrefix: prefix, countMax: wordsMax.best })
   if (match === 'all' && count > wordsMax.all) {
     throw new InvalidArgumentError(
-      `words to find are more than ${wordsMax.all}; expected fewer, or \`match: 'best'\``,
+      `words to find are more than ${wordsMax.all}; expected fewer with \`match: 'all'\``,
     )
   }
   const scoredCount = parsed.words.length + parsed.optionalWords.length
@@ -214,7 +216,7 @@ function buildRequest<Document>(
 }
 
 async function buildHits<Document>(
-  { fields, analysis, values }: Mapping<Document>,
+  { fields, analysis, values, bodyOf }: SearchedIndex<Document>,
   page: MergedPage,
   { conditions, highlight }: FindRequest,
 ): Promise<Hit<Document>[]> {
@@ -224,7 +226,7 @@ async function buildHits<Document>(
   ]
   const hits: Hit<Document>[] = []
   for (const { hit, stored } of page.hits) {
-    const document = await values.read(JSON.parse(stored.body))
+    const document = await values.read(JSON.parse(bodyOf(stored)))
     const isStale =
       stored.version !== hit.version &&
       !matchesConditions(extractContent(fields, analysis, document), page.conditions)

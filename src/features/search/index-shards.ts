@@ -35,6 +35,8 @@ export interface ScanPage {
 
 export interface IndexShards {
   readonly sets: readonly ReplicaSet[]
+  /** The JSON of a document that one of `sets` has returned. */
+  bodyOf(stored: StoredDocument): string
   apply(document: IndexedDocument): Promise<ApplyResult>
   /** By id, without those that are absent or deleted. */
   fetch(ids: readonly string[]): Promise<ReadonlyMap<string, StoredDocument>>
@@ -83,6 +85,7 @@ export function createIndexShards(
 
   return {
     sets,
+    bodyOf: ({ body }) => body,
     apply: (document) => setOf(document.id).apply(document),
     async fetch(ids) {
       const idsBySet = new Map<ReplicaSet, string[]>(sets.map((set) => [set, []]))

@@ -11,26 +11,30 @@ export interface IndexLayout {
   readonly language: SearchLanguage | undefined
   readonly shards: number
   readonly copies: number
+  /** It was created by a node with `secrets`. Release 0.6 cannot read such documents, so it refuses this layout. */
+  readonly isEncrypted: boolean
 }
 
 /** The format of new indexes. */
 export const currentFormat = 2
 
-export function describeLayout({ format, fields, language, shards, copies }: IndexLayout): string {
+export function describeLayout(layout: IndexLayout): string {
+  const { format, fields, language, shards, copies, isEncrypted } = layout
   const mapping = [...fields]
     .map(([name, { kind, weight }]) => `${name}: ${kind}${weight === 1 ? '' : ` x${weight}`}`)
     .join(', ')
   const stemming = language === undefined ? '' : `; language ${language}`
-  return `format ${format}; shards ${shards}; copies ${copies}; ${mapping}${stemming}`
+  return `format ${format}; shards ${shards}; copies ${copies}; ${mapping}${stemming}${isEncrypted ? '; encrypted' : ''}`
 }
 
 /** @returns `undefined` unless `describeLayout` of this release could have written the text. */
 export function parseLayout(text: string): IndexLayout | undefined {
-  const match = /^format ([12]); shards (\d+); copies (\d+); ([^;]+)(?:; language (\w+))?$/.exec(
-    text,
-  )
+  const match =
+    /^format ([12]); shards (\d+); copies (\d+); ([^;]+)(?:; language (\w+))?(; encrypted)?$/.exec(
+      text,
+    )
   if (match === null) return undefined
-  const [, format, shards, copies, mapping = '', language] = match
+  const [, format, shards, copies, mapping = '', language, encrypted] = match
   const fields = mapping.split(', ').map((field) => {
     const [name = '', kind, weight = '1'] = field.split(/: | x(?=\d)/)
     return [name, { kind: kind as FieldKind, weight: Number(weight) }] as const
@@ -41,5 +45,6 @@ export function parseLayout(text: string): IndexLayout | undefined {
     language: language as SearchLanguage | undefined,
     shards: Number(shards),
     copies: Number(copies),
+    isEncrypted: encrypted !== undefined,
   }
 }

@@ -30,13 +30,13 @@ export interface SearchIndexOptions<Document, Input = unknown>
   /** The 1 to 64 indexed fields. Other fields are stored but not searched. `{ kind: 'text', weight: 3 }` ranks a field higher. */
   readonly fields: { readonly [Field in keyof NoInfer<Document>]?: FieldKind | FieldOptions }
   /**
-   * With `'all'`, a document must have every word of a search. With `'best'`, documents with only some of them follow if few
-   * have all. Use `'best'` for a search box.
-   * @defaultValue 'all'
+   * With `'best'`, documents with only some of the words of a search follow if few have all. With `'all'`, a document must have
+   * every word: use that if code acts on the hits or on `total`.
+   * @defaultValue 'best'
    */
   readonly match?: 'all' | 'best'
   /**
-   * Raise it when you change `fields`, `language` or `shards`. The index is then rebuilt in the background, from `source` or else
+   * Raise it when you change `fields`, `language`, `shards` or the node's `secrets`. The index is then rebuilt in the background, from `source` or else
    * from the stored documents. 1 to 1_000_000.
    * @defaultValue 1
    */
@@ -123,14 +123,15 @@ export function searchIndex<Document>(
   checkOptionNames(node, subject, options, indexNames)
   requireVersioned(subject, options)
   const fields = validateFields(subject, options.fields)
-  const { language, match = 'all', generation = 1, shards = 1, copies = 1, confirmedBy } = options
+  const { language, match = 'best', generation = 1, shards = 1, copies = 1, confirmedBy } = options
   if (language !== undefined) requireOneOf(`language of ${subject}`, language, searchLanguages)
   requireOneOf(`match of ${subject}`, match, ['all', 'best'])
   requireInteger(`shards of ${subject}`, shards, 1, 64)
   requireInteger(`copies of ${subject}`, copies, 1, 5)
   requireInteger(`generation of ${subject}`, generation, 1, generationMax)
   if (confirmedBy !== undefined) requireInteger(`confirmedBy of ${subject}`, confirmedBy, 1, copies)
-  const layout = { format: currentFormat, fields, language, shards, copies } as const
+  const isEncrypted = node.encryption.isOn
+  const layout = { format: currentFormat, fields, language, shards, copies, isEncrypted } as const
   const values = versionedValues<unknown>(`a document of "${name}"`, options)
   const source = resolveSource(node, subject, options.source)
   const defined = { name, generation, layout, confirmedBy, values, source }

@@ -35,7 +35,7 @@ export interface SearchIndex<Document, Input = Document> {
   /** Removes the document from the index. */
   delete(id: DocumentId, options?: SearchWriteOptions): Promise<void>
   /**
-   * Finds the documents that contain all words of `text`. Words in double quotes are a phrase, and must be adjacent and in
+   * Finds the documents that match `text`, first those with all its words. Words in double quotes are a phrase, and must be adjacent and in
    * that order. An empty text matches every document, and one of only symbols matches none.
    * @param text up to 32 words and 1_000 characters.
    */

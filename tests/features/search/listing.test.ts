@@ -46,7 +46,7 @@ it(
   'a common word supplies candidates only if the rarer ones give too few',
   withNode(async ({ node }) => {
     const fields = { name: 'text', shop: 'keyword', price: 'number' } as const
-    const index = searchIndex(node, 'products', { fields, match: 'best' })
+    const index = searchIndex(node, 'products', { fields })
     const add = (count, name, shop) =>
       Array.from({ length: count }, (_, price) => index.set(name + price, { name, shop, price }))
     await Promise.all([...add(2_100, 'soap', 'large'), ...add(12, 'kelp', 'small')])
@@ -68,8 +68,8 @@ it(
     await index.set('a', { name: 'Kelp soap', sizes: [1, 9] })
     await index.set('b', { name: 'Salt soap', sizes: 5 })
     const ids = async (...asked) => (await index.find(...asked)).hits.map(({ id }) => id).join()
-    expect(await ids('salt for soap', { match: 'best' })).toBe('b,a')
-    expect(await ids('soap ke', { prefix: true })).toBe('a')
+    expect(await ids('salt for soap')).toBe('b,a')
+    expect(await ids('soap ke', { prefix: true, match: 'all' })).toBe('a')
     expect(await ids('siz', { prefix: true })).toBe('')
     expect(await ids('', { where: { sizes: { min: 6 } } })).toBe('a')
     expect(await ids('soap', { sort: { sizes: 'desc' } })).toBe('a,b')
@@ -80,7 +80,7 @@ it(
 it(
   'no text is syntax for the engine, and the longest ones are answered',
   withNode(async ({ node }) => {
-    const index = searchIndex(node, 'products', { fields: { name: 'text' }, match: 'best' })
+    const index = searchIndex(node, 'products', { fields: { name: 'text' } })
     await index.set('a', { name: 'near or not 茶' })
     const syllables = Array.from({ length: 990 }, (_, at) => String.fromCodePoint(0xac00 + at))
     const characters = Array.from({ length: 990 }, (_, at) => String.fromCodePoint(0x4e00 + at))

@@ -36,7 +36,7 @@ it(
     const products = productsOf(node)
     await products.set('soap', { name: '这块肥皂是用海藻做的' })
     await products.set('other', { name: '肥料和皂角' })
-    const { hits } = await products.find('海藻肥皂', { highlight: ['name'] })
+    const { hits } = await products.find('海藻肥皂', { match: 'all', highlight: ['name'] })
     const marked = hits.map(({ highlights }) =>
       highlights.name?.map(({ text, isMatch }) => (isMatch ? `[${text}]` : text)).join(''),
     )
@@ -152,7 +152,7 @@ it(
       [() => products.find('', { sort: { price: 'asc' }, after: '0_0~a' }), 'the same search'],
       [() => products.find('', { facets: ['name'] }), 'price, since, tags'],
       [() => products.find('soap', { after: '1_NaN_1~a' }), 'the same search'],
-      [() => products.find(manyWords), 'words to find are more than 32'],
+      [() => products.find(manyWords, { match: 'all' }), 'words to find are more than 32'],
     ] as const) {
       await expect(call()).rejects.toMatchObject({
         outcome: 'invalid',

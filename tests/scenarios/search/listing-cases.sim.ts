@@ -13,7 +13,12 @@ const slow = { timeoutMs: 60_000 }
 const idsOf = ({ hits }: Found<unknown>): string[] => hits.map(({ id }) => id)
 
 async function named(node: HoldfastNode, name: string, names: readonly string[], more = {}) {
-  const index = searchIndex(node, name, { fields: { name: 'text' }, language: 'english', ...more })
+  const index = searchIndex(node, name, {
+    fields: { name: 'text' },
+    language: 'english',
+    match: 'all',
+    ...more,
+  })
   await Promise.all(names.map((one) => index.set(one, { name: one })))
   return async (text: string, options: FindOptions<Row> = {}) => {
     const found = await index.find(text, { ...slow, highlight: ['name'], ...options })
@@ -165,7 +170,7 @@ export async function expectBestMatches(node: HoldfastNode): Promise<void> {
 
 export async function expectFiltersToNarrow(node: HoldfastNode): Promise<void> {
   const fields = { name: 'text', brand: 'keyword' } as const
-  const index = searchIndex(node, 'narrowed', { fields, match: 'best', shards: 2 })
+  const index = searchIndex(node, 'narrowed', { fields, shards: 2 })
   const stock = [
     [12, 'red shoe', 'Kelp'],
     [2, 'red shoe', 'Zest'],
@@ -217,7 +222,7 @@ export async function expectListings(node: HoldfastNode, shards: number): Promis
     sizes: 'number',
     added: 'date',
   } as const
-  const index = searchIndex<Row>(node, `listing-${shards}`, { fields, shards })
+  const index = searchIndex<Row>(node, `listing-${shards}`, { fields, shards, match: 'all' })
   await Promise.all(rows.map(({ id }) => index.set(id, { name: 'old', price: 3, sizes: [41] })))
   await Promise.all(rows.map((row) => index.set(row.id, row)))
   await index.set('gone', { name: 'red soap', price: 3 }).then(() => index.delete('gone'))

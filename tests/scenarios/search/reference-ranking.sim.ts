@@ -40,7 +40,11 @@ function referenceScores(
 /** For 100 queries, four shards give the ids, order and scores of one shard, and both those of the reference. */
 export async function expectRankingOfOneIndex(node: HoldfastNode, digits = 10): Promise<void> {
   const documents = corpus()
-  const options = { schema: z.object({ text: z.string() }), fields: { text: 'text' } } as const
+  const options = {
+    schema: z.object({ text: z.string() }),
+    fields: { text: 'text' },
+    match: 'all',
+  } as const
   const one = searchIndex(node, 'one', options)
   const four = searchIndex(node, 'four', { ...options, shards: 4 })
   for (const index of [one, four]) {

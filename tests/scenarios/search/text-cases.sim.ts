@@ -38,7 +38,7 @@ const spellings = [
 ] as const
 
 export async function expectWordsAsTyped(node: HoldfastNode): Promise<void> {
-  const index = searchIndex(node, 'typed', { fields: { name: 'text' }, shards: 2 })
+  const index = searchIndex(node, 'typed', { fields: { name: 'text' }, shards: 2, match: 'all' })
   const names = [...spellings.flat(), 'мой', 'мои', 'काम', 'कम']
   await Promise.all(names.map((name) => index.set(name, { name })))
   for (const pair of spellings) {
@@ -53,7 +53,12 @@ export async function expectWordsAsTyped(node: HoldfastNode): Promise<void> {
 
 export async function expectPhrases(node: HoldfastNode): Promise<void> {
   const fields = { name: 'text', notes: 'text', kind: 'keyword' } as const
-  const index = searchIndex(node, 'phrases', { fields, language: 'english', shards: 2 })
+  const index = searchIndex(node, 'phrases', {
+    fields,
+    language: 'english',
+    shards: 2,
+    match: 'all',
+  })
   const documents = {
     glass: { name: 'Red wine glasses', kind: 'glass' },
     bottle: { name: 'A bottle of red, wine-like juice', kind: 'drink' },
@@ -85,7 +90,7 @@ export async function expectPhrases(node: HoldfastNode): Promise<void> {
   const [hit] = (await index.find('glass', options)).hits
   expect(hit?.highlights.name?.at(-1)).toEqual({ text: 'glasses', isMatch: true })
 
-  const spanish = searchIndex(node, 'frases', { fields, language: 'spanish' })
+  const spanish = searchIndex(node, 'frases', { fields, language: 'spanish', match: 'all' })
   await spanish.set('with', { name: 'Información útil' })
   await spanish.set('without', { name: 'informacion util' })
   for (const text of ['información', 'informacion', '"informacion util"', '"información útil"'])
@@ -101,7 +106,7 @@ export async function expectDocumentsOfEarlierRelease(node: HoldfastNode): Promi
   const name = 'Łódź Wasch\u00admaschine'
   const body = JSON.stringify({ version: 1, value: { name } })
   await shard.apply({ id: 'old', version: 1, body, words: tokenize(name), values: {} })
-  const index = searchIndex(node, 'earlier', { fields: { name: 'text' } })
+  const index = searchIndex(node, 'earlier', { fields: { name: 'text' }, match: 'all' })
   await index.set('new', { name })
   for (const text of ['Łódź', name, `"${name}"`, 'maschine'])
     expect(idsOf(await index.find(text, slow)), text).toBe('new,old')

@@ -21,6 +21,8 @@ export interface Encryption {
   isCurrent(stored: string): boolean
   /** An HMAC of `text` under the secret that encrypted `stored`. That of a plain value needs no secret. */
   digest(text: string, stored: string): string
+  /** Tells a later key rotation where values of this kind are. Absent without `secrets`. */
+  recordUsage?(kind: string, name?: string): void
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   outcomeOf,
 } from '../../../core/errors/errors.ts'
 import { withoutContext } from '../../../core/runtime/lifecycle/continuation.ts'
+import { withEncryption } from '../encrypted-shards.ts'
 import { createIndexShards, type IndexShards } from '../index-shards.ts'
 import { describeLayout } from '../layout.ts'
 import type { IndexContext } from './context.ts'
@@ -171,13 +172,14 @@ async function readView(context: IndexContext, state: Registers, readAtMs: numbe
 async function findUnrecorded({ store, name, layout }: IndexContext): Promise<Generation[]> {
   const text = store.layoutOf
     ? await store.layoutOf(name)
-    : describeLayout({ ...layout, format: 1 })
+    : describeLayout({ ...layout, format: 1, isEncrypted: false })
   if (text === undefined) return []
   return [{ number: 1, attempt: 0, phase: 'ready', layout: readLayout(name, text) }]
 }
 
 function requireSameLayout({ name, layout }: IndexContext, stored: Generation): void {
-  const defined = describeLayout({ ...layout, format: stored.layout.format })
+  const { format, isEncrypted } = stored.layout
+  const defined = describeLayout({ ...layout, format, isEncrypted })
   if (defined === describeLayout(stored.layout)) return
   throw new ConfigurationError(
     `the search index "${name}" is defined as (${defined}); expected (${describeLayout(stored.layout)}), as its generation ${stored.number} is stored. Nothing was changed: raise \`generation\` to rebuild it`,
@@ -198,7 +200,13 @@ function openStored(
     confirmedBy: Math.min(copies, context.confirmedBy ?? copies),
     mustExist,
   }
-  return createIndexShards(context, definition)
+  const { encryption } = context.node
+  // A key rotation also reports the generations that are not encrypted.
+  encryption.recordUsage?.('search', definition.index)
+  const opened = createIndexShards(context, definition)
+  return generation.layout.isEncrypted
+    ? withEncryption(opened, encryption, definition.index)
+    : opened
 }
 
 /** The engine admits one layout for a name, which decides between processes that create a generation at once. */

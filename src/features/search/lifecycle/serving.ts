@@ -78,7 +78,7 @@ export async function findInServing(
     const opened = await open()
     const { context, catalog } = opened
     const serving = await awaitFields(opened, options, beganMs + timeoutMs / 2)
-    const { sets } = catalog.shardsOf(serving)
+    const { sets, bodyOf } = catalog.shardsOf(serving)
     const analysis = await analysisOf(serving.layout)
     const { values } = context
     return {
@@ -88,6 +88,7 @@ export async function findInServing(
       fields: serving.layout.fields,
       analysis,
       values,
+      bodyOf,
       shards: async () => sets,
     }
   })

@@ -188,7 +188,7 @@ async function queryShards(
   const byShard = await rounds.round(possibleShards(search, conditions), (shard) => {
     if (!needsVersion2 || shard.queryVersion === 2) return shard.query(query)
     throw new CapabilityMissingError(
-      `the driver of the search index "${index}" has no prefixes, \`any\`, \`sort\` or partial matches; expected one with queryVersion 2`,
+      `the driver of the search index "${index}" has no prefixes, \`any\`, \`sort\` or partial matches; expected one with queryVersion 2, or \`match: 'all'\` and none of the others`,
     )
   })
   const answers = [...byShard.values()]

@@ -72,6 +72,12 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
     rotation: 'counted',
     until: 'the log is deleted, because a rewrite would break its hash chain and your checkpoints',
   },
+  search: {
+    about: 'documents of search indexes',
+    writers: ['features/search/encrypted-shards.ts'],
+    rotation: 'counted',
+    until: 'you have raised the generation of each index, and the earlier one has been dropped',
+  },
   cache: { about: 'cache entries', writers: ['node/encryption/cache.ts'], rotation: 'disposable' },
   peer: {
     about: 'messages between peers',

@@ -18,6 +18,7 @@ import { featureColumns } from './feature-columns.ts'
 import { createForeignValueCheck } from './foreign-values.ts'
 import { kindOf } from './kinds.ts'
 import { withJobInput } from './relayed-jobs.ts'
+import { searchValues } from './search-values.ts'
 import { type NodeKeyring, parseUsageKey, portOfKind, type Usage, usageSpace } from './usage.ts'
 
 export interface UncheckedKind {
@@ -94,6 +95,10 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
     if (jobs.storedValues) yield* jobs.storedValues(current)
     else scan.unchecked('job', 'their engine cannot list its values')
   }
+
+  const indexes = namesOf('search')
+  const search = indexes.length > 0 ? await openStore('search') : undefined
+  if (search) yield* searchValues(node, search, indexes)
 
   if (!node.hasEngine('records') && !node.hasEngine('database') && scan.databases.length === 0) {
     scan.unchecked(

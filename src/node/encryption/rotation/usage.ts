@@ -13,7 +13,7 @@ export interface Usage {
   readonly kind: string
   /** The name of the driver, for kinds that a port stores. */
   readonly engine: string
-  /** The name of the queue or log. */
+  /** The name of the queue, log or search index. */
   readonly name: string
 }
 
@@ -33,6 +33,7 @@ export const portOfKind: ReadonlyMap<string, Port> = new Map([
   ['queue', 'queues'],
   ['log', 'logs'],
   ['job', 'jobs'],
+  ['search', 'search'],
 ])
 
 export function parseUsageKey(key: string): Usage {
