@@ -38,13 +38,6 @@ export const jobGuarantees = [
     'an id is reused with another array, and no error says so',
   ),
   mutant(
-    'five-attempts-after-the-pivot',
-    'workflow/worker/step-attempt',
-    '!this.isUndo && !history.isPastPivot',
-    '!this.isUndo',
-    'a run is parked after 5 failures instead of 30',
-  ),
-  mutant(
     'first-signal-ids-are-kept',
     'workflow/continuation/message-ids',
     'read.toReversed().map',

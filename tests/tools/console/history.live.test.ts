@@ -39,7 +39,7 @@ function pastWeek(name: string) {
 
 beforeAll(async () => {
   const app = nodeOn(driver())
-  const mail = job(app, 'mail', { retainMs: 0 })
+  const mail = job(app, 'mail', { retainMs: 0, retainFailedMs: 0 })
   const failing = (input) => (input < 3 ? Promise.reject(new Error('down')) : input)
   mail.consume(failing, { attemptsMax: 2, backoff: { baseMs: 1, capMs: 1 } })
   const order = workflow(app, 'order', {}, async () => {})

@@ -47,17 +47,8 @@ export const workflows: Section = {
   workflowContinuedAfterSuspension: error(
     '{workflow}: {id} awaited something that is not a flow call while it was suspended, and what followed was dropped; move it into flow.step()',
   ),
-  workflowCallbackSkipped: warn(
-    '{workflow}: {id} leaves a signal unread, because its wait has lost a race and the callback of "then" returns a value; if that callback sets a variable, make it return nothing',
-  ),
-  workflowInputAmbiguous: warn(
-    '{workflow}: {id} continues as new with a changed member that its schema converts, and that member is not parsed again; set the option "parse" of flow.continueAsNew() to true if it is raw, or to false',
-  ),
   workflowValueDropped: warn(
     '{workflow}: {id} could not store {what}[: {error}]; the run goes on without it',
-  ),
-  workflowRejectionIgnored: warn(
-    '{workflow}: {id} never awaited {count} of its rejected promises[; the first: {error}]',
   ),
   workflowStoreFailed: warn('{workflow}: a call of the store for {id} failed[: {error}][; {next}]'),
   workflowNotesNotPurged: warn(

@@ -14,14 +14,12 @@ const event = 'unhandledRejection'
 export function createBunTurnGuard(): (listener: TurnListener) => () => void {
   if (bypassesListeners()) return () => () => {}
   const markers = new Map<unknown, () => void>()
-  const owners = new WeakMap<object, TurnListener>()
   /** Markers cannot delimit a shared turn. The async context cannot replace them, because `then` and `Promise.all` lose it. */
   const context = new AsyncLocalStorage<TurnListener | undefined>()
   /** The turns whose end has not been reported. */
   const open = new Set<{ readonly sharedBy: TurnListener | undefined }>()
   let reporting: TurnListener | undefined
   let restore = (): void => {}
-  process.on('rejectionHandled', (promise) => owners.get(promise)?.onRejectionHandled(promise))
 
   const mark = (onReported: () => void) => markers.set(Promise.reject('holdfast turn'), onReported)
 
@@ -31,7 +29,7 @@ export function createBunTurnGuard(): (listener: TurnListener) => () => void {
     const owner =
       reporting ?? [...open].find(({ sharedBy }) => sharedBy === context.getStore())?.sharedBy
     if (owner === undefined) return false
-    owners.set(promise, owner)
+    onHandled(promise, () => owner.onRejectionHandled(promise))
     owner.onUnhandledRejection(promise, reason)
     return true
   }
@@ -62,6 +60,16 @@ export function createBunTurnGuard(): (listener: TurnListener) => () => void {
       })
     }
   }
+}
+
+/** Bun does not emit `rejectionHandled` for every late handler. Both `await` and `then` read a promise's `constructor`. */
+function onHandled(promise: object, notify: () => void): void {
+  const prototype: object = Object.getPrototypeOf(promise)
+  function get(): unknown {
+    notify()
+    return Reflect.get(prototype, 'constructor', promise)
+  }
+  Reflect.setPrototypeOf(promise, Object.create(prototype, { constructor: { get } }))
 }
 
 /** Whether Bun acts on every unhandled rejection, whatever the listeners do. It would then act on the markers too. */

@@ -244,6 +244,8 @@ export interface WorkerOptions {
   work(claim: Claim): Promise<void>
   /** The last attempt counts only once the worker has confirmed that it starts. */
   readonly attemptsMax?: number | undefined
+  /** Replaces `attemptsMax` for the child of a workflow. */
+  readonly childAttemptsMax?: number | undefined
   /** The number of the last attempt that is known to have failed, or 0. */
   lastFailedAttempt?(job: StoredJob): Promise<number>
   /**

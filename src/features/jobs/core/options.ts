@@ -145,8 +145,8 @@ function checkLimits(subject: string, { permits = 1, rate }: JobLimits): void {
 }
 
 export function resolveRetainMs(options: SharedOptions, status: JobEnd<unknown>['status']): number {
-  const { retainMs, retainFailedMs } = options
-  return status === 'failed' ? (retainFailedMs ?? retainMs ?? 14 * dayMs) : (retainMs ?? dayMs)
+  const { retainMs = dayMs, retainFailedMs = Math.max(retainMs, 14 * dayMs) } = options
+  return status === 'failed' ? retainFailedMs : retainMs
 }
 
 /**

@@ -222,7 +222,7 @@ export function prepareJob(
     backoff: backoff && { baseMs: backoff.baseMs, capMs: backoff.capMs, jitter: backoff.jitter },
     timeoutMs,
     deadlineAtMs: isRun ? timeoutMs && nowMs() + delayMs + timeoutMs : undefined,
-    rules: isRun && !extras.hasOldRules ? 2 : undefined,
+    rules: isRun && !extras.hasOldRules ? 3 : undefined,
     salt: isRun ? (node.runtime.runSalt?.() ?? hashNamespace(node)) : undefined,
     forkOf,
     parent,

@@ -36,7 +36,7 @@ const renewal = { everyMs: deletionDelayMs / 2, afterFailureMs: 100 } as const
 const lastTrimMs = 2_000
 
 export function createRetention(
-  { node, name, kind, retainedMax, retainedFailedMax = retainedMax }: RetentionOptions,
+  { node, name, kind, retainedMax, retainedFailedMax }: RetentionOptions,
   open: () => Promise<JobStore>,
 ): Retention {
   const { clock, timers } = node.runtime

@@ -46,25 +46,25 @@ export interface JobLimits {
 
 export interface SharedOptions extends JobLimits {
   /**
-   * How long a job or run can be found after it has ended. Its `id` stays taken for that time. 0 to 3_153_600_000_000 (100
+   * How long a completed or cancelled job or run can be found. Its `id` stays taken for that time. 0 to 3_153_600_000_000 (100
    * years).
-   * @defaultValue one day, and 14 days after a failure
+   * @defaultValue one day
    */
   readonly retainMs?: number
   /**
-   * Overrides `retainMs` for failed jobs and runs.
-   * @defaultValue `retainMs` if you give that, otherwise 14 days
+   * As `retainMs`, for failed jobs and runs.
+   * @defaultValue 14 days, or `retainMs` if that is longer
    */
   readonly retainFailedMs?: number
   /**
-   * The maximum number of jobs or runs to keep in each of the statuses `completed`, `failed` and `cancelled`. The oldest are
+   * The maximum number of jobs or runs to keep in each of the statuses `completed` and `cancelled`. The oldest are
    * deleted first, shortly after another has ended. 0 to 10_000_000.
    * @defaultValue no limit
    */
   readonly retainedMax?: number
   /**
-   * Overrides `retainedMax` for failed jobs and runs.
-   * @defaultValue `retainedMax`
+   * As `retainedMax`, for failed jobs and runs.
+   * @defaultValue no limit
    */
   readonly retainedFailedMax?: number
   /** Limits that apply to each group separately. Jobs without a group count as one group. */

@@ -8,6 +8,7 @@ import { describeError, errorMessage } from '../../../core/errors/describe-error
 import {
   InvalidArgumentError,
   isHoldfastError,
+  isOwnRefusal,
   isRefusal,
   type Outcome,
   outcomeOf,
@@ -43,8 +44,8 @@ export interface JobMeta extends TraceHeaders, AttemptOptions {
   readonly isValidated?: true
   /** When a run with `timeoutMs` times out. */
   readonly deadlineAtMs?: number
-  /** The rules of a workflow run. Absent if release 0.5 or earlier began it, or the run that it is a fork of. */
-  readonly rules?: 2
+  /** The rules of a workflow run: 2 in release 0.6. Absent if release 0.5 or earlier began it, or the run that it is a fork of. */
+  readonly rules?: 2 | 3
   /** Ends the ids of a run's steps: a hash of the namespace, or `Runtime.runSalt`. */
   readonly salt?: string
   /** The run and position from which this run was forked. */
@@ -244,7 +245,7 @@ export const parseMeta = (stored: string): JobMeta =>
 
 export const versionOf = ({ version = 1 }: JobMeta): number => Math.abs(version)
 
-/** Converts a thrown value to its stored form. Never throws. */
+/** Converts a thrown value to its stored form. Only a function's own refusal is `not-applied`. Never throws. */
 export function toJobError(thrown: unknown, outcome: Outcome = 'unknown'): JobError {
   const description = describeError(thrown)
   if (!isRefusal(thrown)) return { ...description, outcome, ...pickErrorFields(thrown) }
@@ -253,7 +254,7 @@ export function toJobError(thrown: unknown, outcome: Outcome = 'unknown'): JobEr
     outcome: 'not-applied',
     ...boundedDetails(thrown, 8_192),
   }
-  return thrown.outcome === 'unknown' ? withUnknownOutcome(error) : error
+  return isOwnRefusal(thrown) ? error : withUnknownOutcome(error)
 }
 
 /** For an error that follows work which may have taken effect. */

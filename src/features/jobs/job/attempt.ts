@@ -5,12 +5,14 @@
 import {
   ClosedError,
   DeadlineExceededError,
+  isOwnRefusal,
   isRefusal,
   LeaseLostError,
   type Outcome,
   outcomeOf,
 } from '../../../core/errors/errors.ts'
 import { checkResponse } from '../../../core/errors/http-response.ts'
+import { throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { messageAttributes } from '../../../core/observability/tracing/conventions.ts'
 import { childSpanOptions } from '../../../core/observability/tracing/propagation.ts'
 import { isRefusedValue } from '../../../core/primitives/calls/batcher.ts'
@@ -146,8 +148,8 @@ function callHandler(
       const parsed = schema ? parseMaybeAsync(schema, input, `input of ${client.subject}`) : input
       const payload = parsed instanceof Promise ? await parsed : parsed
       finalOutcome = undefined
-      const returned = checkResponse(await handler(payload, context))
-      if (isRefusal(returned) || getRunLaterMs(returned) !== undefined) throw returned
+      const returned = throwIfRefusal(checkResponse(await handler(payload, context)))
+      if (getRunLaterMs(returned) !== undefined) throw returned
       // An invalid result is not retried: the work is done, and would return the same kind of result again.
       finalOutcome = 'unknown'
       const validated = resultSchema
@@ -166,7 +168,8 @@ function callHandler(
   return node.observer
     .span(config.spanName, childSpanOptions(claim.meta, 'consumer', attributes), call)
     .catch((error: unknown) => {
-      if (isRefusal(error)) return { error, finalOutcome: 'not-applied' }
+      if (isRefusal(error))
+        return { error, finalOutcome: isOwnRefusal(error) ? 'not-applied' : 'unknown' }
       return finalOutcome !== undefined && outcomeOf(error) === 'invalid'
         ? { error, finalOutcome }
         : { error }

@@ -29,6 +29,9 @@ const names = optionNames<JobConsumeOptions>(
   },
 )
 
+/** The failure of a child can undo its parent's work, so it is retried for as long as a step is. */
+const childAttemptsMax = 30
+
 /** @throws {InvalidArgumentError} */
 export function createConsumer(
   client: JobClient,
@@ -81,6 +84,7 @@ export function createConsumer(
     concurrency,
     ttlMs,
     attemptsMax,
+    childAttemptsMax: options.attemptsMax === undefined ? childAttemptsMax : undefined,
     versions: () => [{ version: definition.version ?? 1 }],
     work: (claim) => runAttempt(config, claim),
     lastFailedAttempt: (job) => readLastFailedAttempt(client, job),

@@ -69,6 +69,13 @@ export class AttemptContext implements JobContext {
     this.#lineCount = entries
   }
 
+  /** Other systems store it, so its derivation never changes. */
+  get idempotencyKey(): string {
+    const { node, name } = this.#client.options
+    const parts = JSON.stringify([node.namespace, name, this.id])
+    return node.runtime.cryptography.hmac(new Uint8Array(32), parts)
+  }
+
   get lastProgress(): unknown {
     const { progress } = this.#claim.job
     return progress === undefined

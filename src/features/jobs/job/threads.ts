@@ -37,7 +37,18 @@ type ContextFields = Omit<JobContext, 'signal' | 'progress' | 'log' | 'runLater'
 
 function pickContextFields(context: JobContext): ContextFields {
   const { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress } = context
-  return { id, group, tags, attempt, attemptsMax, createdAtMs, dueAtMs, lastProgress }
+  const { idempotencyKey } = context
+  return {
+    id,
+    idempotencyKey,
+    group,
+    tags,
+    attempt,
+    attemptsMax,
+    createdAtMs,
+    dueAtMs,
+    lastProgress,
+  }
 }
 
 export function createHandlerThreads(

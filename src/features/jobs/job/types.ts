@@ -75,7 +75,7 @@ export interface JobConsumeOptions<Input = unknown> {
   readonly concurrency?: number
   /**
    * Attempts before a job fails, including the first and those that end in a crash. 1 to 1_000_000.
-   * @defaultValue 10
+   * @defaultValue 10, and 30 for the child of a workflow
    */
   readonly attemptsMax?: number
   /**
@@ -111,8 +111,10 @@ export interface RunLater {
 }
 
 export interface JobContext {
-  /** The same in every attempt. Use it to make the effect idempotent. */
+  /** The same in every attempt. An id that you or a schedule chose can repeat under another name or namespace. */
   readonly id: string
+  /** For calls of other systems: 64 hex digits that are derived from the namespace, the job's name and its `id`. */
+  readonly idempotencyKey: string
   /** The group that was passed to `begin`. */
   readonly group: string | undefined
   /** The option `tags` of `begin`, or `{}`. */

@@ -18,7 +18,7 @@ const scheduledId = /^(.+)@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/s
 
 /** Does nothing if no schedule began the job, or if the job is retained for as long as a marker. */
 export function markFailure(options: MarkerOptions, id: string, retainMs: number): void {
-  const { node, name, retainedMax, retainedFailedMax = retainedMax } = options
+  const { node, name, retainedFailedMax } = options
   if (retainMs >= markerTtlMs && retainedFailedMax === undefined) return
   const key = scheduledId.exec(id)?.[1]
   if (key !== undefined)

@@ -61,8 +61,6 @@ export function describePass(run: ReplayedRun, history: History): CurrentPass {
   const { node, client, definition, about } = run
   const versions = node.findPart('workflow', about.workflow) as WorkflowVersions | undefined
   return {
-    node,
-    about,
     rules: rulesOf(run.meta),
     subject: `input of ${client.subject}`,
     definition,

@@ -16,14 +16,16 @@ export type StepResult<Returned> = Exclude<Awaited<Returned>, Refusal>
 export interface WorkflowStepContext {
   /**
    * The same for every attempt of this step and for its compensation, and different for every other step, run and namespace.
-   * Use it as the idempotency key. At most 200 characters.
+   * A compensation finds the step's effect by it. At most 200 characters.
    */
   readonly id: string
+  /** For calls of other systems: the `id` in a step, and the `id` followed by `/undo` in its compensation. */
+  readonly idempotencyKey: string
   /** The number of this attempt, from 1. */
   readonly attempt: number
   /** Aborts at the step's timeout, when the run is cancelled, and when this process loses the run. */
   readonly signal: AbortSignal
-  /** Appends to a stream of the run while the step runs. Readers get the value with this `attempt`. It never throws. */
+  /** Appends to a stream of the run while the step runs. Readers get the value with this `attempt`. It never throws, but a value that cannot be stored fails the step. */
   readonly emit: (name: string, value: unknown) => void
 }
 
@@ -52,12 +54,12 @@ export interface WorkflowStepOptions<Result> extends FlowCallOptions, Compensati
   readonly pivot?: boolean
   /**
    * Failed attempts before the error is final. An attempt that a crash interrupts does not count. 1 to 1_000.
-   * @defaultValue 5, and 30 from the pivot on
+   * @defaultValue 30
    */
   readonly attemptsMax?: number
   /**
    * The delay between attempts, also of the compensation.
-   * @defaultValue `{ baseMs: 100, capMs: 30_000 }`
+   * @defaultValue `{ baseMs: 100, capMs: 60_000, jitter: 'equal' }`
    */
   readonly backoff?: Partial<Backoff>
   /**

@@ -28,11 +28,13 @@ export interface InputFacts {
   readonly expected: 'raw' | 'parsed' | undefined
 }
 
-/** `undeclared`: it counts as parsed, but the call should say so. `ambiguous`: the run is parked. */
-export type InputVerdict = 'raw' | 'parsed' | 'undeclared' | 'ambiguous'
+/** `ambiguous`: the run is parked. */
+export type InputVerdict = 'raw' | 'parsed' | 'ambiguous'
 
 export interface RunRules {
   classifyCallback(callback: object): CallbackKind
+  /** A callback of a lost wait that only seems to convert its value does not run until its promise is awaited again. */
+  readonly defersConverters: boolean
   /** Steps of one name with different descriptions are known to be different work. */
   describeStep(work: object): string
   /** Whether a run that has not continued as new is known to do so later. */

@@ -10,14 +10,16 @@ import { rulesUntil05 } from './stored-rules/rules-until-0.5.ts'
 /** They never read the source text of a function, which a bundler or minifier changes. */
 const currentRules: RunRules = {
   classifyCallback: () => 'unknown',
+  defersConverters: false,
   describeStep: () => 'a function',
   mayContinue: () => false,
-  judgeInput: ({ converted, hasPassedOn }) => {
-    if (converted.every(({ isPassedOn }) => isPassedOn)) return 'parsed'
-    const isUndone = !hasPassedOn && converted.every(({ restoresInput }) => restoresInput)
-    return isUndone ? 'ambiguous' : 'undeclared'
-  },
+  judgeInput: ({ converted }) =>
+    converted.every(({ isPassedOn }) => isPassedOn) ? 'parsed' : 'ambiguous',
 }
 
-export const rulesOf = ({ rules }: Pick<JobMeta, 'rules'>): RunRules =>
-  rules === undefined ? rulesUntil05 : currentRules
+const rulesOf06: RunRules = { ...currentRules, defersConverters: true }
+
+export function rulesOf({ rules }: Pick<JobMeta, 'rules'>): RunRules {
+  if (rules === undefined) return rulesUntil05
+  return rules === 2 ? rulesOf06 : currentRules
+}

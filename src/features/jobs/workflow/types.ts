@@ -67,7 +67,8 @@ export interface WorkflowOptions extends SharedOptions {
 
 export interface SignalOptions {
   /**
-   * Makes the call idempotent: a repeat for the same run and signal name is dropped. 1 to 200 characters.
+   * Makes the call idempotent: a repeat for the same run and signal name is dropped. Another payload throws `id-reused`.
+   * 1 to 200 characters.
    * @defaultValue every call is a new signal
    */
   readonly id?: string
@@ -79,7 +80,8 @@ export interface SignalOrBeginOptions
 
 export interface AskOptions extends Waiting {
   /**
-   * Makes the call idempotent: a repeat for the same run and request name gets the same reply. 1 to 200 characters.
+   * Makes the call idempotent: a repeat for the same run and request name gets the same reply. Another payload throws
+   * `id-reused`. 1 to 200 characters.
    * @defaultValue a random id, which an error with the outcome `unknown` has in `details.requestId`
    */
   readonly id?: string
@@ -130,7 +132,7 @@ export interface ExportedRun {
   /** `false` if release 0.3 began it. */
   readonly isStrict: boolean
   /** Absent if the run follows the rules of release 0.5. */
-  readonly rules?: 2
+  readonly rules?: 2 | 3
   /** Whether a worker had leased the run, or had crashed with its lease, at the time of the export. */
   readonly isInDoubt: boolean
   readonly parent?: { readonly name: string; readonly id: string; readonly key: string }

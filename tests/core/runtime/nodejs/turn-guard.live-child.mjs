@@ -8,10 +8,7 @@ import { workflow } from 'holdfast/jobs'
 const [path, listensTo] = process.argv.slice(2)
 const received = []
 if (listensTo) process.on(listensTo, (error) => received.push(error.message))
-// Bun emits no `rejectionHandled` for a promise to which `then` has passed on a rejection.
-const event = (name) =>
-  !process.versions.bun && name === 'workflowRejectionIgnored' && received.push(name)
-const node = holdfast({ namespace: 'n', otherwise: sqlite(path), observe: [{ event }] })
+const node = holdfast({ namespace: 'n', otherwise: sqlite(path) })
 
 let resume
 let rejected = 0

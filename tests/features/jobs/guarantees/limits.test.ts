@@ -142,7 +142,13 @@ describe.each(Object.entries(kinds))('a %s:', (_, define) => {
         [14 * dayMs, []],
       ],
     ],
-    [3_600_000, [[3_600_000, []]]],
+    [
+      3_600_000,
+      [
+        [3_600_000, ['failed']],
+        [14 * dayMs, []],
+      ],
+    ],
     [30 * dayMs, [[30 * dayMs, []]]],
   ]
   for (const [retainMs, stages] of retentions) {

@@ -126,8 +126,10 @@ testOutput('reports of workflows', (fixture) => {
     'gives up a wait': [(flow) => flow.waitForSignal('s', { timeoutMs: 5 })],
     'drops progress': [(flow) => flow.progress(noop)],
     'drops tags': [(flow) => flow.tag(7)],
-    'drops a value of a stream': [(flow) => flow.emit('s', noop)],
-    'drops a value that a step emits': [(flow) => flow.step('s', ({ emit }) => emit('', 1))],
+    'emits what cannot be stored': [(flow) => flow.emit('s', noop)],
+    'has a step that emits what cannot be stored': [
+      (flow) => flow.step('s', ({ emit }) => emit('', 1)),
+    ],
     'fails in onCancel': [
       (flow) => {
         flow.onCancel('h', (cleanup) => cleanup.step('s', refusal))

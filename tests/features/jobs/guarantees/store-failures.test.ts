@@ -125,7 +125,7 @@ test("a schedule's failure that cannot be recorded is reported, and other jobs r
   pass,
   events,
 }) => {
-  const to = job(node, 'j', { retainMs: 0 })
+  const to = job(node, 'j', { retainFailedMs: 0 })
   to.consume(() => refuse('no'))
   await schedules(node, 's', { to }).set('k', { everyMs: 1_000 })
   breakCalls(await node.port('records'), 'put', ({ space }) => space === 'schedule-failures')

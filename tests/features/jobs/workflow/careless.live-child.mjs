@@ -10,9 +10,7 @@ for (const name of ['unhandledRejection', 'uncaughtException']) {
     process.exit(0)
   })
 }
-const ignored = []
-const event = (name, fields) => name === 'workflowRejectionIgnored' && ignored.push(fields.id)
-const node = holdfast({ namespace: 'n', otherwise: sqlite(process.argv[2]), observe: [{ event }] })
+const node = holdfast({ namespace: 'n', otherwise: sqlite(process.argv[2]) })
 const failing = async (flow) => (await flow.step('fails', () => refuse('no'))).code
 const bodies = {
   async late(flow) {
@@ -43,9 +41,10 @@ const bodies = {
 const runs = workflow(node, 'w', {}, (name, flow) => bodies[name](flow))
 await node.start()
 for (const id of Object.keys(bodies)) {
-  const { status, result, error } = await runs.run(id, { id })
+  await runs.begin(id, { id })
+  for await (const { status } of runs.watch(id)) if (status === 'parked') break
+  const { status, result, error } = await runs.find(id)
   print(`${id}: ${status} ${result ?? error?.message ?? ''}`.trim())
 }
-print(`ignored: ${ignored}`)
 await node.stop()
 Promise.reject(new Error("the application's own"))

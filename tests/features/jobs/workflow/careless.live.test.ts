@@ -20,10 +20,9 @@ it.each([
     const { stdout, stderr } = await promisify(execFile)(process.execPath, args)
     expect(stdout.trim().split('\n')).toEqual([
       'late: completed refused',
-      'never: completed',
+      'never: parked',
       'stray: completed early',
       'listener: failed from a listener',
-      'ignored: never',
       `${own}: the application's own`,
     ])
     expect(stderr).not.toContain('PromiseRejectionHandledWarning')

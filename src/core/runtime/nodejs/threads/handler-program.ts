@@ -4,8 +4,9 @@
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { errorText } from '../../../errors/describe-error.ts'
-import { InvalidArgumentError, isRefusal } from '../../../errors/errors.ts'
+import { InvalidArgumentError, isOwnRefusal, isRefusal } from '../../../errors/errors.ts'
 import { checkResponse } from '../../../errors/http-response.ts'
+import { throwIfRefusal, withUnknownOutcome } from '../../../errors/inner-outcome.ts'
 import type { HandlerCall } from '../../tasks.ts'
 import {
   type PackedError,
@@ -115,11 +116,12 @@ async function handle(
         request(call, 'log', packValue(typeof line === 'string' ? line : errorText(line))),
       runLater: (delayMs: number) => new RunLater(delayMs, limits.delayMaxMs),
     })
-    if (value instanceof RunLater || isRefusal(value)) throw value
+    if (throwIfRefusal(value) instanceof RunLater) throw value
     post({ call, answer: { result: packValue(checkResponse(value), { callsToJson: true }) } })
   } catch (thrown) {
+    const error = isRefusal(thrown) && !isOwnRefusal(thrown) ? withUnknownOutcome(thrown) : thrown
     const result =
-      thrown instanceof RunLater ? { laterMs: thrown.delayMs } : { error: packError(thrown) }
+      thrown instanceof RunLater ? { laterMs: thrown.delayMs } : { error: packError(error) }
     post({ call, answer: result })
   }
 }

@@ -86,7 +86,7 @@ export class JobExecutor {
 
   /** @param sentAtMs when the take was sent. */
   add(job: StoredJob, sentAtMs: number): void {
-    const leased = new LeasedJob(this.#holder, job, this.#options.attemptsMax)
+    const leased = new LeasedJob(this.#holder, job, this.#options)
     const { poller } = this.#client.internals
     this.#leased.set(leased, poller.markLeased(job.id))
     this.#usingSlot.add(leased)

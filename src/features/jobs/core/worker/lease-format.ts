@@ -49,9 +49,14 @@ export const encodeAttempt = (attempt: number, attemptsMax: number): number =>
  * Reads the job's own `attemptsMax` without `JSON.parse`, so that corrupt metadata fails only this job's attempt and not the
  * worker.
  */
-export function readJobAttemptsMax({ meta }: StoredJob): number | undefined {
-  const digits = meta === '{}' ? undefined : /"attemptsMax" ?: ?(\d+)/.exec(meta)?.[1]
-  return digits === undefined ? undefined : Number(digits)
+export function readJobAttemptsMax(
+  { meta }: StoredJob,
+  childAttemptsMax: number | undefined,
+): number | undefined {
+  if (meta === '{}') return undefined
+  const digits = /"attemptsMax" ?: ?(\d+)/.exec(meta)?.[1]
+  if (digits !== undefined) return Number(digits)
+  return /"parent" ?:/.test(meta) ? childAttemptsMax : undefined
 }
 
 /** The number of the attempt for which a job was just leased. It is above the limit only if the last attempt has started. */

@@ -10,7 +10,13 @@ import { errorFields } from '../../../../core/errors/describe-error.ts'
 import { CancelledError, LeaseLostError } from '../../../../core/errors/errors.ts'
 import type { JobWrite, WriteResult } from '../../../../core/ports/jobs/job-exchange.ts'
 import type { StoredJob } from '../../../../core/ports/jobs/stored-job.ts'
-import type { Claim, ClaimWrite, ClaimWriteResult, JobClient } from '../internal-types.ts'
+import type {
+  Claim,
+  ClaimWrite,
+  ClaimWriteResult,
+  JobClient,
+  WorkerOptions,
+} from '../internal-types.ts'
 import { resolveRetainMs } from '../options.ts'
 import { requestLengthMax } from '../store/isolated-batch.ts'
 import { writeLength } from '../store/store-client.ts'
@@ -40,6 +46,8 @@ export interface LeaseHolder {
   onLeaseEnded(leased: LeasedJob): void
 }
 
+type AttemptLimits = Pick<WorkerOptions, 'attemptsMax' | 'childAttemptsMax'>
+
 export class LeasedJob implements Claim {
   job: StoredJob
   readonly attemptsMax: number | undefined
@@ -64,13 +72,13 @@ export class LeasedJob implements Claim {
   readonly #holder: LeaseHolder
   readonly #jobAttemptsMax: number | undefined
 
-  /** @param attemptsMax the worker's limit, which the job's own overrides. */
-  constructor(holder: LeaseHolder, job: StoredJob, attemptsMax: number | undefined) {
-    const jobAttemptsMax = readJobAttemptsMax(job)
+  /** @param limits of the worker, which the job's own overrides. */
+  constructor(holder: LeaseHolder, job: StoredJob, limits: AttemptLimits) {
+    const jobAttemptsMax = readJobAttemptsMax(job, limits.childAttemptsMax)
     const attempt = decodeTakenAttempt(job.attempt, jobAttemptsMax)
     this.#holder = holder
     this.#jobAttemptsMax = jobAttemptsMax
-    this.attemptsMax = jobAttemptsMax ?? attemptsMax
+    this.attemptsMax = jobAttemptsMax ?? limits.attemptsMax
     this.job = attempt === job.attempt ? job : { ...job, attempt }
     this.journalLength = job.entries
     this.#progress = job.progress

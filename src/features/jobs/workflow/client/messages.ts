@@ -19,6 +19,7 @@ import { resolveAlias } from '../../core/outbox/aliases.ts'
 import { parseMeta, versionOf } from '../../core/values.ts'
 import { addRun, readEndedRun, replaceRun } from '../continuation/replace-run.ts'
 import type { Entry, SignalEntry } from '../replay/entries.ts'
+import { requireSamePayload } from './message-digest.ts'
 import { readHistory } from './view.ts'
 
 export interface Message {
@@ -29,6 +30,7 @@ export interface Message {
   readonly id: string | undefined
   /** The caller of `ask` has chosen the id. */
   readonly hasOwnId?: boolean
+  readonly digest?: string | undefined
 }
 
 export const statusesAcceptingMessages: readonly StoredStatus[] = [
@@ -70,6 +72,7 @@ export function encodeMessage(client: JobClient, id: string, message: Message): 
     atMs,
     ...(payload === undefined ? {} : { payload }),
     ...(message.hasOwnId && { hasOwnId: true as const }),
+    ...(message.digest && { digest: message.digest }),
   }
   const subject = `payload of ${kind} "${name}"`
   requireDepth(subject, payload)
@@ -122,12 +125,14 @@ export async function appendMessage(
   entry: JournalEntry,
 ): Promise<WriteResult> {
   await requireSecret(client, id)
-  return client.write({
+  const result = await client.write({
     id,
     from: statusesAcceptingMessages,
     entries: [entry],
     move: { to: 'wake' },
   })
+  if (result.outcome === 'repeated') await requireSamePayload(client, id, entry)
+  return result
 }
 
 /** @returns the status that refused it, `unknown` if there is no such run, or `undefined` if it is stored. */

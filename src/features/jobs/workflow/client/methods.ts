@@ -41,6 +41,7 @@ import type {
   WorkflowOptions,
 } from '../types.ts'
 import { cancelCommand, cancelRun, forceRun, rollBackRun, skipStep } from './commands.ts'
+import { digestPayload } from './message-digest.ts'
 import { encodeMessage, type Message, sendSignal, signalOrBegin } from './messages.ts'
 import { createRequestSender, unansweredError } from './requests.ts'
 import { readStream } from './streams.ts'
@@ -116,6 +117,15 @@ export function createWorkflowMethods(
     return andThen(parsed, (payload) => encodeMessage(client, id, { ...message, payload }))
   }
 
+  /** It is taken before the schema, whose defaults may differ between two calls. */
+  const digestFor = (messageId: string | undefined, payload: unknown): string | undefined =>
+    messageId === undefined ? undefined : digestPayload(client, payload)
+
+  async function send(id: string, message: Message): Promise<void> {
+    const entry = prepareMessage(id, message)
+    await writes.run(id, 'message', entry, (stored) => sendSignal(client, id, stored))
+  }
+
   const resumeById = writes.ordered(
     withAliasFallback(client, async (id: string) => resumeRun(client, checkId(id))),
   )
@@ -133,12 +143,13 @@ export function createWorkflowMethods(
     workers: () => client.workers(),
     async signal(id, signal, ...[payload, options]) {
       const signalId = checkOptions('signal', options, signalNames).id
-      const entry = prepareMessage(id, { kind: 'signal', name: signal, payload, id: signalId })
-      await writes.run(id, 'message', entry, (stored) => sendSignal(client, id, stored))
+      const digest = digestFor(signalId, payload)
+      await send(id, { kind: 'signal', name: signal, payload, id: signalId, digest })
     },
     async signalOrBegin(id, signal, payload, input, rawOptions) {
       const options = checkOptions('signalOrBegin', rawOptions, signalOrBeginNames)
-      const message = { kind: 'signal', name: signal, payload, id: options.id } as const
+      const digest = digestFor(options.id, payload)
+      const message = { kind: 'signal', name: signal, payload, id: options.id, digest } as const
       const prepared = andThen(prepareMessage(id, message), (entry) =>
         andThen(prepare(input, toBeginOptions(id, options), { entry: () => entry }), (job) => ({
           job,
@@ -157,7 +168,15 @@ export function createWorkflowMethods(
       const { id: requestId = node.runtime.random.id('workflow-request') } = options
       const signal = checkAbortSignal(`signal of ask() of ${subject}`, options.signal)
       const hasOwnId = options.id !== undefined
-      const message = { kind: 'request', name: request, payload, id: requestId, hasOwnId } as const
+      const digest = digestFor(options.id, payload)
+      const message = {
+        kind: 'request',
+        name: request,
+        payload,
+        id: requestId,
+        hasOwnId,
+        digest,
+      } as const
       const askRun = async (to: string): Promise<unknown> =>
         writes.run(to, 'message', prepareMessage(to, message), (stored, onStored) =>
           sendRequest(to, stored, requestId, signal, onStored),
@@ -216,12 +235,15 @@ export function createWorkflowMethods(
     >['resume'],
   }
   const aliased = withAliases(client, workflow)
+  // A step's signal has no digest, because a deploy may change its payload between two attempts.
+  const signalFromStep = (id: string, signal: string, payload: unknown, step: { id: string }) =>
+    send(id, { kind: 'signal', name: signal, payload, id: step.id })
   targets.set(aliased, {
     client,
     version,
     prepare,
     cancel: workflow.cancel,
-    receiver: { requireAddress, signal: aliased.signal },
+    receiver: { requireAddress, signal: withAliasFallback(client, signalFromStep, () => false) },
   })
   return aliased
 }

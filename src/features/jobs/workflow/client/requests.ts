@@ -5,7 +5,6 @@
 
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import { HoldfastError, isHoldfastError, outcomeOf } from '../../../../core/errors/errors.ts'
-import { markCrossed } from '../../../../core/errors/inner-outcome.ts'
 import {
   hasEnded,
   type JournalEntry,
@@ -20,6 +19,7 @@ import { toJobError } from '../../core/values.ts'
 import { type ReplyEntry, type RequestEntry, replyKey } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { restoreError } from '../replay/stored-error.ts'
+import { requireSamePayload } from './message-digest.ts'
 import { appendMessage, notRunningError } from './messages.ts'
 import { readHistory } from './view.ts'
 
@@ -85,6 +85,7 @@ export function createRequestSender(client: JobClient): SendRequest {
     const isStored =
       written.outcome !== 'refused' || (await client.journal(id)).some((entry) => entry.key === key)
     if (!isStored) throw notRunningError(client, id, written.status, 'request')
+    if (written.outcome === 'refused') await requireSamePayload(client, id, request)
     const result = await waitForReply(id, replyKey(key), from, signal)
       .then((found) =>
         'reply' in found ? (client.values.decodeEntry(id, found.reply) as ReplyEntry) : found,
@@ -108,7 +109,7 @@ export function createRequestSender(client: JobClient): SendRequest {
     }
     const { value, error } = reply
     if (error === undefined) return value
-    if (error.outcome !== 'unknown' || error.isLateRefusal) throw markCrossed(restoreError(error))
+    if (error.outcome !== 'unknown' || error.isLateRefusal) throw restoreError(error)
     throw new HoldfastError('no-reply', 'unknown', error.message, { details: { id, requestId } })
   }
 }

@@ -27,6 +27,13 @@ const noReply = (message: string): JobError => ({
   outcome: 'unknown',
 })
 
+interface MessageOrMarker {
+  readonly hasOwnId?: true
+  readonly digest?: string
+  readonly untilMs?: number
+  readonly sentAtMs?: number
+}
+
 export interface EndedPass {
   readonly id: string
   readonly history: History
@@ -49,13 +56,22 @@ export function carryMessageIds(client: JobClient, pass: EndedPass, nowMs: numbe
       key?.startsWith(prefix) && !unread.has(at) ? { key, at } : [],
     )
     return read.toReversed().map(({ key, at }, index) => {
-      const entry = history.read(at) as { hasOwnId?: true; untilMs?: number; sentAtMs?: number }
+      const entry = history.read(at) as MessageOrMarker
+      const { digest } = entry
       const own = history.messages.get(at)
       const canRepeat = prefix === 'signal:' || entry.hasOwnId
       const untilMs = entry.untilMs ?? (canRepeat ? (retainedUntilMs ?? nowMs + retainMs) : 0)
       const isRetained = untilMs > nowMs && index < (own ? ownMax : retainedMax)
       const marker = (): JournalEntry =>
-        encode({ type: 'read', sentAtMs: own?.atMs ?? entry.sentAtMs ?? 0, untilMs }, key)
+        encode(
+          {
+            type: 'read',
+            sentAtMs: own?.atMs ?? entry.sentAtMs ?? 0,
+            untilMs,
+            ...(digest && { digest }),
+          },
+          key,
+        )
       return { key, isRetained, isRecent: isContinued && index < keptMax, marker }
     })
   }

@@ -6,7 +6,6 @@
  * whether that is due to a transform or to a misfit.
  */
 import { InvalidArgumentError, SchemaMismatchError } from '../../../../core/errors/errors.ts'
-import { type MisuseContext, reportMisuse } from '../../../../core/options/misuse.ts'
 import { isSameValue } from '../../../../core/values/same-value.ts'
 import { parseWith, type Schema } from '../../../../core/values/schema.ts'
 import {
@@ -16,7 +15,7 @@ import {
 } from '../../../transactions/steps/checked-input.ts'
 import { decodeValue, encodeAccepted, valueLengthMax } from '../../core/values.ts'
 import type { ContinueOptions } from '../flow-types.ts'
-import type { RunRules } from '../rule-types.ts'
+import type { ConvertedMember, RunRules } from '../rule-types.ts'
 import { type Comparison, isRecord, memberOf, parseRawValues, typeOf } from './raw-values.ts'
 
 /** Stored format: the recorded value of a pass's input. */
@@ -40,8 +39,6 @@ interface Version {
 }
 
 export interface CurrentPass {
-  readonly node: MisuseContext
-  readonly about: { readonly workflow: string; readonly id: string }
   readonly rules: RunRules
   readonly subject: string
   readonly definition: Version
@@ -101,9 +98,7 @@ export async function resolveNextInput(
     expected: staysLegacy ? 'raw' : pass.recorded?.source && 'parsed',
     parserAt: (keys) => (member) => parseMember(schema, passed, keys, member),
   })
-  if (verdict === 'ambiguous')
-    throw new InvalidArgumentError('the schema would convert it, and it may be raw or parsed')
-  if (verdict === 'undeclared') reportUndeclared(pass)
+  if (verdict === 'ambiguous') throw ambiguousError()
   if (isSameValue(value, parsed)) return asRaw
   return {
     input: value,
@@ -112,14 +107,31 @@ export async function resolveNextInput(
   }
 }
 
-function reportUndeclared({ node, about }: CurrentPass): void {
-  const message = 'it changes a member that the schema converts, without the option "parse"'
-  reportMisuse(node, {
-    event: 'workflowInputAmbiguous',
-    key: about.workflow,
-    message,
-    fields: about,
-  })
+const ambiguousError = (): Error =>
+  new InvalidArgumentError(
+    'it changes a member that the schema converts, so that member may be raw or parsed',
+  )
+
+/** The members of an input that the function has changed within their type, and that the schema would convert. */
+async function findConverted(
+  parse: (path: readonly string[], member: unknown) => Promise<unknown>,
+  { got, passed, source }: Record<'got' | 'passed' | 'source', unknown>,
+  path: readonly string[] = [],
+): Promise<ConvertedMember[]> {
+  if (source === undefined || isSameValue(got, passed) || typeOf(got) !== typeOf(passed)) return []
+  if (isRecord(passed) && isRecord(source)) {
+    const members = Object.keys(passed).map((key) => {
+      const values = { got: memberOf(got, key), passed: passed[key], source: memberOf(source, key) }
+      return findConverted(parse, values, [...path, key])
+    })
+    return (await Promise.all(members)).flat()
+  }
+  if (typeof passed === 'object') return []
+  const parsed = await parse(path, passed)
+  if (typeOf(parsed) !== typeOf(passed) || parsed === passed) return []
+  // Trimming and clamping leave their own output alone.
+  if ((await parse(path, parsed)) === parsed) return []
+  return [{ got, passed, parsed, isPassedOn: false, restoresInput: parsed === got }]
 }
 
 /** @param before the schema of the current pass. */
@@ -210,6 +222,11 @@ async function requireOutput(
     if (isMissing || (isUnconverted && !convertsOne))
       await parseWith(schema, copyOf(passed), pass.subject)
   }
+  const parse = (path: readonly string[], member: unknown) =>
+    parseMember(schema, source, path, member)
+  const converted = await findConverted(parse, { got, passed, source })
+  const facts = { converted, hasPassedOn: true, expected: undefined }
+  if (pass.rules.judgeInput(facts) === 'ambiguous') throw ambiguousError()
   return withNewDefaults(passed, got, source, output)
 }
 

@@ -5,14 +5,17 @@
  * Nothing links a wait inside an async function to that function's promise. So if such a promise has lost a race, a second replay,
  * which runs no step and writes nothing, tries the message first. The wait is lost if all that happens is that the loser gets a value.
  * The same goes for a wait behind a `then` callback.
+ *
+ * That replay cannot see whether the code also sets a variable. So its message is only held back until the function gets its next
+ * result: the code runs before that, unless the function then makes the same wait again.
  */
 
-import { reportMisuse } from '../../../../core/options/misuse.ts'
 import { type ReplayedRun, startReplay } from '../definition.ts'
 import type { Call } from '../replay/call.ts'
 import type { EndedEntry, SignalEntry } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
+import { rulesOf } from '../rules.ts'
 import { rulesUntil05 } from '../stored-rules/rules-until-0.5.ts'
 import { isPendingLoser, type Tracked } from './subscribers.ts'
 
@@ -25,7 +28,7 @@ interface Verdict {
   readonly wrapper: Tracked | undefined
 }
 
-/** Whether release 0.5 would have run a callback of this promise. It guesses from source text, so it may only cause a warning. */
+/** Whether release 0.5 would have run a callback of this promise. It guesses from source text, so it is asked only for runs of earlier releases. */
 const hasFormerListener = (promise: Tracked | undefined): boolean =>
   (promise?.derived ?? []).some(
     (one) =>
@@ -33,12 +36,6 @@ const hasFormerListener = (promise: Tracked | undefined): boolean =>
         rulesUntil05.classifyCallback(one.handler) === 'changes') ||
       hasFormerListener(one),
   )
-
-function reportSkippedCallback({ node: { observer }, about }: ReplayedRun): void {
-  const message = 'a callback of a wait that has lost a race returns a value'
-  const event = 'workflowCallbackSkipped'
-  reportMisuse({ observer }, { event, key: about.workflow, message, fields: about })
-}
 
 export class LostWaits {
   readonly #run: ReplayedRun
@@ -63,10 +60,41 @@ export class LostWaits {
     const { subscribers, matcher, pending } = this.#replay
     if (!subscribers.hasRaced) return false
     if (subscribers.isLost(call)) return true
-    const { wrapper, turn } = this.#verdicts.get(call) ?? {}
-    if (wrapper === undefined || !isPendingLoser(wrapper)) return false
+    if (!this.isBehindLoser(call)) return false
+    const kinds = [...pending].map(({ kind }) => kind)
+    // Another process stores the end of a child, so nothing can be put before it.
+    const mustRunNow = kinds.includes('child') || this.#replay.hasRival(call)
+    if (mustRunNow && !this.#isDeferred(call)) return false
     // The function may since depend on the wait in a way that cannot be seen, so the verdict expires before the run is suspended.
-    return turn === matcher.turn || [...pending].some(({ kind }) => kind === 'step')
+    return this.#verdicts.get(call)?.turn === matcher.turn || kinds.includes('step')
+  }
+
+  /** Whether its message would only give a value to the loser of a race. */
+  isBehindLoser(call: Call): boolean {
+    const wrapper = this.#verdicts.get(call)?.wrapper
+    return wrapper !== undefined && isPendingLoser(wrapper)
+  }
+
+  /** Whether it must get its message before the function gets another result. */
+  isHeldBack(call: Call): boolean {
+    const { subscribers } = this.#replay
+    return this.isBehindLoser(call) && !subscribers.isLost(call) && !this.#isDeferred(call)
+  }
+
+  /** Those of the waits that the function does not make again when it gets these results. */
+  async findUnreplaced(waits: readonly Call[], ends: readonly EndedEntry[]): Promise<Call[]> {
+    const { about, client } = this.#run
+    const copy = new History(about.id, client.values)
+    for (const stored of this.#replay.history.stored) copy.append(stored)
+    for (const end of ends) copy.append(client.values.encodeEntry(about.id, 'a result', end), end)
+    const probe = await startReplay({ ...this.#run, wasInterrupted: false }, copy)
+    await probe.catchUp()
+    return waits.filter((wait) => !probe.subscribers.isLost(wait))
+  }
+
+  #isDeferred(call: Call): boolean {
+    const promise = this.#replay.subscribers.promiseOf(call)
+    return rulesOf(this.#run.meta).defersConverters && !hasFormerListener(promise)
   }
 
   /** Whether the wait would have this message by now, had it not lost a race. It then goes before older messages of other waits. */
@@ -119,7 +147,5 @@ export class LostWaits {
     if (wrapper === undefined && subscribers.possibleWrappers(call).length === 0)
       this.#lateProbes += 1
     this.#verdicts.set(call, { turn: matcher.turn, wrapper })
-    if (wrapper !== undefined && hasFormerListener(subscribers.promiseOf(call)))
-      reportSkippedCallback(this.#run)
   }
 }

@@ -5,6 +5,7 @@
  * gets a prototype that sees `then` and `await`. A race does not tell one entry about the others, so the combinators of `Promise`
  * are wrapped while a turn runs, and restored when it ends.
  */
+import { captureFrames } from '../repair/call-stacks.ts'
 import type { Call } from '../replay/call.ts'
 import type { CallbackKind, RunRules } from '../rule-types.ts'
 
@@ -91,10 +92,21 @@ export class Tracked {
 interface Wait {
   readonly tracked: Tracked
   readonly number: number
+  /** Where the function has made it. */
+  readonly place: string | undefined
   /** The function has made the same wait again. */
-  isSuperseded?: true
+  isSuperseded?: boolean
   /** The lost entries that are then taken to wrap it, if nothing links it to a race. */
   wrappers?: readonly Tracked[]
+}
+
+/** A message that went to a wait which had lost a race. */
+interface LateDelivery {
+  readonly call: Call
+  readonly turn: number
+  readonly isEmpty: boolean
+  /** The lost entries of races that it has settled. */
+  readonly losers: Tracked[]
 }
 
 type Combinator = 'race' | 'any' | 'all' | 'allSettled'
@@ -190,6 +202,9 @@ export class Subscribers {
   readonly #waits = new Map<string, Wait>()
   readonly #turn: () => number
   readonly #rules: RunRules
+  readonly #lateDeliveries: LateDelivery[] = []
+  /** The wait whose place the next call takes. */
+  #superseded: Wait | undefined
   #count = 0
 
   constructor(turn: () => number, rules: RunRules) {
@@ -209,9 +224,34 @@ export class Subscribers {
     Promise.allSettled = choose(slots.allSettled, Promise.allSettled, isActive)
   }
 
-  onCall({ key, plan }: Pick<Call, 'key' | 'plan'>, promise: AnyPromise): void {
-    if (plan.inboxes === undefined) (promise as Marked)[otherCall] = true
-    else this.#waits.set(key, { tracked: this.#track(promise, false), number: this.#waits.size })
+  /** @param method of `flow`, which is running. */
+  onCall({ key, plan }: Pick<Call, 'key' | 'plan'>, promise: AnyPromise, method: unknown): void {
+    if (plan.inboxes === undefined) {
+      ;(promise as Marked)[otherCall] = true
+      return
+    }
+    const place = this.#rules.defersConverters ? undefined : captureFrames(method, 1)[0]?.place
+    this.#waits.set(key, { tracked: this.#track(promise, false), number: this.#waits.size, place })
+    const earlier = this.#superseded
+    this.#superseded = undefined
+    if (earlier === undefined || earlier.place === place) return
+    // Other code follows the new wait, so the callback of the earlier one must still run.
+    earlier.isSuperseded = false
+    earlier.wrappers = []
+  }
+
+  /** Call it in the turn that gives a message to a wait which had lost a race. */
+  onLateDelivery(call: Call, isEmpty: boolean): void {
+    this.#lateDeliveries.push({ call, turn: this.#turn(), isEmpty, losers: [] })
+  }
+
+  /** The waits whose callbacks have turned a message into a value that nothing has taken. */
+  get dropped(): Call[] {
+    return this.#lateDeliveries.flatMap(({ call, isEmpty, losers }) => {
+      // A callback that passes on an empty payload looks like one that returns nothing.
+      const hasValue = losers.some(({ isVoid }) => isEmpty || !isVoid)
+      return hasValue && !losers.some(({ isReceived }) => isReceived) ? call : []
+    })
   }
 
   isLost({ key }: Call): boolean {
@@ -241,6 +281,7 @@ export class Subscribers {
     const wait = this.#waits.get(call.key)
     if (wait === undefined) return false
     wait.isSuperseded = true
+    this.#superseded = wait
     if (!wait.tracked.mayBeLost) wait.wrappers = this.possibleWrappers(call)
     return this.isLost(call)
   }
@@ -296,7 +337,8 @@ export class Subscribers {
     const onSettled = (member: Tracked, state: Tracked['state']): void => {
       member.isInstant ||= member.mayBeConstant && member.turn === this.#turn()
       member.state = state
-      this.opaqueLosers.delete(member)
+      const late = this.#lateDeliveries.at(-1)
+      if (this.opaqueLosers.delete(member) && late?.turn === this.#turn()) late.losers.push(member)
       if (member.races.has(race) && (endsAtError || state === 'fulfilled'))
         this.#decide(race, members, member)
     }

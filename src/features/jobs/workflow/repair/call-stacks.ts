@@ -31,11 +31,11 @@ function toFrames(_: Error, sites: NodeJS.CallSite[]): Frame[] {
  * The innermost frame is first. Empty if the runtime has no structured stack traces.
  * @param callee a running function, whose caller is then the first frame.
  */
-export function captureFrames(callee?: unknown): readonly Frame[] {
+export function captureFrames(callee?: unknown, limit: number = framesMax): readonly Frame[] {
   const { prepareStackTrace, stackTraceLimit } = Error
   try {
     Reflect.set(Error, 'prepareStackTrace', toFrames)
-    Reflect.set(Error, 'stackTraceLimit', framesMax)
+    Reflect.set(Error, 'stackTraceLimit', limit)
     const holder: { stack?: unknown } = {}
     Error.captureStackTrace?.(holder, callee as () => unknown)
     const frames = holder.stack

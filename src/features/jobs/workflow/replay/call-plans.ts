@@ -38,7 +38,9 @@ import type { History } from './history.ts'
 export const nameLengthMax = 150
 /** The most calls and recorded values that a run may make without `continueAsNew`. */
 export const callsMax = 100_000
-export const defaultBackoff: Backoff = { baseMs: 100, capMs: 30_000 }
+/** With `defaultBackoff`, these attempts of a step or compensation take from 10 to 21 minutes. */
+export const defaultAttemptsMax = 30
+export const defaultBackoff: Backoff = { baseMs: 100, capMs: 60_000, jitter: 'equal' }
 const centuryMs = 3_153_600_000_000
 
 const stepOptionNames = {
@@ -128,7 +130,7 @@ function resolveBackoff(node: HoldfastNode, subject: string, options?: Partial<B
     requireInteger(`capMs in ${subject}`, options.capMs, 1, 86_400_000)
   const { baseMs = Math.min(defaultBackoff.baseMs, options.capMs ?? Number.POSITIVE_INFINITY) } =
     options
-  const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'full' } = options
+  const { capMs = Math.max(baseMs, defaultBackoff.capMs), jitter = 'equal' } = options
   requireInteger(`baseMs in ${subject}`, baseMs, 1, 3_600_000)
   requireInteger(`capMs in ${subject}`, capMs, baseMs, 86_400_000)
   requireOneOf(`jitter in ${subject}`, jitter, ['full', 'equal', 'decorrelated', 'none'])

@@ -46,6 +46,8 @@ export class CallRecord implements Matchable {
   endAt: number | undefined = undefined
   signalAt: number | undefined = undefined
   isEmptySignal = false
+  /** The wait had lost a race when it consumed that message. */
+  wasLost = false
   end: CallEnd | undefined = undefined
   error: JobError | undefined = undefined
   readonly startedAtMs: number

@@ -94,6 +94,19 @@ export function unfitInput(thrown: unknown): Difference {
   return { keys: [], expected, got, reason, error: toJobError(thrown) }
 }
 
+/** The callback may have handled the message or only converted it, so it can be neither given to another wait nor left at that. */
+export function droppedMessage(key: string): Difference {
+  const got = `${describeCall(key)} has lost a race, and its callback has made a value of a message that nothing takes`
+  const reason = `${got}; abort the wait after the race to leave the message to a later one, or use flow.waitForAny(). skip() goes on if the callback has handled it`
+  return { keys: [key], expected: 'a use of the message', got, reason }
+}
+
+export function ignoredRejection(thrown: unknown): Difference {
+  const got = errorText(thrown)
+  const reason = `the workflow function has ended without awaiting a promise that was rejected: ${got}; await it, or catch its error`
+  return { keys: [], expected: 'no unhandled rejection', got, reason, error: toJobError(thrown) }
+}
+
 export const foreignAwait: Difference = {
   keys: [],
   expected: 'a flow call',

@@ -1,16 +1,18 @@
 /**
  * What a workflow function and its steps publish without waiting: progress, tags, values of streams, and replies. None of it is
  * matched with the history. These calls never throw, because they are often made from callbacks, where that would end the process:
- * a value that cannot be stored is dropped and reported.
+ * a value that cannot be stored is dropped and reported, or, for a stream, parks the run.
  */
 
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
 import { InvalidArgumentError, isRefusal } from '../../../../core/errors/errors.ts'
+import { adoptRefusal } from '../../../../core/errors/inner-outcome.ts'
 import { requireObject, requireText } from '../../../../core/options/arguments.ts'
 import type { Clock } from '../../../../core/runtime/clock.ts'
 import { requireDepth } from '../../../../core/values/nesting.ts'
 import { encodeValue, type JobValues, toJobError } from '../../core/values.ts'
 import { nameLengthMax } from './call-plans.ts'
+import { programmingError } from './difference.ts'
 import {
   type EffectsEntry,
   type PendingWrite,
@@ -75,15 +77,24 @@ export class Effects {
   }
 
   emit(name: string, value: unknown): void {
-    this.#storeOnce('a value of a stream', (effects) => ({
-      output: encodeStreamRecord(
-        this.#values,
-        this.#id,
-        { name, value },
-        this.#replay.history.continuations,
-      ),
-      effects,
-    }))
+    const replay = this.#replay
+    const { turns, matcher, history } = replay
+    this.#storeOnce('a value of a stream', (effects) => {
+      try {
+        const output = encodeStreamRecord(
+          this.#values,
+          this.#id,
+          { name, value },
+          history.continuations,
+        )
+        return { output, effects }
+      } catch (error) {
+        // A run that has gone on without the value is not stopped afterwards.
+        if (turns.isActive && matcher.turn > replay.lastExecutedTurn)
+          replay.halt(programmingError(error))
+        throw error
+      }
+    })
   }
 
   tag(tags: Readonly<Record<string, string | undefined>>): void {
@@ -109,7 +120,7 @@ export class Effects {
   /** The caller of `ask` gets the error of a reply that cannot be stored. */
   #toReplyEntry(value: unknown): ReplyEntry {
     const atMs = Math.floor(this.#clock.wallMs())
-    if (isRefusal(value)) return { type: 'reply', error: toJobError(value), atMs }
+    if (isRefusal(value)) return { type: 'reply', error: toJobError(adoptRefusal(value)), atMs }
     try {
       encodeValue('its reply', value)
       return { type: 'reply', value, atMs }
@@ -158,7 +169,7 @@ export class Effects {
     try {
       publish(this.#sink)
     } catch (error) {
-      this.#sink.onDropped(what, error)
+      if (this.#replay.halted === undefined) this.#sink.onDropped(what, error)
     }
   }
 }

@@ -104,6 +104,8 @@ export interface EndedEntry extends CallEntry {
   readonly seen?: number
   /** That signal has no payload, and the wait gives `null`, because `undefined` would mean its timeout. */
   readonly empty?: true
+  /** The wait had lost a race, and all that its callback was seen to do is to return a value. */
+  readonly lost?: true
   /** It is proven that no attempt took effect. */
   readonly clean?: true
   /** The step is a transaction or a signal, which takes effect once for each id. */
@@ -114,6 +116,8 @@ export interface SignalEntry {
   readonly type: 'signal'
   readonly name: string
   readonly payload?: unknown
+  /** Of the payload as the sender gave it, if the sender has chosen an id. */
+  readonly digest?: string
   readonly atMs: number
   /** It was sent to a run that has been replaced. No wait reads it, and it is listed at least until then. */
   readonly listedUntilMs?: number
@@ -130,6 +134,7 @@ export interface RequestEntry {
   readonly type: 'request'
   /** The caller has chosen the id, so it may repeat the request much later. */
   readonly hasOwnId?: true
+  readonly digest?: string
   readonly name: string
   readonly payload?: unknown
   readonly atMs: number
@@ -319,6 +324,7 @@ export type Entry =
   | {
       readonly type: 'read'
       readonly sentAtMs?: number
+      readonly digest?: string
       /** The end of the key's retention. */
       readonly untilMs?: number
       /** Messages that waits have consumed, but that the function returned without taking. */

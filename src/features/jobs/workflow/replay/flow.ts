@@ -99,7 +99,7 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
         return plan
       })
       promise.catch(ignore)
-      if (made !== undefined) replay.subscribers.onCall(made, promise)
+      if (made !== undefined) replay.subscribers.onCall(made, promise, flow[method as keyof Flow])
       return promise as Promise<never>
     } catch (error) {
       replay.halt(programmingError(error))

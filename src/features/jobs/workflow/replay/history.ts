@@ -322,6 +322,7 @@ export class History {
     if (record.signalAt !== undefined) this.#setRead(record.signalAt, false)
     record.signalAt = entry.signal
     record.isEmptySignal = entry.empty === true
+    record.wasLost = entry.lost === true
     if (entry.signal !== undefined) this.#setRead(entry.signal, true)
     const isAttempt = record.kind === 'step' && entry.status !== 'cancelled'
     if (isAttempt || record.isUndo) record.attempts += 1

@@ -11,6 +11,7 @@ import {
   CancelledError,
   HoldfastError,
   InvalidArgumentError,
+  isHoldfastError,
   isRefusal,
   LimitExceededError,
 } from '../../../../core/errors/errors.ts'
@@ -29,7 +30,9 @@ import {
   addedValue,
   type Difference,
   describeCall,
+  droppedMessage,
   foreignAwait,
+  ignoredRejection,
   isProgrammingError,
   lateCall,
   programmingError,
@@ -37,7 +40,7 @@ import {
   unreachedCalls,
 } from './difference.ts'
 import { beforeFirstTurn, type CallKind, type PendingWrite } from './entries.ts'
-import type { History } from './history.ts'
+import type { History, StoredMessage } from './history.ts'
 import { Matcher } from './matcher.ts'
 import { cancelledError, restoreError } from './stored-error.ts'
 import { Turns } from './turns.ts'
@@ -176,7 +179,7 @@ export class Replay {
   findDifference(): Difference | undefined {
     if (this.halted !== undefined) return this.halted
     const keys = this.matcher.missing().map(({ key }) => key)
-    if (keys.length === 0) return undefined
+    if (keys.length === 0) return this.#findMistake()
     const { end, pending, history } = this
     if (end?.kind === 'threw')
       return unreachedCalls(keys, errorText(end.error), toJobError(end.error))
@@ -315,6 +318,42 @@ export class Replay {
     return this.end === undefined && this.halted === undefined
   }
 
+  /** The waits that have consumed a message for a callback whose value was dropped. */
+  get droppedWaits(): Call[] {
+    return this.subscribers.dropped.filter(({ key }) => this.history.records.get(key)?.skips === 0)
+  }
+
+  /** Another pending wait that accepts a message of this one, and is not known to have lost a race. */
+  hasRival(wait: Call): boolean {
+    const isShared = (inbox: string): boolean => wait.plan.inboxes?.includes(inbox) === true
+    return [...this.pending].some(
+      (call) =>
+        call !== wait && call.plan.inboxes?.some(isShared) && !this.subscribers.isLost(call),
+    )
+  }
+
+  #messageOf(record: CallRecord | undefined): StoredMessage | undefined {
+    return this.history.messages.get(record?.signalAt ?? -1)
+  }
+
+  /** What a function that matches its history may still have done wrong. */
+  #findMistake(): Difference | undefined {
+    const { end, history } = this
+    if (this.stop !== undefined || end?.kind === 'threw') return undefined
+    const isWantedAgain = (wait: Call): boolean => {
+      if (end === undefined) return this.hasRival(wait)
+      const { at } = this.#messageOf(history.records.get(wait.key)) as StoredMessage
+      return end.kind === 'continued' || 'orBegin' in history.read(at)
+    }
+    const dropped = this.droppedWaits.find(isWantedAgain)
+    if (dropped !== undefined) return droppedMessage(dropped.key)
+    if (end === undefined) return undefined
+    // An abort rejects the promises of a loser on purpose.
+    for (const reason of this.turns.unhandled.values())
+      if (!isHoldfastError(reason) || reason.code !== 'cancelled') return ignoredRejection(reason)
+    return undefined
+  }
+
   #match(kind: string, name: string): string {
     if (this.matcher.count < callsMax) return this.matcher.match(kind, name)
     throw new LimitExceededError(
@@ -365,6 +404,8 @@ export class Replay {
     this.lastFailed = undefined
     if (record.end !== 'failed' && record.end !== 'cancelled') {
       const { resultOf } = call.plan
+      if (record.wasLost)
+        this.subscribers.onLateDelivery(call, this.#messageOf(record)?.isEmpty === true)
       resolveCall(call, resultOf === undefined ? this.history.resultOf(record) : resultOf(record))
       return
     }

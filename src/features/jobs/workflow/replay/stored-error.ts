@@ -4,6 +4,7 @@
  */
 import type { ErrorDescription } from '../../../../core/errors/describe-error.ts'
 import { CancelledError, HoldfastError, Refusal } from '../../../../core/errors/errors.ts'
+import { markCrossed } from '../../../../core/errors/inner-outcome.ts'
 import type { JobError } from '../../core/types.ts'
 import { parseCallKey } from './entries.ts'
 
@@ -20,7 +21,7 @@ export function restoreError(stored: JobError): Error {
     outcome !== 'invalid' && code.endsWith('refused')
       ? Object.assign(new Refusal(message, options), { outcome })
       : new HoldfastError(code, outcome, message, options)
-  return withStoredFields(error, stored)
+  return markCrossed(withStoredFields(error, stored))
 }
 
 /** For a call that has ended as `cancelled`, which stores no error. */

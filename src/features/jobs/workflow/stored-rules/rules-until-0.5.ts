@@ -41,6 +41,7 @@ function judgeInput({ converted, hasPassedOn, expected }: InputFacts): InputVerd
 
 export const rulesUntil05: RunRules = {
   classifyCallback,
+  defersConverters: true,
   describeStep: sourceOf,
   mayContinue: (workflowFunction) => sourceOf(workflowFunction).includes('continueAsNew'),
   judgeInput,

@@ -25,6 +25,7 @@ export function findUnreadMessages(replay: Replay): ReadonlySet<number> {
     if (call.state !== 'settled' || !replay.subscribers.isReceived(call))
       undelivered.add(history.records.get(call.key)?.signalAt)
   }
+  for (const { key } of replay.droppedWaits) undelivered.add(history.records.get(key)?.signalAt)
   const unread = new Set<number>()
   for (const { at, isRead } of history.messages.values()) {
     if (!isRead || undelivered.has(at)) unread.add(at)

@@ -11,7 +11,7 @@ import type { ClaimWrite } from '../../core/internal-types.ts'
 import { requireTags } from '../../core/options.ts'
 import { toStorableError } from '../../core/store/refusal.ts'
 import { toJobError } from '../../core/values.ts'
-import type { EffectsEntry, Entry, PendingWrite } from '../replay/entries.ts'
+import type { EffectsEntry, EndedEntry, Entry, PendingWrite } from '../replay/entries.ts'
 import type { History } from '../replay/history.ts'
 import { type RunContext, retryWhileLeased } from './run-context.ts'
 
@@ -42,6 +42,8 @@ export class Journal {
   /** The status and progress to store with the next write. */
   status: ClaimWrite['status']
   progress: string | undefined
+  /** May add entries ahead of those that are about to be stored. */
+  beforeSync: (() => Promise<void> | undefined) | undefined
   readonly #context: RunContext
   readonly #history: History
   #queue: QueuedWrite[] = []
@@ -73,6 +75,18 @@ export class Journal {
     this.#queue.push({ stored, entry })
   }
 
+  /** The queued entries that will settle a call of the function. */
+  unstoredResults(): EndedEntry[] {
+    return this.#queue.flatMap(({ entry }) =>
+      entry?.type === 'ended' && entry.status !== 'cancelled' ? entry : [],
+    )
+  }
+
+  addBefore(queued: Entry, entry: Entry): void {
+    const index = this.#queue.findIndex((item) => item.entry === queued)
+    this.#queue.splice(index, 0, { stored: this.#encode(entry), entry })
+  }
+
   /** @throws the tags are not valid, or the store keeps neither tags nor streams. */
   push(write: PendingWrite): void {
     if ('entry' in write) {
@@ -97,6 +111,8 @@ export class Journal {
 
   /** Stores what has been added so far, and reads what other processes have appended. */
   async sync(): Promise<void> {
+    const preparing = this.beforeSync?.()
+    if (preparing !== undefined) await preparing
     let left = this.#queue.length
     if (left === 0 && this.progress !== undefined) await this.#write(0)
     while (left > 0 || this.status !== undefined) left -= await this.#write(writeItemsMax)

@@ -2,7 +2,7 @@
  * The error with which a run fails. Its outcome describes the whole run, because a parent does not compensate a child that was
  * `not-applied`.
  */
-import { errorFields, errorText } from '../../../../core/errors/describe-error.ts'
+import { errorText } from '../../../../core/errors/describe-error.ts'
 import { isRefusal } from '../../../../core/errors/errors.ts'
 import type { JobError } from '../../core/types.ts'
 import { toJobError, withUnknownOutcome } from '../../core/values.ts'
@@ -14,7 +14,6 @@ import type { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
 import type { Activities } from './activities.ts'
 import type { Parking } from './exits.ts'
-import type { RunContext } from './run-context.ts'
 
 /** For a function that has thrown when the run can no longer be undone. */
 export function toParking(thrown: unknown, replay: Replay): Parking {
@@ -25,14 +24,6 @@ export function toParking(thrown: unknown, replay: Replay): Parking {
   const reason = `${what}: ${errorText(thrown)}`
   const error = toJobError(thrown)
   return { cause, keys, reason, error, ...(keys.length === 0 && { isOwnError: true }) }
-}
-
-export function reportUnhandled({ node, about }: RunContext, { turns }: Replay): void {
-  const { unhandled } = turns
-  if (unhandled.size === 0) return
-  const [reason] = unhandled.values()
-  const fields = { ...about, count: unhandled.size, ...errorFields(reason) }
-  node.observer.event('workflowRejectionIgnored', fields)
 }
 
 /** The function's own refusal declares that the run leaves no effect. That of a step or child says nothing about the other calls. */

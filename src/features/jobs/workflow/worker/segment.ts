@@ -31,7 +31,7 @@ import { conflictsMax, type Exit, exitAtReturn, storeExit } from './exits.ts'
 import { type Journal, RefusedEntry, UnreadableRun } from './journal.ts'
 import { Planner } from './planner.ts'
 import { type RunContext, runDeadlineAtMs } from './run-context.ts'
-import { afterCompensations, reportUnhandled, toParking, toRunError } from './run-error.ts'
+import { afterCompensations, toParking, toRunError } from './run-error.ts'
 
 /** A shorter wait is spent in the process, because a suspension would cost more. */
 const suspendAfterMs = 100
@@ -84,6 +84,7 @@ export class Segment {
     const activities = this.#activities
     const journal = this.#journal
     Object.assign(this.#execution.host, { journal, wake: activities.wake })
+    journal.beforeSync = () => this.#execution.waits.deliverHeldBack(journal)
     claim.onChange(() => {
       if (claim.stopReason !== undefined) activities.abortAll(claim.stopReason)
       activities.wake()
@@ -119,10 +120,7 @@ export class Segment {
     const { turn } = this.#execution.replay.matcher
     const options = { attempt: context.wasInterrupted ? 1 : 0, conflicts, progress, turn }
     try {
-      const hasExited = await storeExit(context, this.#history, exit, options)
-      if (hasExited && (exit.kind === 'end' || exit.kind === 'continue'))
-        reportUnhandled(context, this.#execution.replay)
-      return hasExited
+      return await storeExit(context, this.#history, exit, options)
     } catch (cause) {
       if (!isRefusedValue(cause)) throw cause
       this.#journal.progress = undefined

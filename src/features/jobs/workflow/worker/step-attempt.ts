@@ -9,10 +9,15 @@ import {
   DeadlineExceededError,
   InvalidArgumentError,
   isHoldfastError,
+  isOwnRefusal,
   isRefusal,
 } from '../../../../core/errors/errors.ts'
 import { checkResponse } from '../../../../core/errors/http-response.ts'
-import { innerOutcomeOf, throwIfRefusal } from '../../../../core/errors/inner-outcome.ts'
+import {
+  adoptRefusal,
+  innerOutcomeOf,
+  throwIfRefusal,
+} from '../../../../core/errors/inner-outcome.ts'
 import { retryAfterMsOf } from '../../../../core/errors/retry-after.ts'
 import type { Span } from '../../../../core/observability/observer.ts'
 import { isStoreMisconfigured } from '../../../../core/primitives/calls/batcher.ts'
@@ -22,9 +27,8 @@ import type { JobError } from '../../core/types.ts'
 import { toJobError, toJournalError, withUnknownOutcome } from '../../core/values.ts'
 import { getWindDown } from '../../core/waiting/wind-down.ts'
 import type { WorkflowStepContext } from '../flow-types.ts'
-import { attemptsBeforeParking } from '../repair/parked-retry.ts'
 import type { Call } from '../replay/call.ts'
-import { defaultBackoff } from '../replay/call-plans.ts'
+import { defaultAttemptsMax, defaultBackoff } from '../replay/call-plans.ts'
 import type { CallRecord } from '../replay/call-record.ts'
 import { encodeStreamRecord } from '../replay/effects.ts'
 import { type EndedEntry, parseCallKey, undoKey } from '../replay/entries.ts'
@@ -35,9 +39,8 @@ import { buildCallId, type RunContext } from './run-context.ts'
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] }
 
-/** Sagas have the same limits. */
+/** Sagas have the same limit. */
 export const crashesMax = 10
-const attemptsBeforePivot = 5
 /** A stopping node still executes an awaited run, and would otherwise repeat an interrupted step in a tight loop. */
 const retryAfterClosedMs = 1_000
 
@@ -50,6 +53,7 @@ class StepContext implements WorkflowStepContext {
     },
   }
   readonly id: string
+  readonly idempotencyKey: string
   readonly attempt: number
   declare readonly signal: AbortSignal
   readonly emit: WorkflowStepContext['emit']
@@ -57,6 +61,7 @@ class StepContext implements WorkflowStepContext {
 
   constructor(id: string, attempt: number, owner: StepAttempt) {
     this.id = id
+    this.idempotencyKey = owner.isUndo ? `${id}/undo` : id
     this.attempt = attempt
     this.emit = (name, value) => owner.emit(name, value)
     this.#owner = owner
@@ -85,6 +90,8 @@ export class StepAttempt {
   #abort: ((error: Error) => void) | undefined
   #isAbandoned = false
   #isOver = false
+  /** Why a value that it emitted cannot be stored. */
+  #emitFailure: { readonly thrown: unknown } | undefined
 
   constructor(
     context: RunContext,
@@ -131,16 +138,19 @@ export class StepAttempt {
   /** An attempt that has timed out emits nothing more, so the values of two attempts never alternate. */
   emit(name: string, value: unknown): void {
     const { client, about } = this.#context
+    let output: string | undefined
     try {
       if (this.#isOver) throw new InvalidArgumentError(`this attempt at ${this.#subject()} is over`)
       const { name: step, number } = parseCallKey(this.key)
       const record = { name, value, step, number, attempt: this.#stepContext.attempt }
       const { continuations } = this.#replay.history
-      this.#host.store({
-        output: encodeStreamRecord(client.values, about.id, record, continuations),
-      })
+      output = encodeStreamRecord(client.values, about.id, record, continuations)
+      this.#host.store({ output })
     } catch (error) {
-      this.#host.onDropped('a value of a stream', error)
+      // A transaction has committed when its attempt ends.
+      const canFail = !this.#isOver && this.call.plan.transaction === undefined
+      if (output === undefined && canFail) this.#emitFailure ??= { thrown: error }
+      else this.#host.onDropped('a value of a stream', error)
     }
   }
 
@@ -186,7 +196,7 @@ export class StepAttempt {
     this.notifyProbe('ran')
     node.observer.measure('workflowStepMs', clock.monotonicMs() - fromMs, { name: about.workflow })
     if (this.#context.claim.stopReason !== undefined) return
-    failure ??= this.#recordSuccess(result)
+    failure ??= this.#emitFailure ?? this.#recordSuccess(result)
     if (failure === undefined) return
     if (getWindDown(node).hasBegun && isCausedByClosed(failure.thrown))
       return this.#recordInterruption(failure.thrown)
@@ -309,13 +319,9 @@ export class StepAttempt {
 
   async #recordFailure(thrown: unknown): Promise<void> {
     const { plan } = this.call
-    const { history } = this.#replay
     if (this.#isAbandoned && !this.isUndo && thrown === this.#replay.blockedStep)
       return this.#recordUncounted(toJobError(thrown), 0)
-    const isForward = !this.isUndo && !history.isPastPivot
-    const attemptsMax =
-      (this.isUndo ? undefined : plan.attemptsMax) ??
-      (isForward ? attemptsBeforePivot : attemptsBeforeParking)
+    const attemptsMax = (this.isUndo ? undefined : plan.attemptsMax) ?? defaultAttemptsMax
     const failures = (this.#record?.failures ?? 0) + 1
     const isRefused = isRefusal(thrown)
     const isNotSent =
@@ -341,17 +347,20 @@ export class StepAttempt {
       this.#report(thrown, { attemptsMax, ...(isRetried ? { retryMs } : {}) })
       return
     }
-    const isCertain = isRefused && this.#stepContext.attempt === 1
+    const isCertain = isOwnRefusal(thrown) && this.#stepContext.attempt === 1
     const isTransaction = plan.transaction !== undefined && !this.isUndo
     const transaction = isTransaction && !isCertain ? await this.#resolveTransaction() : 'unknown'
     if (typeof transaction === 'object' && this.#recordSuccess(transaction.result) === undefined)
       return
     const mayHaveEffect = this.#record?.hasUnknownOutcome && transaction !== 'rolled-back'
+    // A rollback proves of the step what the refusal of an inner call does not.
+    const final =
+      isRefused && transaction === 'rolled-back' ? toJobError(adoptRefusal(thrown)) : error
     this.#journal.add({
       type: 'ended',
       status: 'failed',
       ...this.#entryFields(),
-      error: mayHaveEffect ? toJournalError(withUnknownOutcome(error)) : error,
+      error: toJournalError(mayHaveEffect ? withUnknownOutcome(final) : final),
       ...(transaction === 'rolled-back' ? { clean: true } : {}),
     })
     this.#report(thrown, { attemptsMax })

@@ -146,6 +146,27 @@ export class Waits {
     return { steps, hasMessage: next !== undefined && !hasEndedTimer }
   }
 
+  /** Call it before the journal is written. It gives the messages that were held back to their waits, ahead of the new results. */
+  deliverHeldBack(journal: Journal): Promise<void> | undefined {
+    if (this.#messageWaits.size === 0) return undefined
+    const held = [...this.#messageWaits].filter(
+      (call) => this.#lost.isHeldBack(call) && this.#findMessage(call) !== undefined,
+    )
+    const ends = held.length === 0 ? [] : journal.unstoredResults()
+    const [first] = ends
+    if (first === undefined) return undefined
+    return this.#lost.findUnreplaced(held, ends).then((calls) => {
+      const byMessage = new Map<StoredMessage, Call>()
+      for (const call of calls.toReversed())
+        byMessage.set(this.#findMessage(call) as StoredMessage, call)
+      for (const [message, call] of [...byMessage].sort(([a], [b]) => a.at - b.at)) {
+        if (message.at >= (first.signal ?? Number.POSITIVE_INFINITY)) break
+        this.remove(call)
+        journal.addBefore(first, { ...toConsumingEntry({ call, message }, first.atMs), lost: true })
+      }
+    })
+  }
+
   #nextMatch(): Match | undefined {
     let next: Match | undefined
     let lowestRank = Number.POSITIVE_INFINITY
@@ -161,7 +182,8 @@ export class Waits {
   }
 
   #consume(match: Match, journal: Journal, atMs: number): void {
-    const entry = toConsumingEntry(match, atMs)
+    const lost = this.#lost.isBehindLoser(match.call) && { lost: true as const }
+    const entry = { ...toConsumingEntry(match, atMs), ...lost }
     if (this.#lost.mayChange) {
       journal.add({ ...entry, seen: this.#history.length })
       return

@@ -112,7 +112,7 @@ test('the stored settings of a job hold only what differs from the defaults', as
     expect(await metaOf(timed, options)).toEqual({
       version: -1,
       isStrict: true,
-      rules: 2,
+      rules: 3,
       timeoutMs: 5_000,
       retainFailedMs: 5,
       deadlineAtMs: expect.closeTo(atMs + delayMs + 5_000, -3),

@@ -86,7 +86,7 @@ describe('the marker of a failure', () => {
   for (const [options, isMarked] of [
     [{}, false],
     [{ retainFailedMs: 14 * dayMs - 1 }, true],
-    [{ retainedMax: 5 }, true],
+    [{ retainedMax: 5 }, false],
     [{ retainedFailedMax: 5 }, true],
   ]) {
     test(`is ${isMarked ? 'stored' : 'not needed'} with ${JSON.stringify(options)}`, async ({

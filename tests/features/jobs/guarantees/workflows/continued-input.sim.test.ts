@@ -34,7 +34,7 @@ async function go({ pass }, runs, times = 1) {
 
 for (const [name, schema, first, next, third, how] of [
   ['a converted value', doubled, 3, same, 6],
-  ['a changed value', doubled, 3, (n) => n + 1, 8],
+  ['a changed value', doubled, 3, (n) => n + 1, 8, { parse: false }],
   [
     'output that is no valid input',
     z.object({ cents, date }),
@@ -87,7 +87,7 @@ for (const [name, schema, first, next, third, how] of [
     [{ n: 1 }, { n: 2 }, { n: 9 }],
   ],
   ['a clamped number', z.number().transform((n) => Math.min(n, 60)), 40, (n) => n * 2, 60],
-  ['a rounded conversion', z.number().transform((n) => Math.ceil(n / 60)), 300, (n) => n + 1, 7],
+
   [
     'a derived member',
     z.object({ n: z.number() }).transform(({ n }) => ({ n, sum: n * 5 })),
@@ -102,14 +102,6 @@ for (const [name, schema, first, next, third, how] of [
     ({ n }) => ({ plan: 'paid', n: n + 1, last: 'x' }),
     { plan: 'paid', n: 2, last: 'x' },
   ],
-  [
-    'a changed value to the version that it is on',
-    doubled,
-    3,
-    (n) => n + 1,
-    8,
-    { version: 'latest' },
-  ],
   ['raw text', z.string().trim(), 'a', () => ' b ', 'b'],
   ['input that is declared raw', cents, 9, (n) => n / 100, 900, { parse: true }],
   ['input that is declared parsed', doubled, 4, (n) => n / 2, 2, { parse: false }],
@@ -117,9 +109,7 @@ for (const [name, schema, first, next, third, how] of [
 ]) {
   test(`continueAsNew passes on ${name}`, async (fixture) => {
     const got = []
-    const { app: runs } = await fixture.deploy(looping({ schema }, got, next, how), {
-      strict: false,
-    })
+    const { app: runs } = await fixture.deploy(looping({ schema }, got, next, how))
     await runs.begin(first, { id: 'r' })
     await go(fixture, runs, 2)
     expect(got[2]).toEqual(third)
@@ -133,26 +123,30 @@ test('an input that may be raw or parsed parks the run', async (fixture) => {
 })
 
 for (const price of [0.5, 29, 90]) {
-  test(`a converted member that changes to ${price} is not parsed, and warns`, async (fixture) => {
-    const got = []
-    const { app } = await fixture.deploy(
-      looping({ schema: cents }, got, () => price),
-      { strict: false },
-    )
-    await app.begin(99, { id: 'r' })
-    await go(fixture, app, 2)
-    expect(got).toEqual([9_900, price, price])
-    expect(fixture.events('workflowInputAmbiguous')).toMatchObject([{ workflow: 'w', id: 'r' }])
-  })
-
-  test(`a strict node parks the change to ${price}`, async (fixture) => {
+  test(`a converted member that changes to ${price} parks the run`, async (fixture) => {
     const runs = looping({ schema: cents }, [], () => price)(fixture.node)
     await runs.begin(99, { id: 'r' })
     expect((await go(fixture, runs)).parked.reason).toContain('{ parse: true }')
   })
 }
 
-test('a strict node lets a run change other members, and pass on a converted one', async (fixture) => {
+for (const [name, schema, first, next] of [
+  ['a rounded conversion', z.number().transform((n) => Math.ceil(n / 60)), 300, (n) => n + 1],
+  [
+    'a price beside a parsed date',
+    z.object({ cents, date }),
+    { cents: 19, date: '1970' },
+    (input) => ({ ...input, cents: 29 }),
+  ],
+]) {
+  test(`a change to ${name} parks the run, whatever strict says`, async (fixture) => {
+    const { app } = await fixture.deploy(looping({ schema }, [], next), { strict: false })
+    await app.begin(first, { id: 'r' })
+    expect((await go(fixture, app)).parked.reason).toContain('raw or parsed')
+  })
+}
+
+test('a run can change other members, and pass on a converted one', async (fixture) => {
   const got = []
   const schema = z.object({ month: z.number(), cents })
   const runs = looping({ schema }, got, (input) => ({ ...input, month: input.month + 1 }))(
@@ -163,7 +157,7 @@ test('a strict node lets a run change other members, and pass on a converted one
   expect(got[2]).toEqual({ month: 3, cents: 100 })
 })
 
-test('a run of 0.5 changes a converted member on a strict node, in every pass', async (fixture) => {
+test('a run of 0.5 changes a converted member in every pass', async (fixture) => {
   const got = []
   await beginAsRelease05(fixture.node)
   const runs = looping({ schema: doubled }, got, (n) => n + 1)(fixture.node)
@@ -205,7 +199,7 @@ test('an export names the rules of a run that has continued', async (fixture) =>
   await runs.begin({ date: '1970' }, { id: 'r' })
   await go(fixture, runs)
   continued = await runs.export()
-  expect(continued).toMatchObject([{ rules: 2 }])
+  expect(continued).toMatchObject([{ rules: 3 }])
 })
 
 it('checkReplay finds that schema before a run continues again', async () => {

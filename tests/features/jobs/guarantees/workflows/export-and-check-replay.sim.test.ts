@@ -26,7 +26,7 @@ test('export gives the state of each run, and omits one that is deleted meanwhil
     workflow: 'w',
     version: 2,
     isStrict: true,
-    rules: 2,
+    rules: 3,
     entries: expect.any(Array),
   }
   expect(exported).toStrictEqual({
@@ -42,7 +42,15 @@ test('export gives the state of each run, and omits one that is deleted meanwhil
     },
   })
   expect(exported.waits.entries.filter((entry) => 'key' in entry)).toStrictEqual([
-    { key: 'signal:5:other:k', value: { type: 'signal', name: 'other', atMs: expect.any(Number) } },
+    {
+      key: 'signal:5:other:k',
+      value: {
+        type: 'signal',
+        name: 'other',
+        digest: expect.any(String),
+        atMs: expect.any(Number),
+      },
+    },
   ])
 })
 

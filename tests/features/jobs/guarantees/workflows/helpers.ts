@@ -10,14 +10,14 @@ export async function begun({ node, pass }, code, options = {}) {
 }
 
 /** Until the returned function is called, the runs that this node begins have the metadata of release 0.5. */
-export async function beginAsRelease05(node) {
+export const beginAsRelease05 = (node) => beginWithMeta(node, { rules: undefined, salt: undefined })
+export const beginAsRelease06 = (node) => beginWithMeta(node, { rules: 2 })
+
+async function beginWithMeta(node, changes) {
   const store = await node.port('jobs')
   const batch = store.batch ?? {}
   const [addOne, addBatch] = [store.add, batch.add]
-  const asOld = ({ meta, ...job }) => {
-    const { rules: _, salt: __, ...old } = JSON.parse(meta)
-    return { ...job, meta: JSON.stringify(old) }
-  }
+  const asOld = (job) => ({ ...job, meta: JSON.stringify({ ...JSON.parse(job.meta), ...changes }) })
   store.add = (name, jobs) => addOne(name, jobs.map(asOld))
   batch.add = (jobs, options) =>
     addBatch(

@@ -1,8 +1,8 @@
 /** A wait that has lost a race consumes nothing, until the function awaits it again. */
-import { job } from 'holdfast/jobs'
+import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { test } from '../virtual-time.ts'
-import { afterJournalRead, beginAsRelease05, begun } from './helpers.ts'
+import { afterJournalRead, beginAsRelease05, beginAsRelease06, begun } from './helpers.ts'
 
 const unread = async (runs) => (await runs.find('r')).signals.map(({ payload }) => payload)
 const wait = (flow) => flow.waitForSignal('a')
@@ -62,6 +62,8 @@ for (const [name, form] of Object.entries(forms)) {
       raced: (flow, loser) => Promise.race([loser, flow.sleep('again', 500)]),
       made: (flow) => form(flow),
     })) {
+      // Its new wait comes a result too late, which parks the run.
+      if (when === 'made' && name.endsWith('an earlier call')) continue
       test(`gets it when it is ${when} again`, async (fixture) => {
         expect(await afterLoss(fixture, 'race', rest)).toEqual(['x', []])
       })
@@ -146,7 +148,7 @@ for (const [name, listen] of Object.entries({
   })
 }
 
-test('a run of 0.5 and its fork still take a callback that assigns for a listener', async (fixture) => {
+test('a run of 0.5 and its fork take a callback that assigns for a listener', async (fixture) => {
   const restore = await beginAsRelease05(fixture.node)
   const runs = await begun(fixture, async (flow) => {
     const got = []
@@ -160,8 +162,10 @@ test('a run of 0.5 and its fork still take a callback that assigns for a listene
   await fixture.pass(1_000)
   const ids = ['r', 'fork', 'new']
   for (const id of ids) await runs.signal(id, 'a', 'x')
-  const ends = await Promise.all(ids.map((id) => runs.wait(id)))
-  expect(ends.map(({ result }) => result)).toEqual([['x'], ['x'], []])
+  await fixture.pass(4_000)
+  const ended = await Promise.all(ids.map(runs.find))
+  expect(ended.map(({ result }) => result)).toEqual([['x'], ['x'], ['x']])
+  expect(ended.map(({ signals }) => signals.length)).toEqual([0, 0, 1])
 })
 
 test('a wait loses to a callback on a signal that has come already', async (fixture) => {
@@ -212,23 +216,104 @@ test('a wait that is raced again does not queue behind a backlog', async (fixtur
   expect((await runs.wait('r')).result).toBe(1)
 })
 
-for (const [name, callback, count] of [
-  ['seems to set a flag', (state) => () => (state.isDone = true), 1],
-  ['converts the payload', () => (one) => one.trim(), 0],
-  [
-    'sets a flag and returns nothing',
-    (state) => () => void Object.assign(state, { isDone: true }),
-    0,
-  ],
-]) {
-  test(`a lost callback that ${name} causes ${count} warnings`, async (fixture) => {
-    const runs = await begun(fixture, async (flow) => {
-      await Promise.race([wait(flow).then(callback({})), flow.sleep('idle', 200)])
-      await flow.sleep('busy', 3_000)
+const flagSetters = {
+  'a callback': (flow, state) => wait(flow).then(() => (state.isSet = true)),
+  'an async function': async (flow, state) => Object.assign(state, { isSet: !!(await wait(flow)) }),
+}
+const pauses = {
+  sleep: (flow) => flow.sleep('busy', 3_000),
+  step: (flow, { pass }) => flow.step('busy', () => pass(3_000)),
+  signal: (flow) => flow.waitForSignal('b'),
+  child: (flow, { slow }) => flow.run('busy', slow, null),
+}
+
+for (const [name, setFlag] of Object.entries(flagSetters)) {
+  for (const [kind, pause] of Object.entries(pauses)) {
+    test(`${name} that has lost and returns a value runs before the result of a ${kind}`, async (fixture) => {
+      const slow = job(fixture.node, 'slow')
+      slow.consume(() => fixture.pass(3_000))
+      const runs = await begun(fixture, async (flow) => {
+        const state = { isSet: false }
+        await Promise.race([setFlag(flow, state), flow.sleep('idle', 200)])
+        await pause(flow, { ...fixture, slow })
+        const { isSet } = state
+        await flow.sleep('replay', 500)
+        return isSet
+      })
+      await fixture.pass(500)
+      for (const signal of 'ab') await runs.signal('r', signal, 'x')
+      expect((await runs.wait('r')).result).toBe(true)
     })
-    await fixture.pass(500)
+  }
+
+  test(`another wait for the signal of ${name} parks the run, until skip`, async (fixture) => {
+    const runs = await begun(fixture, async (flow) => {
+      const state = { isSet: false }
+      await Promise.race([setFlag(flow, state), flow.sleep('idle', 200)])
+      return [await flow.waitForSignal('a', { timeoutMs: 5_000 }), state.isSet]
+    })
     await runs.signal('r', 'a', 'x')
-    expect((await runs.wait('r')).status).toBe('completed')
-    expect(fixture.events('workflowCallbackSkipped')).toHaveLength(count)
+    await fixture.pass(1_000)
+    expect((await runs.find('r')).parked.reason).toContain('abort the wait')
+    await runs.skip('r')
+    expect((await runs.wait('r')).result).toEqual([undefined, true])
   })
 }
+
+const collecting = (stepCount, aborts) => (node) =>
+  workflow(node, 'w', async (_, flow) => {
+    const got = []
+    for (let round = 0; round < 2; round++) {
+      const decided = new AbortController()
+      const added = flow.waitForSignal('a', { signal: decided.signal }).then((one) => got.push(one))
+      await Promise.race([added, flow.sleep(`idle ${round}`, 200)])
+      if (aborts) decided.abort()
+      for (let step = 0; step < stepCount; step++) await flow.sleep('busy', 1_000)
+    }
+    return got
+  })
+
+test('a loop gives a signal to its callback once', async (fixture) => {
+  const runs = collecting(1, false)(fixture.node)
+  await runs.begin(0, { id: 'r' })
+  await fixture.pass(500)
+  await runs.signal('r', 'a', 'x')
+  expect([(await runs.wait('r')).result, await unread(runs)]).toEqual([['x'], []])
+})
+
+test('a loop that waits again too late is parked, until a deploy aborts the loser', async (fixture) => {
+  const old = await fixture.deploy(collecting(2, false))
+  const runs = workflow(fixture.node, 'w', { concurrency: 0 }, () => {})
+  await runs.begin(0, { id: 'r' })
+  await fixture.pass(700)
+  await runs.signal('r', 'a', 'x')
+  await fixture.pass(4_000)
+  expect((await runs.find('r')).status).toBe('parked')
+  old.kill()
+  await fixture.deploy(collecting(2, true))
+  expect([(await runs.wait('r')).result, await unread(runs)]).toEqual([['x'], []])
+})
+
+test('a run that would carry a dropped signal into its next pass is parked', async (fixture) => {
+  const runs = await begun(fixture, async (flow) => {
+    await Promise.race([wait(flow).then(String), flow.sleep('idle', 200)])
+    await flow.sleep('busy', 1_000)
+    return flow.continueAsNew(0)
+  })
+  await runs.signal('r', 'a', 'x')
+  await fixture.pass(2_000)
+  expect((await runs.find('r')).parked.reason).toContain('has lost a race')
+})
+
+test('a run of 0.6 leaves the signal of a converter to any later wait', async (fixture) => {
+  await beginAsRelease06(fixture.node)
+  const runs = await begun(fixture, async (flow) => {
+    let isSet = false
+    const flagged = flow.waitForSignal('b').then(() => (isSet = true))
+    await Promise.race([wait(flow).then(String), flagged, flow.sleep('idle', 200)])
+    for (const name of ['first', 'second']) await flow.sleep(name, 1_000)
+    return [isSet, await flow.waitForSignal('a')]
+  })
+  for (const name of 'ab') await runs.signal('r', name, name)
+  expect((await runs.wait('r')).result).toEqual([true, 'a'])
+})

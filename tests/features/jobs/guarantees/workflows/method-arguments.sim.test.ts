@@ -110,7 +110,7 @@ test('signalOrBegin passes its options to the run, apart from unique', async ({ 
   for (const id of ['a', 'b']) {
     const given = { ...options, id: 'signal', delayMs: 5_000, unique: { key: 'k' } }
     expect(await app.signalOrBegin(id, 'go', 1, 'input', given)).toEqual({ id, isNew: true })
-    expect(await app.signalOrBegin(id, 'go', 2, 'input', given)).toEqual({ id, isNew: false })
+    expect(await app.signalOrBegin(id, 'go', 1, 'input', given)).toEqual({ id, isNew: false })
     expect(await app.find(id)).toMatchObject({
       ...options,
       status: 'delayed',

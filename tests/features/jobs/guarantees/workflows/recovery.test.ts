@@ -89,7 +89,7 @@ describe('compensations', () => {
       fail()
     })
     await made.run(0)
-    expect(Math.round((starts[1] - starts[0]) / 100)).toBe(50)
+    expect(Math.round((starts[1] - starts[0]) / 100)).toBe(65)
   })
 
   test('follow a failure too for children, which are cancelled first', async ({ node }) => {

@@ -2,7 +2,7 @@
 import { sqlite } from 'holdfast/drivers/sqlite'
 import { job, workflow } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
-import { refuse } from '../../../../../src/core/errors/errors.ts'
+import { CancelledError, refuse } from '../../../../../src/core/errors/errors.ts'
 import { userDatabase } from '../../../../scenarios/user-database.sim.ts'
 import { all, centuryMs, dayMs, nothing } from '../helpers.ts'
 import { between } from '../matchers.ts'
@@ -183,11 +183,7 @@ describe('a rejection that the function never awaits', () => {
     ['continues as new', (flow) => flow.continueAsNew('next'), 1],
     ['is suspended', (flow) => flow.sleep('z', dayMs), 0],
   ]) {
-    test(`is ${count ? '' : 'not '}reported if the run ${ending}`, async ({
-      node,
-      pass,
-      events,
-    }) => {
+    test(`parks ${count} runs if the function ${ending}`, async ({ node, pass, events }) => {
       // Virtual time has no hook for unhandled rejections, so this test reports them as Node would.
       let listener: object
       node.runtime.guardTurn = (own) => {
@@ -196,6 +192,7 @@ describe('a rejection that the function never awaits', () => {
       }
       const runs = workflow(node, 'w', {}, (input, flow) => {
         if (input === 'next') return undefined
+        listener.onUnhandledRejection('aborted', new CancelledError('aborted'))
         for (const name of ['handled', 'first', 'second'])
           listener.onUnhandledRejection(name, new Error(name))
         listener.onRejectionHandled('handled')
@@ -203,8 +200,8 @@ describe('a rejection that the function never awaits', () => {
       })
       await runs.begin(0, { id: 'r' })
       await pass(300)
-      expect(events('workflowRejectionIgnored')).toMatchObject(
-        Array(count).fill({ ...about, count: 2, error: 'Error: first' }),
+      expect(events('workflowParked')).toMatchObject(
+        Array(count).fill({ ...about, reason: expect.stringContaining('Error: first') }),
       )
     })
   }

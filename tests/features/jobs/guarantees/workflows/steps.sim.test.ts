@@ -9,10 +9,10 @@ import { begun } from './helpers.ts'
 
 describe('a step', () => {
   for (const [backoff, expected] of [
-    [{ capMs: 40 }, [20, 20]],
-    [{ baseMs: 60_000 }, [30_000]],
+    [{ capMs: 40 }, [30, 30]],
+    [{ baseMs: 60_000 }, [45_000]],
     [{ baseMs: 10, jitter: 'none' }, [10, 20]],
-    [{ baseMs: 20, jitter: 'equal' }, [15, 30]],
+    [{ baseMs: 20, jitter: 'full' }, [10, 20]],
   ]) {
     test(`with the backoff ${JSON.stringify(backoff)} waits for ${expected} ms`, async (fixture) => {
       await begun(fixture, (flow) => flow.step('a', fail, { attemptsMax: 3, backoff }))
@@ -24,7 +24,7 @@ describe('a step', () => {
   for (const [name, message, code, retryMs] of [
     ['an abort', 'step "a" was aborted', 'cancelled'],
     ['a cancel', 'the run was cancelled', 'cancelled'],
-    ['its timeout', 'step "a" did not finish within 200 ms', 'deadline-exceeded', 30_000],
+    ['its timeout', 'step "a" did not finish within 200 ms', 'deadline-exceeded', 45_000],
     ["the run's timeout", 'the run did not end within its timeoutMs', 'deadline-exceeded'],
   ]) {
     test(`learns of ${name} from its signal, however late it reads that`, async (fixture) => {

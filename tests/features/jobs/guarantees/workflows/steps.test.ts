@@ -7,7 +7,7 @@ import { dayMs, fail, quickly, range } from '../helpers.ts'
 import { gapsOf, hang, test } from '../virtual-time.ts'
 
 describe('steps:', () => {
-  test('get 5 attempts, and 30 from the pivot on', async ({ node }) => {
+  test('get 30 attempts', async ({ node }) => {
     const attempts = {}
     const made = workflow(node, 'w', {}, async (_, flow) => {
       const failing = (name, options) =>
@@ -24,18 +24,18 @@ describe('steps:', () => {
       await failing('own after', { attemptsMax: 2 })
     })
     await made.run(0)
-    expect(attempts).toEqual({ before: 5, own: 7, pivot: 30, after: 30, 'own after': 2 })
+    expect(attempts).toEqual({ before: 30, own: 7, pivot: 30, after: 30, 'own after': 2 })
   })
 
   for (const options of [undefined, { attemptsMax: 12 }, { attemptsMax: 12, backoff: {} }]) {
-    test(`with ${JSON.stringify(options)}, back off from 100 ms to 30 s with full jitter`, async (fixture) => {
+    test(`with ${JSON.stringify(options)}, back off from 100 ms to 60 s with equal jitter`, async (fixture) => {
       const starts = []
       const made = workflow(fixture.node, 'w', {}, (_, flow) =>
         flow.step('a', () => starts.push(fixture.nowMs()) && fail(), options),
       )
       await made.run(0)
-      const expected = range((options?.attemptsMax ?? 5) - 1).map(
-        (n) => Math.min(30_000, 100 * 2 ** n) / 2,
+      const expected = range((options?.attemptsMax ?? 30) - 1).map(
+        (n) => Math.min(60_000, 100 * 2 ** n) * 0.75,
       )
       expect(fixture.events('workflowStepFailed').flatMap(({ retryMs }) => retryMs ?? [])).toEqual(
         expected,
@@ -51,7 +51,7 @@ describe('steps:', () => {
     const executions = { 90: 0, 150: 0 }
     const made = workflow(node, 'w', {}, (delayMs, flow) => {
       executions[delayMs] += 1
-      return flow.step('a', fail, { attemptsMax: 2, backoff: { baseMs: 2 * delayMs } })
+      return flow.step('a', fail, { attemptsMax: 2, backoff: { baseMs: delayMs, jitter: 'none' } })
     })
     for (const delayMs of [90, 150]) await made.run(delayMs)
     expect(executions).toEqual({ 90: 1, 150: 2 })

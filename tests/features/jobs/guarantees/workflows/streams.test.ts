@@ -150,14 +150,16 @@ test('tags are changed once, also from a step, and find the run', async ({ node,
   expect((await runs.find('r')).tags).toEqual({ customer: 'c7', stage: 'paid' })
 })
 
-test('progress, tags and values that cannot be stored are dropped with a warning', async ({
+test('progress and tags that cannot be stored, and late values, are dropped with a warning', async ({
   node,
   events,
 }) => {
   const runs = workflow(node, 'w', {}, async (_, flow) => {
     flow.progress('x'.repeat(20_000))
     flow.tag({ count: 1 })
-    await flow.step('a', ({ emit }) => range(3).forEach(() => void emit('n', new (class {})())))
+    const late = {}
+    await flow.step('a', ({ emit }) => void Object.assign(late, { emit }))
+    for (const value of range(3)) late.emit('n', value)
     flow.progress('done')
   })
   await runs.run(null, { id: 'r' })
