@@ -1,9 +1,11 @@
 /**
  * Methods that listen to a job: to the workers of this process, or to the changes that any process makes.
  */
+
 import { errorFields } from '../../core/errors/describe-error.ts'
 import { ConfigurationError } from '../../core/errors/errors.ts'
 import { requireOneOf, requireOptions, requireText } from '../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import type { Job, JobEvents } from '../../features/jobs/job/types.ts'
 import { getJobToken } from './tokens.ts'
 import { type MarkedMethod, markMethod } from './worker-decorators.ts'
@@ -18,6 +20,8 @@ const events: readonly EventName[] = [
   'leaseLost',
 ]
 
+const names = optionNames<{ job: string }>({ job: true })
+
 /**
  * Makes the method a listener of a job's `on`. It receives one of `JobEvents` from the workers of this process.
  * @param options `job` is a registered name. It defaults to that of the class's `@Processor`.
@@ -28,6 +32,7 @@ export function OnWorkerEvent(
 ): MethodDecorator {
   requireOneOf('event of OnWorkerEvent', event, events)
   requireOptions('options of OnWorkerEvent', options)
+  requireKnownOptions('OnWorkerEvent', options, names)
   if (options.job !== undefined) requireText('job of OnWorkerEvent', options.job, 200)
   return markMethod((method) => {
     const { application, subject, call, processorName } = method

@@ -144,6 +144,7 @@ export function redlockLeases(
 ): LeaseStore {
   const { clock, timers, random } = runtime
   const quorum = quorumOf(masters.length)
+  let isWarmingUp = false
   const polls = leasePolls(random)
 
   function broadcast(
@@ -188,7 +189,9 @@ export function redlockLeases(
     void releaseOnAll(name, attemptId) // A minority of votes would only block others.
     if (yes.length + no.length < quorum) throw unavailableError(tally)
     const warming = no.filter(({ text }) => text === 'warming').length
-    if (context && warming > masters.length - quorum) reportWarmingUp(context, restartDelayMs)
+    const wasWarmingUp = isWarmingUp
+    isWarmingUp = warming > masters.length - quorum
+    if (context && isWarmingUp && !wasWarmingUp) reportWarmingUp(context, restartDelayMs)
     const endsInMs = Math.min(ttlMs, ...no.map(({ ms }) => ms))
     return { askAgainInMs: polls.nextInMs(request, Math.max(1, endsInMs)) }
   }

@@ -5,6 +5,7 @@
  * The token stands in the body, `{ "format": 1, "token": "…", "text": "…" }`. In the metadata it would not change the
  * ETag, and a late write would still match. So this is for small objects, such as a manifest that names large ones.
  */
+
 import { errorMessage } from '../../core/errors/describe-error.ts'
 import {
   CorruptDataError,
@@ -20,6 +21,7 @@ import {
   requireObject,
   requireText,
 } from '../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import { isDenied, requireS3Client, type S3Client, type S3Objects, s3Objects } from './client.ts'
 import { checkPreconditions } from './probe.ts'
 
@@ -55,6 +57,13 @@ const triesMax = 10
 /** The buckets in which a client has passed the probe. */
 const probedBuckets = new WeakMap<S3Client, Set<string>>()
 
+const names = optionNames<FencedObjectOptions>({
+  bucket: true,
+  key: true,
+  token: true,
+  timeoutMs: true,
+})
+
 /**
  * Reads and writes a small S3 object under a fencing token. The object stores the largest token that it has seen, and
  * a call with a smaller one fails with `lease-lost`. The first call refuses a store or an SDK that ignores preconditions.
@@ -62,6 +71,7 @@ const probedBuckets = new WeakMap<S3Client, Set<string>>()
 export function fencedObject(client: S3Client, options: FencedObjectOptions): FencedObject {
   requireS3Client('client of fencedObject()', client)
   requireObject('options of fencedObject()', options, ['bucket', 'key', 'token'])
+  requireKnownOptions('fencedObject()', options, names)
   const { bucket, key, token, timeoutMs = 30_000 } = options
   requireText('bucket', bucket, 255)
   requireText('key', key, 1_024)

@@ -9,6 +9,7 @@ import {
   requireObject,
   requireRuntime,
 } from '../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { unreported } from '../shared/connection/outages.ts'
 import { type Credentials, requireCredentials, requireServers } from '../shared/credentials.ts'
@@ -75,6 +76,14 @@ export interface ZookeeperOptions extends Credentials {
   readonly orLess?: boolean
 }
 
+const names = optionNames<ZookeeperOptions>({
+  sessionMs: true,
+  orLess: true,
+  tls: true,
+  user: true,
+  password: true,
+})
+
 /**
  * Creates a low-level ZooKeeper client with one session. It retries reads after a lost response, and never retries
  * writes.
@@ -87,6 +96,7 @@ export function zookeeperClient(
 ): ZookeeperClient {
   requireRuntime(runtime)
   requireObject('options of zookeeperClient()', options, ['sessionMs'])
+  requireKnownOptions('zookeeperClient()', options, names)
   const { sessionMs, orLess = false, ...credentials } = options
   requireBoolean('orLess', orLess)
   requireServers('zookeeper', servers)

@@ -1,6 +1,7 @@
 /**
  * `checkBranch()`: a black-box test of a participant, which acts as its coordinator on an unreliable network.
  */
+
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { errorMessage } from '../../core/errors/describe-error.ts'
@@ -12,6 +13,7 @@ import {
   requireObject,
   requireOneOf,
 } from '../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import { toBranchId } from '../../core/primitives/remote-branch/ids.ts'
 import { requireRemote } from '../../core/primitives/remote-branch/require-remote.ts'
 import { nodeRuntime } from '../../core/runtime/nodejs/node-runtime.ts'
@@ -27,6 +29,14 @@ const secondPhases = {
   xa: ['commit', 'rollback'],
   msg: [undefined, undefined],
 } as const
+
+const names = optionNames<CheckBranchOptions<unknown>>({
+  remote: true,
+  protocol: true,
+  input: true,
+  read: true,
+  timeoutMs: true,
+})
 
 /**
  * Tests a participant in any language with repeats, an undo without or before its first phase, and concurrent requests.
@@ -47,6 +57,7 @@ export async function checkBranch<Input>(
   options: CheckBranchOptions<Input>,
 ): Promise<BranchReport> {
   requireObject('options of checkBranch()', options, ['remote', 'protocol', 'input', 'read'])
+  requireKnownOptions('checkBranch()', options, names)
   const { remote, protocol, read, timeoutMs = 10_000 } = options
   requireOneOf('protocol of checkBranch()', protocol, Object.keys(secondPhases))
   requireRemote('remote of checkBranch()', remote, protocol)

@@ -11,6 +11,7 @@ import {
   requireText,
   shownValue,
 } from '../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../core/options/option-names.ts'
 import type { DatabaseStore } from '../../core/ports/database-store.ts'
 import type { Driver, DriverStores } from '../../core/ports/driver.ts'
 import {
@@ -260,8 +261,20 @@ export async function detectStoreSchemas({
   return isOwn ? storeSchemas.sqlite : []
 }
 
+const names = optionNames<MigrationSqlOptions>({
+  tables: true,
+  stores: true,
+  grant: true,
+  namespace: true,
+  waitMs: true,
+  observe: true,
+  delimiter: true,
+  schema: true,
+})
+
 function requireMigrateOptions(options: MigrateOptions): void {
   requireOptions('options', options)
+  requireKnownOptions('the migration', options, names)
   const { tables = [], stores = true, namespace, waitMs = 0 } = options
   if (!Array.isArray(tables)) {
     throw new InvalidArgumentError(`tables is ${shownValue(tables)}; expected a list of names`)

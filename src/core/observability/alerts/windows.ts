@@ -14,6 +14,7 @@ import {
   requireText,
 } from '../../options/arguments.ts'
 import { emittedEvents } from '../../options/emitted-events.ts'
+import { checkOptionNames, optionNames } from '../../options/option-names.ts'
 import type { Events, HoldfastNode } from '../../ports/node.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { eventSections } from '../event-catalogue.ts'
@@ -49,6 +50,8 @@ const countersByNode = processWide(
   () => new WeakMap<object, Map<string, () => number>>(),
 )
 
+const countNames = optionNames<Parameters<typeof eventCount>[2]>({ windowMs: true })
+
 /**
  * A value for `alert()`: how often an event happened in this node within the last `windowMs` (1 second to 30 days).
  * @param event one of `node.on()`, or any in the event reference.
@@ -63,6 +66,7 @@ export function eventCount(
 ): () => number {
   requireNode(node)
   requireObject('options of eventCount()', options, ['windowMs'])
+  checkOptionNames(node, 'eventCount()', options, countNames)
   const events = slidingSum(node, options.windowMs)
   requireText('event of eventCount()', event, 200)
   if (node.singleton) {
@@ -111,6 +115,12 @@ export interface BurnRateOptions {
   readonly windowMs: number
 }
 
+const burnRateNames = optionNames<BurnRateOptions>({
+  read: true,
+  failureShareMax: true,
+  windowMs: true,
+})
+
 /**
  * A value for `alert()`: the rate at which an error budget is spent, where 1 is exactly the budget.
  *
@@ -125,6 +135,7 @@ export interface BurnRateOptions {
 export function burnRate(node: HoldfastNode, options: BurnRateOptions): () => Promise<number> {
   requireNode(node)
   requireObject('options of burnRate()', options, ['read', 'failureShareMax', 'windowMs'])
+  checkOptionNames(node, 'burnRate()', options, burnRateNames)
   const { read, failureShareMax, windowMs } = options
   requireFunction('read of burnRate()', read)
   requireNumber('failureShareMax', failureShareMax, 1e-9, 1)

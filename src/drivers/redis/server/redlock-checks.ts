@@ -2,7 +2,7 @@
  * Checks for Redlock configurations that weaken its guarantees.
  */
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
-import { type MisuseContext, reportMisuse } from '../../../core/options/misuse.ts'
+import type { MisuseContext } from '../../../core/options/misuse.ts'
 import type { RedisConnection } from '../client.ts'
 
 const runIdScript = `return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')`
@@ -37,8 +37,5 @@ export function requireRestartDelay(restartDelayMs: number, ttlMs: number): void
 
 export function reportWarmingUp({ observer }: MisuseContext, restartDelayMs: number): void {
   const message = `too many masters of redlock() started within restartDelayMs (${restartDelayMs}) and have no vote yet, so no lock can be acquired until then`
-  reportMisuse(
-    { observer },
-    { event: 'redlockWarmingUp', key: '', message, fields: { restartDelayMs } },
-  )
+  observer.event('redlockWarmingUp', { restartDelayMs, message })
 }

@@ -8,6 +8,7 @@ import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { type HoldfastError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { rejectRequest } from '../../../core/errors/rejected-request.ts'
 import { requireList, requireObject } from '../../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 import { readBody, requestChunks } from '../../../core/runtime/http/bounded-body.ts'
 import { requireJsonDepth } from '../../../core/values/nesting.ts'
 
@@ -71,6 +72,8 @@ export function signedHeaders(
   }
 }
 
+const verifyNames = optionNames<Parameters<typeof verifyWebhook>[1]>({ secrets: true })
+
 /**
  * Verifies the Standard Webhooks signature and timestamp of a received request.
  *
@@ -88,6 +91,7 @@ export async function verifyWebhook(
 ): Promise<ReceivedWebhook> {
   if (typeof request?.headers?.get !== 'function') throw notRequestError()
   requireObject('options', options, ['secrets'])
+  requireKnownOptions('verifyWebhook()', options, verifyNames)
   const { secrets } = options
   requireSecrets('secrets', secrets)
   const headers = Object.fromEntries(

@@ -1,7 +1,9 @@
 /**
  * A Lamport clock: a cause has a smaller time than its effect (Lamport, 1978). A smaller time proves no cause.
  */
+
 import { requireBigint, requireInteger, requireOptions } from '../../../core/options/arguments.ts'
+import { optionNames, requireKnownOptions } from '../../../core/options/option-names.ts'
 
 export interface LamportClock {
   /** Advances the clock for a local event, and returns its time. */
@@ -21,12 +23,15 @@ export interface LamportClockOptions {
   readonly tiebreak?: number
 }
 
+const names = optionNames<LamportClockOptions>({ tiebreak: true })
+
 /**
  * Creates a Lamport clock in memory. A cause has a smaller time than its effect, but a smaller time does not prove a
  * cause.
  */
 export function lamportClock(options?: LamportClockOptions): LamportClock {
   requireOptions('options of the Lamport clock', options)
+  requireKnownOptions('lamportClock()', options, names)
   const { tiebreak } = options ?? {}
   if (tiebreak !== undefined) requireInteger('tiebreak', tiebreak, 0, 1_023)
   const step = tiebreak === undefined ? 1n : 1_024n

@@ -1,6 +1,7 @@
 /**
  * The types and argument checks that all consistent hashing algorithms share.
  */
+
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireInteger,
@@ -9,6 +10,11 @@ import {
   requireObject,
   requireText,
 } from '../../../core/options/arguments.ts'
+import {
+  type OptionNames,
+  optionNames,
+  requireKnownOptions,
+} from '../../../core/options/option-names.ts'
 
 export interface HashPlacement {
   /** Returns the node that owns the key. The result is the same in every process and every release. */
@@ -39,9 +45,16 @@ export interface WeightedNode {
 const nodesMax = 1_000
 const weightRange = { min: 0.1, max: 100 }
 
+const nodeNames = optionNames<HashNodes>({ nodes: true, seed: true })
+
 /** In the order given. @throws {InvalidArgumentError} */
-export function parseNodes(subject: string, options: HashNodes): readonly WeightedNode[] {
+export function parseNodes(
+  subject: string,
+  options: HashNodes,
+  known: OptionNames = nodeNames,
+): readonly WeightedNode[] {
   requireObject(`options of ${subject}`, options, ['nodes'])
+  requireKnownOptions(subject, options, known)
   const { nodes, seed } = options
   if (seed !== undefined) requireText(`seed of ${subject}`, seed, 1_000)
   const isList = Array.isArray(nodes)

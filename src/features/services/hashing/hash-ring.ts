@@ -3,7 +3,9 @@
  * its own share. (D. Karger et al., "Consistent Hashing and Random Trees", 1997.) With `loadMax` no node gets much more
  * than its share. (V. Mirrokni et al., "Consistent Hashing with Bounded Loads", 2016.)
  */
+
 import { requireNumber } from '../../../core/options/arguments.ts'
+import { optionNames } from '../../../core/options/option-names.ts'
 import { type TextHash, textHash } from './half-sip-hash.ts'
 import {
   distinct,
@@ -25,6 +27,8 @@ export interface HashRingOptions extends HashNodes {
   readonly loadMax?: number
 }
 
+const names = optionNames<HashRingOptions>({ nodes: true, seed: true, loadMax: true })
+
 /**
  * Consistent hashing on a ring: maps keys to nodes, and moves few keys when a node joins or leaves.
  *
@@ -33,7 +37,7 @@ export interface HashRingOptions extends HashNodes {
  * console.log(ring.pick('user-7'))
  */
 export function hashRing(options: HashRingOptions): HashPlacement {
-  const nodes = sortedByName(parseNodes('hashRing()', options))
+  const nodes = sortedByName(parseNodes('hashRing()', options, names))
   const { loadMax, seed } = options
   if (loadMax !== undefined) requireNumber('loadMax of hashRing()', loadMax, 1.05, 10)
   const hash = textHash(seed)

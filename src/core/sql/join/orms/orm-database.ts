@@ -21,6 +21,7 @@ import {
 } from '../../../errors/errors.ts'
 import { requireFunction, requireOneOf, requireOptions } from '../../../options/arguments.ts'
 import { type MigrateOption, migrateOption } from '../../../options/migrate-option.ts'
+import { optionNames, requireKnownOptions } from '../../../options/option-names.ts'
 import type { Driver } from '../../../ports/driver.ts'
 import {
   type Database,
@@ -70,6 +71,8 @@ export interface OrmDatabaseOptions extends MigrateOption {
   readonly schema?: string
 }
 
+const names = optionNames<OrmDatabaseOptions>({ schema: true, migrate: true })
+
 /**
  * Lets Holdfast open transactions with your ORM, so the work of `transaction()`, `flow.transaction` or a projection gets
  * the ORM's own transaction object. On SQLite it is also the node's `database`.
@@ -92,6 +95,7 @@ export function ormDatabase(
   options: OrmDatabaseOptions = {},
 ): Database<unknown> & Driver<'database'> {
   requireOptions('options of ormDatabase()', options)
+  requireKnownOptions('ormDatabase()', options, names)
   const { schema } = options
   requireSchemaName(schema)
   const transactions = ormTransactions(orm)
