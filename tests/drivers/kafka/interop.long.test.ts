@@ -89,16 +89,16 @@ engineSuiteWith(describe, { controlled: true })('kafka', 'existing topics of Kaf
       group.consume(
         (payload, { key, headers }) => {
           seen.push({ key, headers, payload: payload && value.equals(payload) })
-          if (seen.length <= 2) throw new Error('not yet')
+          if (payload !== null && seen.length <= 3) throw new Error('not yet')
         },
-        { concurrency: 1, attemptsMax: 2 },
+        { attemptsMax: 2, backoff: { baseMs: 2_000, capMs: 2_000 } },
       )
       await node.start()
       await expect.poll(async () => (await group.stats()).dead, patience).toBe(1)
       await group.redrive('all')
       await expect.poll(() => seen.length, patience).toBe(4)
       const large = { key: binaryText, headers: { ...headers, stamp: binaryText }, payload: true }
-      expect(seen).toMatchObject([large, large, { key: 'gone', payload: null }, large])
+      expect(seen).toMatchObject([large, { key: 'gone', payload: null }, large, large])
     })
 
     test('a plain consumer gets bytes, headers and tombstones, in the partitions of its own producer', async () => {

@@ -213,7 +213,7 @@ engineSuiteWith(describe, { controlled: true })('nats', 'NATS under faults', () 
     const reported: string[] = []
     const node = nodeWith(await natsConnection((await started()).url), reported)
     const events = topic<string>(node, 'refused', { partitions: 1 })
-    const group = events.group('ledger')
+    const group = events.group('ledger', { followers: 'continue' })
     const got: string[] = []
     group.consume(
       (text, { key }) =>

@@ -52,6 +52,8 @@ interface HeldDelivery {
 
 const done: Settlement = { outcome: 'done' }
 const release = { outcome: 'retry', delayMs: 0, counts: false } as const
+/** How long the checks that are in flight may take when the consumer stops. */
+const lastChecksMs = 500
 const backoff = { baseMs: 20, capMs: 2_000, jitter: 'equal' } as const
 
 export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFilter {
@@ -60,6 +62,8 @@ export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFi
   /** The receipts of deliveries that are being checked. */
   const checking = new Set<string>()
   const held = new Map<string, HeldDelivery>()
+  /** Those that were released although their check had not ended. */
+  const abandoned = new Set<string>()
   let isStopped = false
 
   /** Retries a store call until it succeeds, the delivery is lost, or the filter stops. */
@@ -103,6 +107,7 @@ export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFi
     const { copy, dueMs, attempts, message } = internal
     const copyRef = copy === undefined ? undefined : { key: keyOf(message.id), copy }
     const settlement = await check(delivery, copyRef, dueMs)
+    if (abandoned.delete(receipt)) return
     const isStillHeld = checking.delete(receipt) && !isStopped
     const visible = { ...delivery, message, attempt: delivery.attempt + attempts }
     held.set(receipt, { delivery: visible, copyRef })
@@ -137,6 +142,15 @@ export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFi
     return options.settle(receipt, isStored ? done : { ...settlement, delayMs: retryMaxMs })
   }
 
+  /** Otherwise a silent record store would cost these messages an attempt, although no handler has seen them. */
+  function releaseUnchecked(): void {
+    for (const receipt of checking) {
+      abandoned.add(receipt)
+      runtime.tasks.spawn('release a message', () => options.settle(receipt, release))
+    }
+    checking.clear()
+  }
+
   return {
     receiver: {
       delivered(delivery) {
@@ -157,6 +171,7 @@ export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFi
     settle,
     stop() {
       isStopped = true
+      if (checking.size > 0) timers.schedule(lastChecksMs, releaseUnchecked)
     },
   }
 }

@@ -5,7 +5,7 @@ import { finishesAtStop, first, idOf, payloadOf, versioned } from '../jobs/share
 
 const options = { concurrency: 4, ttlMs: 60_000 }
 const inOnePartition =
-  'A partition is handled in order, so a message that hangs or is retried delays the other keys of its partition. On Postgres, an open transaction that has written delays all partitions.'
+  'A partition is handled in order, so a message that hangs delays the other keys of its partition. On Postgres, an open transaction that has written delays all partitions.'
 
 export const probes = [
   probe({
@@ -43,6 +43,6 @@ export const probes = [
         await eventually(() => audited.size === 21, 'another group stopped')
       },
     },
-    exempt: { 'isolation/failing key': inOnePartition, 'isolation/hanging key': inOnePartition },
+    exempt: { 'isolation/hanging key': inOnePartition },
   }),
 ]

@@ -159,7 +159,7 @@ export function logCases(from: Server, to: Server, records: Server): void {
         quietMs: Infinity,
       })
       revenue.group('board').consume(({ value }) => void results.push(value), { concurrency: 1 })
-      sales.group('mail').consume(
+      sales.group('mail', { followers: 'continue' }).consume(
         ({ cents }, { attempt, headers }) => {
           attempts.push(`${cents}/${attempt}/${Object.keys(headers)}`)
           if (isFailing && cents === 20) throw new Error('not yet')
