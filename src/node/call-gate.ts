@@ -16,15 +16,16 @@ export interface NodeCallGate extends CallGate {
   running(): number
   /** Waits for the calls that are running now, and admits all others. Call it once. */
   waitForRunning(waitMs: number): Promise<void>
+  /** After `waitForRunning`: waits while calls are running and a worker is awaited. It admits all calls. */
+  waitForAwaitedWork(remainingMs: () => number): Promise<void>
   /** Stops admitting new calls, and waits until none is running. */
   close(waitMs: number): Promise<void>
-  /** Whether calls are running, and a worker has been awaited since the last time that this was asked. */
-  needsWorkers(): boolean
-  /** Admits all calls again, until the next `close`. */
-  reopen(): void
   /** Leaves it to each part to refuse its calls, and drops the async context. */
   release(): void
 }
+
+/** The workers stay at least this long after a wait for them has ended, because the same call may begin another. */
+const workerLingerMs = 500
 
 export function createCallGate(timers: Timers): NodeCallGate {
   const ended = notifier(timers)
@@ -33,13 +34,16 @@ export function createCallGate(timers: Timers): NodeCallGate {
   let phase: keyof typeof counts = 'open'
   let isOver: (() => boolean) | undefined
   let admitted: AsyncContext<true> | undefined
-  let isClosing = false
   let workerWaits = 0
   let hasAwaitedWorker = false
+  let isInOvertime = false
+
+  const takesNoWork = (): boolean => isInOvertime && counts.open === 0
 
   function endWorkerWait(): void {
     workerWaits -= 1
     hasAwaitedWorker = phase !== 'open'
+    if (isOver?.()) ended.notify()
   }
 
   const leaveFrom = (began: typeof phase) => (): void => {
@@ -65,33 +69,32 @@ export function createCallGate(timers: Timers): NodeCallGate {
   return {
     running,
     enter(subject) {
-      if (isClosing && counts.open + counts.waiting === 0 && !admitted?.getStore()) {
+      if (admitted !== undefined && counts.open + counts.waiting === 0 && !admitted.getStore()) {
         throw new ClosedError(`the node is stopping, so ${subject} takes no new calls`)
       }
       counts[phase] += 1
       return leave
     },
     awaitWorker() {
+      if (takesNoWork()) return undefined
       workerWaits += 1
       return endWorkerWait
     },
-    needsWorkers() {
-      const isAwaited = workerWaits > 0 || hasAwaitedWorker
-      hasAwaitedWorker = false
-      return isAwaited && running() > 0
-    },
     within: (work) => (admitted === undefined ? work() : admitted.run(true, () => work(), true)),
     waitForRunning: (waitMs) => runPhase('waiting', waitMs, () => counts.open === 0),
+    async waitForAwaitedWork(remainingMs) {
+      const isDone = (): boolean => running() === 0 || workerWaits + counts.open === 0
+      isInOvertime = true
+      while (remainingMs() > 0 && !isDone() && (workerWaits > 0 || hasAwaitedWorker)) {
+        hasAwaitedWorker = false
+        await runPhase('waiting', Math.min(remainingMs(), workerLingerMs), isDone)
+      }
+    },
     async close(waitMs) {
-      admitted ??= asyncContext()
-      isClosing = true
+      admitted = asyncContext()
       await runPhase('closing', waitMs, () => running() === 0)
     },
-    reopen() {
-      isClosing = false
-    },
     release() {
-      isClosing = false
       admitted?.disable()
       admitted = undefined
     },

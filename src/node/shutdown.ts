@@ -31,9 +31,6 @@ export interface ShutdownContext {
  */
 const callShares = { workers: 0.5, tools: 0.9 } as const
 
-/** The workers stay at least this long after a wait for them has ended, because the same call may begin another. */
-const workerLingerMs = 500
-
 /**
  * How long after `drainMs` the parts may take for their last writes, and the drivers to close. Each step gets `stepMinMs` even if
  * the one before it was late.
@@ -99,9 +96,7 @@ export async function shutDown(
   await stopParts('source')
   await callGate.waitForRunning(remainingMs() * callShares.workers)
   // A call that awaits a saga would fail, and release its lock while another process continues the saga.
-  while (remainingMs() > 0 && callGate.needsWorkers())
-    await callGate.close(Math.min(remainingMs(), workerLingerMs))
-  callGate.reopen()
+  await callGate.waitForAwaitedWork(remainingMs)
   await stopParts('worker')
   await callGate.close(remainingMs() * callShares.tools)
   parts.close()

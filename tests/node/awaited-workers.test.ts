@@ -53,4 +53,29 @@ describe.each(Object.entries(kinds))('a %s under a lock, while the node stops,',
       expect(seen.steps).toBe(5)
     }),
   )
+
+  it(
+    'lets its steps call other features, and a busy node drain',
+    withNode(async ({ node }) => {
+      const pass = (ms) => sleep(node.runtime.timers, ms)
+      const [accounts, refused] = [lock(node, 'account'), []]
+      const pay = define(node, async () => {
+        await pass(200)
+        await accounts.run('bank', nothing).catch((error) => refused.push(error))
+      })
+      await node.start()
+      let isStopped = false
+      const callers = names.map(async (name, at) => {
+        await pass(at * 170)
+        while (!isStopped) {
+          const paying = at === 0 ? pay.run({}) : accounts.run(name, () => pay.run({}))
+          await Promise.allSettled([paying, pass(50)])
+        }
+      })
+      await pass(3_000)
+      await node.stop().then(() => (isStopped = true))
+      await Promise.all(callers)
+      expect(refused).toEqual([])
+    }),
+  )
 })

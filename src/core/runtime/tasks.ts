@@ -13,8 +13,11 @@ export interface Tasks {
 
 /** Counts the calls of user code in all features of a node, so that its shutdown can wait for them. */
 export interface CallGate {
-  /** Counts a wait for a worker of this node, such as for the end of a saga. @returns a function to call once, when it ends. */
-  awaitWorker(): () => void
+  /**
+   * Keeps the workers of a stopping node for a caller that waits for one, such as for the end of a saga.
+   * @returns a function to call once, when the wait ends; or `undefined` if they stay only for earlier waits.
+   */
+  awaitWorker(): (() => void) | undefined
   /**
    * @returns a function to call once, when the call has ended.
    * @throws {ClosedError} the node takes no new calls.

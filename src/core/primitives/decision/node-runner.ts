@@ -78,11 +78,9 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
       isWindingDown = true
       current?.windDown()
     },
-    admit(call) {
-      if (stopping.aborted) return Promise.reject(stopping.reason)
-      // The caller may wait for the decision next.
-      runtime.callGate?.awaitWorker()()
-      return limitCall(runtime, limit, () => calls.run(call))
-    },
+    admit: (call) =>
+      stopping.aborted
+        ? Promise.reject(stopping.reason)
+        : limitCall(runtime, limit, () => calls.run(call)),
   }
 }

@@ -40,13 +40,19 @@ export async function runTransaction<End>(
 ): Promise<End> {
   const signal = options?.signal
   if (signal?.aborted) throw new CancelledError('aborted before it began', { cause: signal.reason })
-  if (stopping.aborted) throw new ClosedError(`the node is stopping, so ${label} cannot run`)
-  const { id } = await (signal ? beginUntilAborted() : transaction.begin(input, options, true))
-  return transaction.wait(id, options).catch((cause: unknown) => {
-    if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
-    const message = `${label} with id "${id}" has started and continues in the background; call wait(id) for its result`
-    throw new OutcomeUnknownError(message, { cause, details: { name, id } })
-  })
+  const endWait = runtime.callGate?.awaitWorker()
+  try {
+    if (stopping.aborted || (runtime.callGate && !endWait))
+      throw new ClosedError(`the node is stopping, so ${label} cannot run`)
+    const { id } = await (signal ? beginUntilAborted() : transaction.begin(input, options, true))
+    return await transaction.wait(id, options).catch((cause: unknown) => {
+      if (outcomeOf(cause) === 'invalid') throw withUnknownOutcome(cause)
+      const message = `${label} with id "${id}" has started and continues in the background; call wait(id) for its result`
+      throw new OutcomeUnknownError(message, { cause, details: { name, id } })
+    })
+  } finally {
+    endWait?.()
+  }
 
   /** The id is chosen first, because a caller that leaves needs it. */
   function beginUntilAborted(): Promise<{ readonly id: string }> {
