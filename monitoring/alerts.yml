@@ -16,6 +16,12 @@ groups:
         annotations:
           summary: The group {{ $labels.group }} is more than a minute behind.
 
+      - alert: HoldfastTopicUnread
+        expr: sum by (job, event) (increase(holdfast_events_total{event=~"groupBehind|entriesMissed"}[2h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A consumer group does not read its topic, or has lost messages. Search the log for {{ $labels.event }}.
+
       - alert: HoldfastDeadLetters
         expr: max by (job, queue) (holdfast_queue_messages{state="dead"}) > 0
         for: 5m

@@ -90,6 +90,18 @@ export interface LogStore extends HoldsValues {
   /** Whether the driver maps this log to one that other programs own. Its entries are not encrypted. */
   isExisting?(log: string): boolean
 
+  /**
+   * Forgets a group and its checkpoints, so that it holds no entries back. It must have no members. Idempotent.
+   * @throws {CapabilityMissingError} the group belongs to a broker.
+   */
+  deleteGroup?(log: string, group: string): Promise<void>
+
+  /**
+   * Sets the listener that learns, whenever this process applies the retention, which groups with `keepUnread` are furthest
+   * behind. Absent where a broker applies the retention.
+   */
+  onBacklog?(log: string, listener: (backlog: GroupBacklog) => void): void
+
   /** Returns the lag of a group. Every engine must support it, because alerts and autoscaling use it. */
   stats(log: string, group: string): Promise<GroupStats>
 }
@@ -104,7 +116,8 @@ export interface LogShape {
   /** Limits how many members of a group can work concurrently. 1 to 1_000. Default 16. */
   readonly partitions: number
   /**
-   * How long entries are kept at least. A reader that comes later misses them. 1_000 to 315_576_000_000 (ten years).
+   * How long entries are kept at least. A later reader misses them, unless its group has `keepUnread`.
+   * 1_000 to 315_576_000_000 (ten years).
    * Default 604_800_000 (7 days).
    */
   readonly retainMs: number
@@ -164,6 +177,11 @@ export interface JoinOptions {
   readonly ttlMs: number
   /** Where a new group begins; a `Date` as `at` finds it. Default `oldest`. */
   readonly begin?: 'oldest' | 'newest' | Date
+  /**
+   * Keeps what the group has not read beyond `retainMs`, up to `lengthMax`, also while it has no members. The latest member to
+   * join decides. A broker applies its retention regardless. Default `false`.
+   */
+  readonly keepUnread?: boolean
   /** Notified when heartbeats fail or hang, and when they recover. */
   readonly outage?: OutageReports | undefined
 }
@@ -201,6 +219,15 @@ export interface GroupStats {
   /** How long the oldest of them has been there. 0 if there is none. */
   readonly oldestMs: number
   readonly members: number
+}
+
+export interface GroupBacklog {
+  readonly group: string
+  readonly partition: number
+  /** The approximate time of the first entry that the group has not read. */
+  readonly unreadSinceMs: number
+  /** Entries that it had not read are gone. */
+  readonly missed: boolean
 }
 
 export interface LogCapabilities {

@@ -5,7 +5,7 @@ import { CapabilityMissingError, ConfigurationError } from '../../core/errors/er
 import type { DriverContext } from '../../core/ports/driver.ts'
 import type { LogShape } from '../../core/ports/log-store.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
-import { logDefaults } from '../shared/logs/log-arguments.ts'
+import { logDefaults, requireRetention } from '../shared/logs/log-arguments.ts'
 import { isKafkaError, latest, type TopicConfigs, unknownTopic } from './client.ts'
 import type { KafkaCluster } from './cluster.ts'
 import type { KafkaNames } from './names.ts'
@@ -22,6 +22,9 @@ const unlimited = { retainMs: 315_576_000_000, lengthMax: 1_000_000_000 }
 /** The brokers learn of a change one after the other. */
 const propagationErrors = /UNKNOWN_TOPIC|LEADER|OFFSET_NOT_AVAILABLE/
 const propagationTimeoutMs = 10_000
+
+/** Such an election loses acknowledged messages. It is not set at creation, because some services forbid naming it. */
+const uncleanElections = 'unclean.leader.election.enable'
 
 /** Kafka removes whole segments, so a segment must not stay open for longer than its records are kept. */
 const retention = (retainMs: number): TopicConfigs => ({
@@ -76,7 +79,8 @@ export function kafkaTopics(
     if (bytesMax > 0) batchBytes.set(topic, bytesMax)
     const retainMs = Number(configs['retention.ms'] ?? -1)
     const shape = { partitions: leaders.size, ...unlimited, ...(retainMs < 0 ? {} : { retainMs }) }
-    return { shape, isCompacted: configs['cleanup.policy']?.includes('compact') === true }
+    const isCompacted = configs['cleanup.policy']?.includes('compact') === true
+    return { shape, isCompacted, electsUnclean: configs[uncleanElections] === 'true' }
   }
 
   /** Polls until the change has reached the brokers. */
@@ -97,7 +101,7 @@ export function kafkaTopics(
     return request()
   }
 
-  async function declareExisting(log: string, { retainMs }: Partial<LogShape>): Promise<LogShape> {
+  async function declareExisting(log: string, settings: Partial<LogShape>): Promise<LogShape> {
     const topic = names.topic(log)
     const { shape } = await describe(topic, false).catch((cause: unknown) => {
       if (!isKafkaError(cause, unknownTopic)) throw cause
@@ -106,8 +110,7 @@ export function kafkaTopics(
         { cause },
       )
     })
-    if (retainMs !== undefined && retainMs !== shape.retainMs)
-      observer.event('retentionIgnored', { topic: log, existing: topic })
+    requireRetention(`the existing topic "${topic}"`, settings, shape.retainMs)
     return shape
   }
 
@@ -125,7 +128,7 @@ export function kafkaTopics(
     const topic = names.topic(log)
     const isNew = await createIfMissing(topic, settings)
     await warnOfUnescaped(log, topic)
-    const { shape, isCompacted } = await awaitPropagation(async () => {
+    const { shape, isCompacted, electsUnclean } = await awaitPropagation(async () => {
       // Each leader must serve its partitions.
       if (isNew) await offsetsAt(cluster, topic, (await cluster.byLeader(topic)).flat(), latest)
       return describe(topic, settings.retainMs !== undefined)
@@ -134,6 +137,13 @@ export function kafkaTopics(
       throw new CapabilityMissingError(
         `the topic "${topic}" is compacted, which drops entries unread; expected cleanup.policy=delete, or the topic in the option existing of kafka()`,
       )
+    }
+    if (electsUnclean) {
+      await cluster.request({ topic, right: 'AlterConfigs' }, (client) =>
+        client.configure(topic, { [uncleanElections]: 'false' }),
+      )
+      // KafkaJS's next change would restore what it reads.
+      await awaitPropagation(() => describe(topic, true), (result) => !result.electsUnclean)
     }
     const { retainMs = shape.retainMs } = settings
     if (retainMs === shape.retainMs) return shape

@@ -149,12 +149,13 @@ export function natsLogs(
     async append(log, entries) {
       const publishedAtMs = runtime.clock.wallMs()
       const acks = await awaitAppends(
-        entries.map(({ partition, entry: message }) =>
-          streams.publish(
-            streamFor(log, partition),
-            encode({ message, publishedAtMs, attempts: 0 }),
-          ),
-        ),
+        entries.map(async ({ partition, entry: message }) => {
+          const stream = streamFor(log, partition)
+          const envelope = { message, publishedAtMs, attempts: 0 }
+          const ack = await streams.publish(stream, encode(envelope))
+          // The stream compares only ids. Readers compare the content too.
+          return ack.duplicate ? streams.publish(stream, encodePlain(envelope, false)) : ack
+        }),
       )
       const changed = new Set(entries.map(({ partition }) => partition))
       try {

@@ -197,6 +197,8 @@ export function encryptedLogs(
     stats: (log, group) => inner.stats(log, group),
     ...(inner.advancePositions && { advancePositions: inner.advancePositions }),
     ...(inner.countPartitions && { countPartitions: inner.countPartitions }),
+    ...(inner.deleteGroup && { deleteGroup: inner.deleteGroup }),
+    ...(inner.onBacklog && { onBacklog: inner.onBacklog }),
     ...(inner.translate && { translate: inner.translate }),
     append: async (log, entry) => inner.append(log, cipher.encrypt(log, entry)),
     read: async (log, ...where) => decryptPage(log, await inner.read(log, ...where)),

@@ -21,6 +21,8 @@ export function logService(engine: LogEngine): LinkService {
       'logs.leave': engine.leave,
       'logs.stats': engine.stats,
       'logs.sweep': engine.sweep,
+      'logs.deleteGroup': engine.deleteGroup,
+      ...(engine.holders && { 'logs.hold': engine.holders.set, 'logs.holders': engine.holders.checkpoints }),
     },
     sources: {
       'logs.listen': ({ news }, log: string) =>
@@ -52,6 +54,8 @@ export function remoteLogs(
     leave: remoteCall('logs.leave'),
     stats: remoteCall('logs.stats'),
     sweep: remoteCall('logs.sweep'),
+    deleteGroup: remoteCall('logs.deleteGroup'),
+    holders: { set: remoteCall('logs.hold'), checkpoints: remoteCall('logs.holders') },
     listen: (log, listener) =>
       subscribeToChanges(runtime, link, 'logs.listen', [log], {
         message: (changed) => (changed === 'entries' ? listener.entries() : listener.members()),

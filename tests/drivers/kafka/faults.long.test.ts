@@ -96,9 +96,11 @@ engineSuite('kafka', 'one Kafka', () => {
         configEntries: [{ name, value }],
       })
       const [small, compact] = [`small-${client}`, `compact-${client}`]
+      const unclean = 'unclean.leader.election.enable'
       const topics = [
         made(small, 'max.message.bytes', '1000'),
         made(compact, 'cleanup.policy', 'compact'),
+        made(`unclean-${client}`, unclean, 'true'),
       ]
       await admin.createTopics({ topics, waitForLeaders: false })
       expect(await logs.declare(small, { retainMs: 60_000 })).toMatchObject({
@@ -114,6 +116,12 @@ engineSuite('kafka', 'one Kafka', () => {
         'has lost entries',
       )
       await expect(logs.declare(compact, {})).rejects.toThrow('is compacted')
+      await logs.declare(`unclean-${client}`, {})
+      const { resources } = await admin.describeConfigs({
+        includeSynonyms: false,
+        resources: [{ type: 2, name: `test.unclean-${client}`, configNames: [unclean] }],
+      })
+      expect(resources[0]?.configEntries).toMatchObject([{ configValue: 'false' }])
     })
 
     test('a send that is retried across a frozen broker is stored once', async () => {

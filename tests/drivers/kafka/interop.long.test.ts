@@ -209,9 +209,10 @@ engineSuiteWith(describe, { controlled: true })('kafka', 'existing topics of Kaf
     })
 
     test('an existing topic is neither created nor reconfigured', async () => {
-      const { log, name, node, events } = await joined('fixed', 2)
+      const { log, name, node } = await joined('fixed', 2)
       await topic(node, log, { retainMs: 60_000 }).send(1)
-      expect(events).toContain('retentionIgnored')
+      const longer = (await node.port('logs')).declare(log, { retainMs: 604_800_001 })
+      await expect(longer).rejects.toThrow('raise its retention')
       expect(await (await node.port('logs')).declare(log, {})).toMatchObject({
         partitions: 2,
         retainMs: 604_800_000,

@@ -48,15 +48,14 @@ export const messages: Section = {
   groupHasNoOffsets: warn(
     '{group}: the Kafka group {groupId} has no offsets in {topic}, so it starts at {start}; to continue the group of another service, check its name and id in the option existing of kafka()',
   ),
-  retentionIgnored: warn(
-    '{topic}: retainMs is ignored, because the existing topic {existing} keeps its own settings',
-  ),
   topicNameEscaped: warn(
     '{topic}: this is the Kafka topic {escaped}, not {plain}, which also exists; to use that one, name it in the option existing of kafka()',
   ),
-  groupStartInFuture: warn('{message}'),
+  groupBehind: warn(
+    '{group}: a message has been unread for {oldestMs} ms, and the topic grows until its size limit; run the group, or remove it with deleteGroup()',
+  ),
   entriesMissed: error(
-    '{group}: messages of partition {partition} were removed before the group had read them; raise retainMs or add consumers',
+    '{group}: messages of partition {partition} were removed before the group had read them, at the size limit or by a retention that ignores the group; add consumers, or raise retainMs',
   ),
   positionLost: warn('{name}: another reader took over from this position; this one stops'),
   positionFlushFailed: warn(

@@ -189,17 +189,25 @@ export function createDatabaseIdentity(
       yield* write.undo()
       throw refusal
     }
-    function fail(error: unknown): void {
+    function fail(error: unknown): void | Promise<void> {
       if (refusal !== undefined || !hasErrorCode(error, mysqlAccessDenied)) throw refusal ?? error
+      if (isOther) {
+        // The write is elsewhere, and nothing shows that a process reads it.
+        refusal = write.refusal()
+        return runCheck()
+      }
       warn(error)
       accept()
     }
-    try {
-      const checking: unknown = join(tx, check, node.databaseSchema)
-      if (checking instanceof Promise) return checking.catch(fail)
-    } catch (error) {
-      fail(error)
+    function runCheck(): void | Promise<void> {
+      try {
+        const checking: unknown = join(tx, check, node.databaseSchema)
+        if (checking instanceof Promise) return checking.catch(fail)
+      } catch (error) {
+        return fail(error)
+      }
     }
+    return runCheck()
   }
 
   return {

@@ -1,7 +1,7 @@
 /**
  * `join` and `stats` of a log store on Kafka's own consumer groups. All else, reading included, stays with the given store.
  */
-import { ClosedError } from '../../../core/errors/errors.ts'
+import { CapabilityMissingError, ClosedError } from '../../../core/errors/errors.ts'
 import type { DriverContext } from '../../../core/ports/driver.ts'
 import { requireGroup, requireJoin, requireLog } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
@@ -66,6 +66,12 @@ export function withKafkaGroups(
           members.delete(member)
         },
       }
+    },
+    async deleteGroup(log, group) {
+      const { groupId } = resolveGroup(log, group).address
+      throw new CapabilityMissingError(
+        `the group "${group}" is the Kafka group "${groupId}"; delete it with kafka-consumer-groups.sh --delete`,
+      )
     },
     async stats(log, group) {
       const { address, handover: recorded } = resolveGroup(log, group)

@@ -20,6 +20,21 @@ type HeartbeatRows = [
 ]
 type StatsRows = [[Record<'waiting' | 'oldest_ms' | 'members', NumericColumn>]]
 
+// `holdfast_log_sweep` explains holders.
+const fromGroup = 'from holdfast_log l join holdfast_log_group g on g.log in (l.id, -l.id)'
+const statements = {
+  isHolder: `select 1 ${fromGroup} where l.name = ? and g.name = ? and g.log < 0`,
+  addHolder: 'insert ignore into holdfast_log_group (log, name) values (?, ?)',
+  removeHolder: `delete g ${fromGroup} where l.name = ? and g.name = ? and g.log < 0`,
+  holders: `select g.name, c.part, c.seq from holdfast_log l
+    join holdfast_log_group h on h.log = -l.id
+    join holdfast_log_group g on g.log = l.id and g.name = h.name
+    join holdfast_log_claim c on c.group_id = g.id where l.name = ?`,
+  deleteGroup: `delete g, c, m ${fromGroup}
+    left join holdfast_log_claim c on c.group_id = g.id
+    left join holdfast_log_member m on m.group_id = g.id where l.name = ? and g.name = ?`,
+}
+
 const encodeClaims = (
   claims: readonly (PartitionClaim & { readonly position?: Position })[],
 ): string =>
@@ -87,6 +102,30 @@ export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGrou
         handle.call(connection, 'holdfast_log_leave_verified', group, member),
       )
       notify(log)
+    },
+    async deleteGroup(log, group) {
+      await logs.use(log, ({ name }) => connection.query(statements.deleteGroup, [name, group]))
+    },
+    holders: {
+      set: (log, group, isHolder) =>
+        logs.use(log, async (handle) => {
+          const values = [handle.name, group]
+          // Even an insert that does nothing uses up an id.
+          const wasHolder = (await urgent.query(statements.isHolder, values)).length > 0
+          if (wasHolder === isHolder) return
+          await handle.call(urgent, 'holdfast_log_latest_verified')
+          if (isHolder) await urgent.query(statements.addHolder, [-handle.id, group])
+          else await urgent.query(statements.removeHolder, values)
+        }),
+      async checkpoints(log) {
+        type Row = Pick<ClaimRow, 'part' | 'seq'> & { readonly name: string }
+        const rows = await logs.use(log, ({ name }) => connection.query<Row>(statements.holders, [name]))
+        return rows.map(({ name, part, seq }) => ({
+          group: name,
+          partition: part,
+          position: seq === null ? undefined : formatPosition(seq),
+        }))
+      },
     },
     async stats(log, group) {
       const [[row]] = await logs.use(log, (handle) =>

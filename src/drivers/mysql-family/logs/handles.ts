@@ -19,6 +19,8 @@ export interface Watermark {
 
 export interface LogHandle {
   readonly id: number
+  /** With the namespace. */
+  readonly name: string
   /** The epoch with which a partition was taken, by `partition:group`. */
   readonly epochs: Map<string, number>
   /** Calls a procedure that first checks the watermark. */
@@ -93,6 +95,7 @@ function createLogHandle(id: number, name: string): LogHandle {
   let watermark: Watermark = { part: 0, seq: 0, appended: 0 }
   return {
     id,
+    name,
     epochs: new Map(),
     call: <Result>(statements: MysqlStatements, procedure: string, ...values: MysqlValue[]) =>
       statements.call(procedure, [

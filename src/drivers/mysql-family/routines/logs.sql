@@ -167,7 +167,7 @@ end
 create procedure if not exists holdfast_log_sweep(in_log int, in_bytes bigint)
 modifies sql data sql security invoker
 begin
-  declare kept_from, most, outlived bigint;
+  declare kept_from, most, outlived, read_to bigint;
   declare exit handler for sqlexception begin rollback; resignal; end;
 
   set transaction isolation level read committed;
@@ -197,6 +197,13 @@ begin
         one_newest
       )
         into outlived;
+      -- Age spares what a holder has not read: a group whose name has a second row under the negated id of the log.
+      select min(coalesce(c.seq, 0)) into read_to
+        from holdfast_log_group h
+        join holdfast_log_group g on g.log = in_log and g.name = h.name
+        join holdfast_log_claim c on c.group_id = g.id and c.part = one_part
+        where h.log = -in_log;
+      set outlived = least(outlived, coalesce(read_to, outlived));
       call holdfast_log_delete_entries(in_log, one_part, greatest(outlived, one_newest - most), in_bytes);
     end loop;
     close one_cursor;

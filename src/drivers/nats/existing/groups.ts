@@ -167,6 +167,13 @@ export function logsWithExisting(
         ? store.join(log, ...rest)
         : joinExisting(external, log, ...rest)
     },
+    async deleteGroup(log, group) {
+      const consumer = existing.get(log)?.durable(group)
+      if (consumer === undefined) return store.deleteGroup?.(log, group)
+      throw new CapabilityMissingError(
+        `the group "${group}" is the consumer ${consumer.name} of an existing stream; delete it with the tools of NATS`,
+      )
+    },
     async stats(log, group) {
       const stats = await store.stats(log, group)
       const external = existing.get(log)

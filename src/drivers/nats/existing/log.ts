@@ -4,7 +4,7 @@
  */
 import type { StreamInfo } from '@nats-io/jetstream'
 import type { Timer, Timers } from '../../../core/runtime/clock.ts'
-import { logDefaults } from '../../shared/logs/log-arguments.ts'
+import { logDefaults, requireRetention } from '../../shared/logs/log-arguments.ts'
 import {
   awaitAppends,
   type OffsetLog,
@@ -74,8 +74,9 @@ export function existingLog(
   }
 
   return {
-    async declare() {
+    async declare(_, wanted) {
       const { max_age = 0, max_msgs = 0 } = (await ifPermitted(external.info()))?.config ?? {}
+      if (max_age > 0) requireRetention(`the existing stream ${stream.name}`, wanted, max_age / nanosPerMs)
       return {
         partitions: 1,
         retainMs: max_age > 0 ? Math.ceil(max_age / nanosPerMs) : logDefaults.retainMs,

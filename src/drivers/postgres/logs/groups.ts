@@ -47,6 +47,18 @@ export function postgresLogGroups(names: PostgresLogNames): LogGroups {
     async leave(log, group, member) {
       await queryUrgent(log, logStatements.leave, group, member + memberSuffix)
     },
+    async deleteGroup(log, group) {
+      await names.query(log, logStatements.deleteGroup, [group])
+    },
+    holders: {
+      async set(log, group, isHolder) {
+        await queryUrgent(log, isHolder ? logStatements.addHolder : logStatements.removeHolder, group)
+      },
+      async checkpoints(log) {
+        const rows = await names.query<HolderRow>(log, logStatements.holders, [])
+        return rows.map(({ name, partition, position }) => ({ group: name, partition, position: position ?? undefined }))
+      },
+    },
     async stats(log, group) {
       const [row] = await names.query<StatsRow>(log, logStatements.stats, [group])
       const { waiting, oldest_ms, members } = row as StatsRow
@@ -56,6 +68,11 @@ export function postgresLogGroups(names: PostgresLogNames): LogGroups {
 }
 
 type HeartbeatRow = [number, number[], [number, number, Position | null][]]
+interface HolderRow {
+  readonly name: string
+  readonly partition: number
+  readonly position: Position | null
+}
 interface StatsRow {
   readonly waiting: number
   readonly oldest_ms: number

@@ -37,6 +37,17 @@ returning xid::text, number::text`,
   release: `select holdfast_log_release($1::int, $2, $3::text::json, ${channel})::text as answer`,
   leave: `select holdfast_log_leave($1::int, $2, $3, ${channel})::text as answer`,
   stats: 'select * from holdfast_log_stats($1::int, $2)',
+  // Even an insert that does nothing uses up an id.
+  addHolder: `insert into holdfast_log_group (log, name) select -$1::int, $2::text
+  where not exists (select from holdfast_log_group where log = -$1::int and name = $2::text) on conflict do nothing`,
+  removeHolder: 'delete from holdfast_log_group where log = -$1::int and name = $2::text',
+  holders: `select g.name, c.partition, c.position from holdfast_log_group h
+  join holdfast_log_group g on g.log = $1::int and g.name = h.name
+  join holdfast_log_claim c on c.group_id = g.id where h.log = -$1::int`,
+  deleteGroup: `
+with groups as (delete from holdfast_log_group where log in ($1::int, -$1::int) and name = $2::text returning id),
+members as (delete from holdfast_log_member where group_id in (select id from groups))
+delete from holdfast_log_claim where group_id in (select id from groups)`,
 }
 
 type LogStatements = Readonly<Record<keyof typeof unchecked, string>>

@@ -70,7 +70,7 @@ end $at$
 ;
 
 -- Applies the limits on length and age. It deletes only entries that have been counted, so that the stored length stays
--- correct.
+-- correct. Age spares what a holder has not read: a group whose name has a second row under the negated id of the log.
 create or replace function holdfast_log_sweep(in_log int, shift bigint) returns void
 language plpgsql set enable_seqscan = off set jit = off as $sweep$
 declare
@@ -79,6 +79,7 @@ declare
   seen xid8 := ((pg_snapshot_xmin(pg_current_snapshot()))::text::bigint + shift)::text::xid8;
   added bigint;
   excess bigint;
+  read_to text;
 begin
   select * into shape from holdfast_log l where l.id = in_log;
   insert into holdfast_log_partition (log, partition)
@@ -92,6 +93,11 @@ begin
       from holdfast_log_entry e
       where e.log = in_log and e.partition = part.partition and e.xid >= part.counted and e.xid < seen;
     excess := least(10000, greatest(0, part.length + added - shape.length_max));
+    select min(coalesce(c.position, '0-0')) into read_to
+      from holdfast_log_group h
+      join holdfast_log_group g on g.log = in_log and g.name = h.name
+      join holdfast_log_claim c on c.group_id = g.id and c.partition = part.partition
+      where h.log = -in_log;
     with old as (
       (
         select e.xid, e.number from holdfast_log_entry e
@@ -100,10 +106,15 @@ begin
       )
       union
       (
-        select e.xid, e.number from holdfast_log_entry e
-        where e.log = in_log and e.partition = part.partition and e.xid < seen
-          and e.appended < statement_timestamp() - shape.retain_ms * interval '1 ms'
-        order by e.appended limit 10000
+        select aged.xid, aged.number
+        from (
+          select e.xid, e.number from holdfast_log_entry e
+          where e.log = in_log and e.partition = part.partition and e.xid < seen
+            and e.appended < statement_timestamp() - shape.retain_ms * interval '1 ms'
+          order by e.appended limit 10000
+        ) aged
+        where read_to is null
+          or lpad(aged.xid::text, 20, '0') || '-' || lpad(aged.number::text, 19, '0') <= read_to collate "C"
       )
     ), removed as (
       delete from holdfast_log_entry e using old

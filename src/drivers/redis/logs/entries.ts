@@ -18,7 +18,7 @@ import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
 import { decodeMessage, encodeMessage } from '../queue/message.ts'
 import type { RedisLogKeys } from './keys.ts'
-import { appendScript, newestScript, positionAtScript, readScript, sweepScript } from './scripts.ts'
+import { appendScript, newestScript, positionAtScript, readScript } from './scripts.ts'
 
 const partitionBatchMax = 400
 
@@ -26,7 +26,7 @@ export function redisLogEntries(
   connection: RedisConnection,
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   keys: RedisLogKeys,
-): LogEntries {
+): Omit<LogEntries, 'sweep'> {
   const { script } = connection
   const senders = new Map<string, (entry: PlacedEntry) => Promise<Position>>()
 
@@ -100,14 +100,6 @@ export function redisLogEntries(
       const scriptKeys = [keys.counts(log, partition), keys.stream(log, partition)]
       const reply = await script(positionAtScript, scriptKeys, [partition, Math.floor(timeMs)])
       return positionBefore(...(reply as [number, number]))
-    },
-    async sweep(log) {
-      const shape = await keys.readShape(log)
-      const sweeps = keys.groupBySlot(log, shape).map((partitions) => {
-        const streams = partitions.map((partition) => keys.stream(log, partition))
-        return script(sweepScript, streams, [shape.retainMs, shape.lengthMax])
-      })
-      await Promise.all(sweeps)
     },
     listen(log, listener) {
       const { anything, message } = parseNotifications(listener)

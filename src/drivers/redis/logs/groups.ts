@@ -10,6 +10,7 @@ import {
   backlogScript,
   checkpointsScript,
   commitScript,
+  deleteGroupScript,
   heartbeatScript,
   leaveScript,
   releaseScript,
@@ -87,6 +88,11 @@ export function redisLogGroups(
     async leave(log, group, member) {
       const values = [keys.channel(log), group, member]
       await script(leaveScript, [keys.key(log, `members:${group}`)], values)
+    },
+    async deleteGroup(log, group) {
+      const parts = ['holders', `group:${group}`, `members:${group}`]
+      await script(deleteGroupScript, parts.map((part) => keys.key(log, part)), [group])
+      groupStarts.delete(keys.key(log, `group:${group}`))
     },
     async stats(log, group) {
       const shape = keys.cachedShape(log)

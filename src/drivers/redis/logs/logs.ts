@@ -14,6 +14,7 @@ import { createStoredSettings, type StoredSettings } from '../namespace/settings
 import { redisLogEntries } from './entries.ts'
 import { redisLogGroups } from './groups.ts'
 import { redisLogKeys } from './keys.ts'
+import { redisLogRetention } from './retention.ts'
 
 export interface RedisLogsOptions {
   readonly runtime: Runtime
@@ -42,5 +43,6 @@ export function redisLogs(
   const keys = redisLogKeys({ namespace, settings, spreads })
   const entries = redisLogEntries(connection, runtime, keys)
   const groups = redisLogGroups(connection, keys, entries.newest)
-  return logStore({ capabilities, ...entries, ...groups }, runtime)
+  const retention = redisLogRetention(connection, keys)
+  return logStore({ capabilities, ...entries, ...groups, ...retention }, runtime)
 }

@@ -7,6 +7,7 @@
  * - `group:G` (hash): where the group started, and the epoch, owner, lease expiry (`until`) and position of each partition. In
  *   a sharded log, the start is a comma-separated list with a position for each partition.
  * - `members:G` (sorted set): the group's members by expiry time.
+ * - `holders` (hash): its fields are the groups whose unread entries outlive `retainMs`.
  */
 import { allowOom } from '../server/out-of-memory.ts'
 
@@ -166,13 +167,37 @@ for at = 2, #KEYS do
 end
 return { waiting, now - oldest }`
 
+/** KEYS: holders. ARGV: group, and 1 if it is a holder. */
+export const setHolderScript: string = allowOom(`
+if ARGV[2] == '1' then return redis.call('HSET', KEYS[1], ARGV[1], 1) end
+return redis.call('HDEL', KEYS[1], ARGV[1])`)
+
+/** KEYS: holders. */
+export const holdersScript: string = allowOom(`return redis.call('HGETALL', KEYS[1])`)
+
+/** KEYS: holders, group, members. ARGV: group. */
+export const deleteGroupScript: string = allowOom(`
+redis.call('HDEL', KEYS[1], ARGV[1])
+return redis.call('DEL', KEYS[2], KEYS[3])`)
+
 /**
- * KEYS: the streams. ARGV: retainMs, lengthMax. A large excess is trimmed over several calls, by whole stream nodes, so that
- * the server is not blocked for long.
+ * KEYS: the streams. ARGV: retainMs, lengthMax, and for each stream the first id that a holder has not read, or nothing. A large
+ * excess is trimmed over several calls, by whole stream nodes, so that the server is not blocked for long.
+ *
+ * A full server refuses all senders, so holders count only below three quarters of `maxmemory`, or of half the machine's memory.
  */
 export const sweepScript: string = `${readClock}
-local from = string.format('%.0f', math.max(0, now - ARGV[1]))
-for _, key in ipairs(KEYS) do
+local agedBefore = math.max(0, now - ARGV[1])
+local function hasRoom()
+  local info = redis.pcall('INFO', 'memory')
+  if type(info) ~= 'string' then return true end
+  local function fact(name) return tonumber(string.match(info, '\\n' .. name .. ':(%d+)') or 0) end
+  local limit = fact('maxmemory') > 0 and fact('maxmemory') or fact('total_system_memory') / 2
+  return limit == 0 or fact('used_memory') < 0.75 * limit
+end
+for at, key in ipairs(KEYS) do
+  local from, unread = string.format('%.0f', agedBefore), ARGV[at + 2]
+  if unread ~= '' and tonumber(string.match(unread, '^%d+')) < agedBefore and hasRoom() then from = unread end
   if call('XTRIM', key, 'MINID', '~', from, 'LIMIT', 10000) < 10000 then
     call('XTRIM', key, 'MINID', '=', from)
   end

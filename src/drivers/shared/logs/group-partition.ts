@@ -16,6 +16,7 @@ export interface GroupPartitions {
   readonly engine: LogEngine
   readonly log: string
   readonly begin: JoinOptions['begin']
+  readonly keepUnread: boolean
   readonly read: ReadPartition
   /** @returns `false` if the epoch is stale. */
   commit(checkpoint: PartitionClaim & { readonly position: Position }): Promise<boolean>
@@ -38,18 +39,31 @@ export function batchCommits(
   })
 }
 
+/**
+ * Where a group without a checkpoint begins. With `keepUnread` that becomes its checkpoint: it must not hold back what lies before
+ * its start, and must notice a loss in a partition in which it has never had an entry.
+ */
+async function findStart(partitions: GroupPartitions, held: HeldPartition): Promise<Position> {
+  const { engine, log, begin, keepUnread } = partitions
+  const { number, epoch } = held
+  const startsAtTime = begin instanceof Date
+  // The entries of other programs may lack times.
+  const isRecorded = keepUnread && !engine.isExisting?.(log)
+  if (!startsAtTime && !isRecorded) return oldestPosition
+  const position = await engine.at(log, number, startsAtTime ? begin.getTime() : 0)
+  if (isRecorded && !(await partitions.commit({ number, epoch, position }))) partitions.lose(held)
+  return position
+}
+
 /** @param position the last committed position, if there is one. */
 export async function openPartition(
   partitions: GroupPartitions,
   held: HeldPartition,
   position: Position | undefined,
 ): Promise<Partition> {
-  const { engine, log, begin } = partitions
+  const { engine } = partitions
   const { number, epoch, revoked, lost } = held
-  const startsAtTime = position === undefined && begin instanceof Date
-  let after = startsAtTime
-    ? await engine.at(log, number, begin.getTime())
-    : (position ?? oldestPosition)
+  let after = position ?? (await findStart(partitions, held))
   /** A reader without a checkpoint starts at what is retained, so it has missed nothing. */
   let isFirst = position === undefined
   return {

@@ -1,7 +1,7 @@
 /**
  * Validates the arguments of every `LogStore` before anything is sent, and maps entries to partitions.
  */
-import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireFunction, requireInteger, shownValue } from '../../../core/options/arguments.ts'
 import type {
   JoinOptions,
@@ -31,6 +31,15 @@ export function requireShape({ partitions, retainMs, lengthMax }: Partial<LogSha
   if (partitions !== undefined) requireInteger('partitions', partitions, 1, 1_000)
   if (retainMs !== undefined) requireInteger('retainMs', retainMs, 1_000, 315_576_000_000)
   if (lengthMax !== undefined) requireInteger('lengthMax', lengthMax, 1, 1_000_000_000)
+}
+
+/** @throws {ConfigurationError} a log that other programs own deletes entries sooner than the user has asked for. */
+export function requireRetention(subject: string, wanted: Partial<LogShape>, keptMs: number): void {
+  const { retainMs = 0 } = wanted
+  if (retainMs <= keptMs) return
+  throw new ConfigurationError(
+    `retainMs is ${retainMs}, but ${subject} keeps messages for ${keptMs} ms, and Holdfast does not change it; raise its retention, or leave out retainMs`,
+  )
 }
 
 export function requireLogEntry(entry: LogEntry): void {

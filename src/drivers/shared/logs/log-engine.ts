@@ -45,7 +45,7 @@ export interface LogEntries {
   /** @returns the position of the last entry. Later appends come after it. */
   newest(log: string, partition: number): Promise<Position>
   at(log: string, partition: number, timeMs: number): Promise<Position>
-  /** Deletes entries beyond the retention limits, or some of them if there are many. */
+  /** Deletes entries beyond the retention limits, or some of them if there are many. Age spares what a holder has not read. */
   sweep(log: string): Promise<void>
   /**
    * Notifications can be lost, late or spurious.
@@ -72,6 +72,24 @@ export interface LogGroups {
   /** Removes the member and notifies the others. The member releases its partitions separately. */
   leave(log: string, group: string, member: string): Promise<void>
   stats(log: string, group: string): Promise<GroupStats>
+  /** Deletes the checkpoints of a group, which then is no holder. */
+  deleteGroup(log: string, group: string): Promise<void>
+  /** Absent where a broker applies the retention. */
+  readonly holders?: LogHolders
+}
+
+/** The groups whose unread entries outlive `retainMs`. One that only release 0.6 has joined is not among them. */
+export interface LogHolders {
+  set(log: string, group: string, isHolder: boolean): Promise<void>
+  /** One for each holder and partition. */
+  checkpoints(log: string): Promise<readonly HolderCheckpoint[]>
+}
+
+export interface HolderCheckpoint {
+  readonly group: string
+  readonly partition: number
+  /** `undefined`: the group has not opened the partition yet. */
+  readonly position: Position | undefined
 }
 
 /** The position before the first entry, on every engine. */

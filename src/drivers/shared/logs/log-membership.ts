@@ -55,10 +55,10 @@ const isNotLost = ({ lost }: HeldPartition): boolean => !lost.signal.aborted
 function createAssignment(options: GroupOptions, member: string): Assignment {
   const { engine, runtime, log, group, join, read } = options
   const { clock, timers } = runtime
-  const { ttlMs, begin } = join
+  const { ttlMs, begin, keepUnread = false } = join
   const held = heldPartitions(runtime, log)
   const commit = batchCommits(engine, timers, log, group)
-  const partitions = { engine, log, begin, read, commit, lose: held.lose }
+  const partitions = { engine, log, begin, keepUnread, read, commit, lose: held.lose }
   const release = createBatcher<PartitionClaim, void>({
     defer: timers.defer,
     sizeMax: 1_000,

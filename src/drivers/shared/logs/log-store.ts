@@ -5,6 +5,7 @@
 
 import { ClosedError } from '../../../core/errors/errors.ts'
 import type {
+  GroupBacklog,
   LogEntry,
   LogShape,
   LogStore,
@@ -14,6 +15,7 @@ import type {
 import { createBatcher, splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { holderRegistration, readBacklogs } from './holders.ts'
 import {
   partitionOf,
   requireGroup,
@@ -46,6 +48,7 @@ interface OpenLog {
   setShape(shape: LogShape): void
   /** Deletes expired entries in the background, unless this process has done so recently. */
   sweep(): void
+  onBacklog(listener: (backlog: GroupBacklog) => void): void
 }
 
 export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore {
@@ -76,6 +79,15 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
           ? position
           : translate(store, name, partition, position),
     }),
+    ...(engine.holders && {
+      onBacklog: (name: string, listener: (backlog: GroupBacklog) => void) => open(name).onBacklog(listener),
+    }),
+    async deleteGroup(name, group) {
+      const log = open(name)
+      requireGroup(group)
+      await log.shape()
+      await engine.deleteGroup(name, group)
+    },
     async declare(name, requested) {
       const log = open(name)
       requireShape(requested)
@@ -110,10 +122,13 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       const { notifications, read, sweep, shape } = open(name)
       requireGroup(group)
       requireJoin(join, engine.capabilities, work)
+      const isHolder = join.keepUnread === true
+      const register = holderRegistration(engine, runtime.clock, { log: name, group, isHolder })
       const groupEngine: LogEngine = {
         ...engine,
         async heartbeat(...values) {
           await shape()
+          await register()
           sweep()
           return engine.heartbeat(...values)
         },
@@ -192,6 +207,7 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
   const notifications = logNotifications(engine, name)
   const loadShape = openOnce(() => engine.declare(name, {}))
   let declared: Promise<LogShape> | undefined
+  let backlogListener: ((backlog: GroupBacklog) => void) | undefined
   // The first use sweeps, so that short-lived processes do too.
   let sweepAtMs = clock.monotonicMs()
 
@@ -212,6 +228,8 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
     await engine.sweep(name)
     // Senders learn of added partitions here.
     if (engine.countPartitions) await recount()
+    if (backlogListener === undefined) return
+    for (const backlog of await readBacklogs(engine, name)) backlogListener(backlog)
   }
   const sweep = (): void => {
     const nowMs = clock.monotonicMs()
@@ -251,5 +269,8 @@ function openLog(engine: LogEngine, runtime: Runtime, name: string): OpenLog {
       declared = Promise.resolve(newShape)
     },
     sweep,
+    onBacklog(listener) {
+      backlogListener = listener
+    },
   }
 }

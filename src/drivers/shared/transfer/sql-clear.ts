@@ -37,7 +37,8 @@ const logDeletions: Deletions = [
     'log_member',
     'log_claim',
   ),
-  ...deleteWhere('log = ?', 'log_group', 'log_entry', 'log_partition'),
+  ['log_group', 'abs(log) = ?'],
+  ...deleteWhere('log = ?', 'log_entry', 'log_partition'),
   ['log', 'id = ?'],
 ]
 

@@ -5,6 +5,7 @@ import type { LogEntry } from '../../../core/ports/log-store.ts'
 import type { SqlStatement } from '../../../core/runtime/sql.ts'
 import type { PageRequest, PlacedEntry } from '../../shared/logs/log-engine.ts'
 import { now } from '../due-clock.ts'
+import { holderClaims } from './group-statements.ts'
 
 const RESERVE_NUMBERS = `
   INSERT INTO holdfast_log_partition (log, partition, before_first, last)
@@ -97,7 +98,9 @@ const SWEEP = `
     FROM holdfast_log l CROSS JOIN holdfast_log_partition p ON p.log = l.id
     CROSS JOIN holdfast_log_entry e ON e.log = p.log AND e.partition = p.partition
     WHERE l.id = ?1 AND p.partition = ?2
-      AND (e.number <= p.last - l.length_max OR e.appended_ms < ${now} - l.retain_ms)
+      AND (e.number <= p.last - l.length_max OR (
+        e.appended_ms < ${now} - l.retain_ms AND e.number <= coalesce((
+          SELECT min(coalesce(c.position, 0)) FROM ${holderClaims} AND c.partition = ?2), p.last)))
       AND e.number < (
         SELECT min(f.number) + ${removedMax} FROM holdfast_log_entry f
         WHERE f.log = ?1 AND f.partition = ?2))`

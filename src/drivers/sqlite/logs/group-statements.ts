@@ -79,6 +79,28 @@ const STATS = `
   FROM behind b CROSS JOIN holdfast_log_entry e
     ON e.log = ?1 AND e.partition = b.partition AND e.number = b.first`
 
+/** A row of `holdfast_log_group` under the negated log id says that the group of that name is a holder. */
+export const holderClaims = `holdfast_log_group h
+  CROSS JOIN holdfast_log_group g ON h.log = -?1 AND g.log = ?1 AND g.name = h.name
+  CROSS JOIN holdfast_log_claim c ON c.group_id = g.id`
+
+export const holderCheckpointsSql: string = `SELECT g.name, c.partition, c.position FROM ${holderClaims}`
+
+const DELETE_GROUP = 'DELETE FROM holdfast_log_group WHERE log = ?1 AND name = ?2'
+
+export function holderStatement(log: number, group: string, isHolder: boolean): SqlStatement {
+  return { sql: isHolder ? CREATE_GROUP : DELETE_GROUP, parameters: [-log, group] }
+}
+
+export function deleteGroupStatements(log: number, group: string): readonly SqlStatement[] {
+  const deletions = [
+    `DELETE FROM holdfast_log_claim WHERE group_id = ${GROUP}`,
+    `DELETE FROM holdfast_log_member WHERE group_id = ${GROUP}`,
+    DELETE_GROUP,
+  ]
+  return [...deletions.map((sql) => ({ sql, parameters: [log, group] })), holderStatement(log, group, false)]
+}
+
 const encodeClaims = (claims: readonly PartitionClaim[]): string =>
   JSON.stringify(claims.map(({ number, epoch }) => [number, epoch]))
 

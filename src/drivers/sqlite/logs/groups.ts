@@ -8,7 +8,10 @@ import type { ClockReading } from '../due-clock.ts'
 import { formatPosition } from './entries.ts'
 import {
   commitStatement,
+  deleteGroupStatements,
   heartbeatStatements,
+  holderCheckpointsSql,
+  holderStatement,
   leaveStatement,
   releaseStatement,
   statsStatement,
@@ -58,6 +61,24 @@ export function sqliteLogGroups(
     async leave(log, group, member) {
       announced.delete(member)
       await changeAndNotify(log, leaveStatement((await names.resolve(log)).id, group, member))
+    },
+    async deleteGroup(log, group) {
+      await file.run({ statements: deleteGroupStatements((await names.resolve(log)).id, group) })
+    },
+    holders: {
+      async set(log, group, isHolder) {
+        const statements = [holderStatement((await names.resolve(log)).id, group, isHolder)]
+        await file.run({ statements, durability: 'relaxed' })
+      },
+      async checkpoints(log) {
+        const statements = [{ sql: holderCheckpointsSql, parameters: [(await names.resolve(log)).id] }]
+        const { results } = await file.run({ statements, mode: 'read' })
+        return (results[0]?.rows ?? []).map(({ name, partition, position }) => ({
+          group: String(name),
+          partition: Number(partition),
+          position: position == null ? undefined : formatPosition(Number(position)),
+        }))
+      },
     },
     async stats(log, group) {
       const now = readClock()

@@ -25,7 +25,7 @@ export function createGroupConsumer<Payload>(
   config: Omit<GroupConsumerConfig<Payload>, 'dead'>,
   resourceSource: GroupResources<Payload> | (() => Promise<GroupResources<Payload>>),
 ): Running & Part {
-  const { log, name, label, ttlMs, start: begin = 'oldest' } = config
+  const { log, name, label, ttlMs, start: begin = 'oldest', keepUnread = true } = config
   const { runtime, observer } = log.node
   const { timers } = runtime
   const task = `the consumer of group "${label}"`
@@ -59,7 +59,7 @@ export function createGroupConsumer<Payload>(
       })
     })
     const enter = (): Membership =>
-      store.join(log.name, name, { ttlMs, begin, outage: groupOutage }, worker.work)
+      store.join(log.name, name, { ttlMs, begin, keepUnread, outage: groupOutage }, worker.work)
     runningHandlers = worker.running
     membership = enter()
     removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {

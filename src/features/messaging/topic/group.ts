@@ -3,8 +3,9 @@
  * kept in a queue.
  */
 
-import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { CapabilityMissingError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
+  requireBoolean,
   requireInteger,
   requireOneOf,
   requireOptions,
@@ -12,7 +13,6 @@ import {
   shownValue,
 } from '../../../core/options/arguments.ts'
 import { withDefault } from '../../../core/options/defaults.ts'
-import { reportMisuse } from '../../../core/options/misuse.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { HoldfastNode, Page, Part, Running } from '../../../core/ports/node.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
@@ -34,6 +34,7 @@ import type { Handler } from '../queue/handler.ts'
 import { createDeadQueue } from './dead-letters/dead-queue.ts'
 import { createGroupConsumer } from './group-consumer.ts'
 import { claimLabel, isAmbiguous } from './group-label.ts'
+import type { LazyLog } from './lazy-log.ts'
 import { createLocalSemaphore } from './local-semaphore.ts'
 import type { GroupDefinition, GroupOptions, GroupResources } from './types.ts'
 
@@ -74,7 +75,7 @@ export interface Group<Payload> {
 }
 
 const groupNames = optionNames<GroupOptions>(
-  { start: true, followers: true },
+  { start: true, followers: true, keepUnread: true },
   { fromBeginning: 'start', from: 'start' },
 )
 
@@ -92,22 +93,34 @@ export function checkGroup(
   requireText(`name of topic "${topic}" with its group`, label, 95)
   requireOptions(`options of the group "${label}"`, options)
   checkOptionNames(context, `group "${label}"`, options, groupNames)
-  const { start = 'oldest', followers = 'park' } = options
+  const { start = 'oldest', followers = 'park', keepUnread = true } = options
   requireOneOf(`followers of the group "${label}"`, followers, ['continue', 'park'])
+  requireBoolean(`keepUnread of the group "${label}"`, keepUnread)
   const isTime = start instanceof Date && Number.isFinite(start.getTime())
   if (isTime && start.getTime() > context.runtime.clock.wallMs() + clockSkewMs) {
-    const message = `start of the group "${label}" lies in the future, which counts as now: the group gets messages at once`
-    reportMisuse(context, {
-      event: 'groupStartInFuture',
-      key: label,
-      message,
-      fields: { group: label },
-    })
+    throw new InvalidArgumentError(
+      `start of the group "${label}" lies in the future; expected a Date in the past, or "newest"`,
+    )
   }
   if (start === 'oldest' || start === 'newest' || isTime) return label
   throw new InvalidArgumentError(
     `start of the group "${label}" is ${shownValue(start)}; expected "oldest", "newest" or a valid Date`,
   )
+}
+
+/** @throws {InvalidArgumentError} the group has consumers. */
+export async function deleteGroup(log: LazyLog, name: string): Promise<void> {
+  const subject = `the group "${log.name}.${name}"`
+  const store = await log.open()
+  if (store.deleteGroup === undefined)
+    throw new CapabilityMissingError(`the engine of ${subject} cannot delete groups`)
+  const { members } = await store.stats(log.name, name)
+  if (members > 0) {
+    throw new InvalidArgumentError(
+      `${subject} has ${members} consumers; stop them first. One that has crashed counts for its ttlMs`,
+    )
+  }
+  await store.deleteGroup(log.name, name)
 }
 
 export function createGroup<Payload>(definition: GroupDefinition<Payload>): Group<Payload> & Part {

@@ -3,7 +3,7 @@
  */
 
 import { outcomeOf } from '../../../core/errors/errors.ts'
-import type { LogShape, LogStore } from '../../../core/ports/log-store.ts'
+import type { GroupBacklog, LogShape, LogStore } from '../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 
@@ -13,6 +13,32 @@ export interface LazyLog {
   open(): Promise<LogStore>
   /** For `node.start()`. It throws on permanent errors, and leaves a failed declaration to be retried on use. */
   start(): Promise<void>
+}
+
+const hourMs = 3_600_000
+
+/** A group that no process runs cannot report on itself, so each process that uses the topic does, once an hour. */
+function backlogReporter(
+  { runtime: { clock }, observer }: HoldfastNode,
+  topic: string,
+  retainMs: number,
+): (backlog: GroupBacklog) => void {
+  const reported = new Set<string>()
+  let clearAtMs = 0
+  return ({ group: name, partition, unreadSinceMs, missed }) => {
+    const oldestMs = clock.wallMs() - unreadSinceMs
+    if (!missed && oldestMs < Math.min(retainMs, hourMs)) return
+    if (clock.monotonicMs() >= clearAtMs) {
+      reported.clear()
+      clearAtMs = clock.monotonicMs() + hourMs
+    }
+    const key = `${missed} ${name}`
+    if (reported.has(key)) return
+    reported.add(key)
+    const group = `${topic}.${name}`
+    if (missed) observer.event('entriesMissed', { group, partition })
+    else observer.event('groupBehind', { group, oldestMs: Math.round(oldestMs) })
+  }
 }
 
 export function createLazyLog(
@@ -35,6 +61,7 @@ export function createLazyLog(
         partitions: shape.partitions,
       })
     }
+    store.onBacklog?.(name, backlogReporter(node, name, shape.retainMs))
     return store
   }
   const open = openOnce(openNow)

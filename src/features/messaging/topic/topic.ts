@@ -1,6 +1,6 @@
 /**
  * Publish/subscribe over a log. Every group gets each message, and one process of the group handles it. Messages are kept
- * until their retention ends, so a group can start late or replay.
+ * until their retention ends, so a group can start late or replay, and beyond that until the groups have read them.
  *
  * Guaranteed: once `send` resolves, each group handles the message at least once, in send order for each `key`. The checkpoint
  * advances only after the handler has returned. Not guaranteed: exactly-once delivery. A process can crash between its effect
@@ -26,7 +26,7 @@ import type { Versioned } from '../../../core/values/schema.ts'
 import { requirePayloadOptions } from '../dispatch/body-formats.ts'
 import { senders } from '../dispatch/senders.ts'
 import { createPayloads, type OnlyIfChanged, type Payloads } from '../queue/payloads.ts'
-import { checkGroup, createGroup, type Group } from './group.ts'
+import { checkGroup, createGroup, deleteGroup, type Group } from './group.ts'
 import { isAmbiguous } from './group-label.ts'
 import { createLazyLog, type LazyLog } from './lazy-log.ts'
 import {
@@ -45,8 +45,8 @@ export interface TopicOptions<Payload, Input = unknown> extends Versioned<Payloa
    */
   readonly codec?: Codec | ByteCodec<Payload>
   /**
-   * Retention: how long a message is kept at least, whether or not groups have read it. 1_000 to 315_576_000_000 (10
-   * years).
+   * Retention: how long a message is kept at least. One that a group has not read stays longer, except on Kafka and NATS.
+   * 1_000 to 315_576_000_000 (10 years).
    * @defaultValue the topic's stored setting, or 604_800_000 (7 days) for a new topic
    */
   readonly retainMs?: number
@@ -70,6 +70,11 @@ export interface Topic<Payload, Input = Payload> {
   sendAll(messages: readonly EntryToSend<Input>[]): Promise<void>
   /** Defines a consumer group. Each group gets every message, and the processes of one group share them. */
   group(name: string, options?: GroupOptions): Group<Payload>
+  /**
+   * Deletes the checkpoints of a group, so that the topic keeps no messages for it. Its dead letters stay. It fails while the
+   * group has consumers, and does nothing if there is no such group.
+   */
+  deleteGroup(name: string): Promise<void>
 }
 
 /** For features that read a topic's log themselves. */
@@ -180,6 +185,11 @@ function createTopic<Payload>(
         createGroup({ ...groupOptions, log, payloads, name: groupName, label }),
       )
     },
+    deleteGroup: (groupName) =>
+      calls.run(async () => {
+        checkGroup(node, name, groupName, {})
+        await deleteGroup(log, groupName)
+      }),
     ...lifecycle.running,
     async start() {
       await log.start()

@@ -14,7 +14,7 @@ import type { LocalSemaphore } from './local-semaphore.ts'
 
 export interface GroupOptions {
   /**
-   * Where a new group starts reading; a `Date` replays from that time, and one in the future counts as now. An existing group continues at its checkpoint.
+   * Where a new group starts reading; a `Date` in the past replays from that time. An existing group continues at its checkpoint.
    * @defaultValue 'oldest'
    */
   readonly start?: 'oldest' | 'newest' | Date
@@ -24,6 +24,12 @@ export interface GroupOptions {
    * @defaultValue 'park'
    */
   readonly followers?: 'continue' | 'park'
+  /**
+   * Keeps the messages that the group has not read beyond the topic's `retainMs`, even while no process runs it. Set `false` for
+   * a group that serves one process or one replay.
+   * @defaultValue true
+   */
+  readonly keepUnread?: boolean
 }
 
 export interface GroupDefinition<Payload> extends GroupOptions {

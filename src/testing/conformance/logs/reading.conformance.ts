@@ -193,6 +193,75 @@ export const readingCases: readonly LogCase[] = [
     ),
   },
   {
+    name: 'what a group with keepUnread has not read outlives retainMs, until the group is deleted',
+    shows: ['G-11'],
+    skip: (store) => store.onBacklog === undefined && 'a broker applies the retention',
+    run: onLog(
+      async ({ log, store, append, join, until }, { passMs }) => {
+        const firstId = async () => (await store.read(log, 0, 'oldest', { limit: 1 })).entries[0]?.id
+        const sweepUntil = (claim: string, holds: () => Promise<boolean>) =>
+          until(claim, async () => {
+            await passMs(300)
+            await append(entry('later'))
+            return holds()
+          })
+        const behind = new Set<string>()
+        store.onBacklog?.(log, ({ group }) => behind.add(group))
+        const passing = join('passing')
+        await passing.joined
+        await passing.leave()
+        const member = join('slow', { keepUnread: true })
+        await member.joined
+        await append(entry('read'))
+        await until('it is read', async () => member.got.length === 1 && (await store.stats(log, 'slow')).waiting === 0)
+        await member.leave()
+        await append(entry('unread'))
+        await passMs(1_100)
+        await sweepUntil('what was read is gone', async () => (await firstId()) !== 'read' && behind.size > 0)
+        checkEqual(await firstId(), 'unread', 'the oldest entry')
+        checkEqual([...behind], ['slow'], 'the groups that are behind')
+        await store.deleteGroup?.(log, 'slow')
+        await sweepUntil('the rest is gone', async () => (await firstId()) !== 'unread')
+      },
+      { partitions: 1, retainMs: 1_000 },
+    ),
+  },
+  {
+    name: 'a group that has never had an entry notices a loss, and a deleted group begins anew',
+    shows: ['G-11'],
+    skip: (store) => store.onBacklog === undefined && 'a broker applies the retention',
+    run: onLog(
+      async ({ log, store, append, join, until }, { passMs }) => {
+        async function missesEntries(): Promise<boolean> {
+          let missed: boolean | undefined
+          const member = join('slow', {
+            keepUnread: true,
+            async work(part) {
+              missed = (await part.read({ limit: 1 })).missed
+            },
+          })
+          await until('it has read', () => missed !== undefined)
+          await member.leave()
+          return missed === true
+        }
+        checkEqual(await missesEntries(), false, 'an empty log')
+        let isReported = false
+        store.onBacklog?.(log, ({ missed }) => {
+          isReported ||= missed
+        })
+        await until('the loss is reported', async () => {
+          await append(entry('a'), entry('b'))
+          await passMs(300)
+          return isReported
+        })
+        checkEqual(await missesEntries(), true, 'beyond lengthMax')
+        await store.deleteGroup?.(log, 'slow')
+        checkEqual(await missesEntries(), false, 'a new group')
+      },
+      { partitions: 1, lengthMax: 2, retainMs: 10_000 },
+    ),
+  },
+  {
     name: 'a partition keeps the newest entries only, if there are too many',
     shows: ['G-11'],
     skip: ({ capabilities }) => capabilities.lengthMax && 'the driver refuses lengthMax',

@@ -116,12 +116,11 @@ describe('names with separators', () => {
         const old = another()
         await topic(old, 'orders', one).send(1)
         await old.stop()
-        topic(node, 'orders', { partitions: 4 }).group('late', {
-          start: new Date(node.runtime.clock.wallMs() + 60_000),
-        })
+        const orders = topic(node, 'orders', { partitions: 4 })
+        const start = new Date(node.runtime.clock.wallMs() + 60_000)
+        expect(() => orders.group('late', { start })).toThrow('lies in the future')
         await node.start()
         expect(events.of('partitionsIgnored')).toMatchObject([{ wanted: 4, partitions: 1 }])
-        expect(events.of('groupStartInFuture')).toMatchObject([{ group: 'orders.late' }])
       },
       { observe: events.observe },
     ),

@@ -4,8 +4,6 @@
  *
  * Stored format: further rows of `holdfast_database`, whose `id` is a digest of the outbox and the name of the database.
  */
-import { errorFields } from '../../../../core/errors/describe-error.ts'
-import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import type { SqlDialect, TransactionPart } from '../../../../core/ports/transaction.ts'
@@ -45,7 +43,6 @@ export async function registerRelay(
 
 export interface OtherDatabase {
   readonly dialect: SqlDialect
-  readonly subject: string
   readonly path: string
   /** The location of the transaction, and that of the node. */
   readonly found: string
@@ -53,24 +50,18 @@ export interface OtherDatabase {
   readonly ownId: string | undefined
 }
 
-/** Whether the transaction's database, which is not the node's, may have a relay of this outbox. */
+/** Whether the transaction's database, which is not the node's, has a relay of this outbox. */
 export function* hasOwnRelay(node: HoldfastNode, other: OtherDatabase): TransactionPart<boolean> {
-  const { dialect, subject, path, found, own, ownId } = other
-  function unverified(reason: string): true {
-    const error = new ConfigurationError(`it is not the node's database, and ${reason}`)
-    node.observer.event('databaseUnverified', { subject, ...errorFields(error) })
-    return true
-  }
+  const { dialect, path, found, own, ownId } = other
   if (dialect === 'postgres') {
     // A denied read would abort the transaction.
     const text = `SELECT CAST(has_table_privilege(to_regclass('holdfast_database'), 'SELECT') AS text) AS allowed`
     const { rows } = yield { text, values: [] }
-    if (rows[0]?.allowed === 'false') return unverified('holdfast_database may not be read')
+    if (rows[0]?.allowed === 'false') return false
   }
   const [row] = (yield { text: summarySql, values: [toDigest(node, path, found)] }).rows
   if (row?.id == null) return false
   // A copy under the same name has the registration of its original, and could not get a lease of its own.
   if (textOf(row.id) === ownId && databaseNameOf(found) === databaseNameOf(own)) return false
-  if (Number(row.found) > 0) return true
-  return Number(row.highest) === 1 && unverified('no relay has registered in it')
+  return Number(row.found) > 0
 }

@@ -53,6 +53,9 @@ export interface RowWriter {
   undo(tx: Transaction, row: NewRow): void | Promise<void>
 }
 
+const tenantAdvice =
+  "In a tenant's database, a relay must have started once, and the account must be allowed to read holdfast_database"
+
 export function createRowWriter(node: HoldfastNode, options: RowWriterOptions): RowWriter {
   const { name, path, open, hasNamedDatabase, schema, notifies, signal } = options
   const subject = `outbox "${name}"`
@@ -112,9 +115,9 @@ export function createRowWriter(node: HoldfastNode, options: RowWriterOptions): 
         dialect,
         location: found,
         isServed: (own) =>
-          hasOwnRelay(node, { dialect, subject, path, found, own, ownId: stored?.id ?? ownId }),
+          hasOwnRelay(node, { dialect, path, found, own, ownId: stored?.id ?? ownId }),
         undo: () => deleteNewRow(path, row),
-        refusal: () => otherDatabaseError(dialect, consequence),
+        refusal: () => otherDatabaseError(dialect, `${consequence}. ${tenantAdvice}`),
       })
     }
 
