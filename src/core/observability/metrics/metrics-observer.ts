@@ -12,6 +12,8 @@ const rareCounters = ['leaseRenewalsFailed', 'leasesLost', 'metricReadsFailed']
 /** The same for the events that the shipped alerting rules select. */
 const rareEvents = [
   'branchStillPrepared',
+  'entriesMissed',
+  'groupBehind',
   'jobLeaseLost',
   'scheduleBlocked',
   'scheduleSkipped',
