@@ -143,7 +143,10 @@ export function kafkaTopics(
         client.configure(topic, { [uncleanElections]: 'false' }),
       )
       // KafkaJS's next change would restore what it reads.
-      await awaitPropagation(() => describe(topic, true), (result) => !result.electsUnclean)
+      await awaitPropagation(
+        () => describe(topic, true),
+        (result) => !result.electsUnclean,
+      )
     }
     const { retainMs = shape.retainMs } = settings
     if (retainMs === shape.retainMs) return shape

@@ -22,7 +22,10 @@ export function logService(engine: LogEngine): LinkService {
       'logs.stats': engine.stats,
       'logs.sweep': engine.sweep,
       'logs.deleteGroup': engine.deleteGroup,
-      ...(engine.holders && { 'logs.hold': engine.holders.set, 'logs.holders': engine.holders.checkpoints }),
+      ...(engine.holders && {
+        'logs.hold': engine.holders.set,
+        'logs.holders': engine.holders.checkpoints,
+      }),
     },
     sources: {
       'logs.listen': ({ news }, log: string) =>

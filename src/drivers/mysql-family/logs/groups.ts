@@ -119,7 +119,9 @@ export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGrou
         }),
       async checkpoints(log) {
         type Row = Pick<ClaimRow, 'part' | 'seq'> & { readonly name: string }
-        const rows = await logs.use(log, ({ name }) => connection.query<Row>(statements.holders, [name]))
+        const rows = await logs.use(log, ({ name }) =>
+          connection.query<Row>(statements.holders, [name]),
+        )
         return rows.map(({ name, part, seq }) => ({
           group: name,
           partition: part,

@@ -76,7 +76,8 @@ export function existingLog(
   return {
     async declare(_, wanted) {
       const { max_age = 0, max_msgs = 0 } = (await ifPermitted(external.info()))?.config ?? {}
-      if (max_age > 0) requireRetention(`the existing stream ${stream.name}`, wanted, max_age / nanosPerMs)
+      if (max_age > 0)
+        requireRetention(`the existing stream ${stream.name}`, wanted, max_age / nanosPerMs)
       return {
         partitions: 1,
         retainMs: max_age > 0 ? Math.ceil(max_age / nanosPerMs) : logDefaults.retainMs,

@@ -52,11 +52,19 @@ export function postgresLogGroups(names: PostgresLogNames): LogGroups {
     },
     holders: {
       async set(log, group, isHolder) {
-        await queryUrgent(log, isHolder ? logStatements.addHolder : logStatements.removeHolder, group)
+        await queryUrgent(
+          log,
+          isHolder ? logStatements.addHolder : logStatements.removeHolder,
+          group,
+        )
       },
       async checkpoints(log) {
         const rows = await names.query<HolderRow>(log, logStatements.holders, [])
-        return rows.map(({ name, partition, position }) => ({ group: name, partition, position: position ?? undefined }))
+        return rows.map(({ name, partition, position }) => ({
+          group: name,
+          partition,
+          position: position ?? undefined,
+        }))
       },
     },
     async stats(log, group) {

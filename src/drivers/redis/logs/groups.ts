@@ -91,7 +91,11 @@ export function redisLogGroups(
     },
     async deleteGroup(log, group) {
       const parts = ['holders', `group:${group}`, `members:${group}`]
-      await script(deleteGroupScript, parts.map((part) => keys.key(log, part)), [group])
+      await script(
+        deleteGroupScript,
+        parts.map((part) => keys.key(log, part)),
+        [group],
+      )
       groupStarts.delete(keys.key(log, `group:${group}`))
     },
     async stats(log, group) {

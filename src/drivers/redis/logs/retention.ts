@@ -39,7 +39,10 @@ export function redisLogRetention(
   return {
     holders,
     async sweep(log) {
-      const [shape, checkpoints] = await Promise.all([keys.readShape(log), holders.checkpoints(log)])
+      const [shape, checkpoints] = await Promise.all([
+        keys.readShape(log),
+        holders.checkpoints(log),
+      ])
       const slowest = slowestHolders(checkpoints)
       function firstUnreadId(partition: number): string {
         const holder = slowest.get(partition)
@@ -49,7 +52,11 @@ export function redisLogRetention(
       }
       const sweeps = keys.groupBySlot(log, shape).map((partitions) => {
         const streams = partitions.map((partition) => keys.stream(log, partition))
-        return script(sweepScript, streams, [shape.retainMs, shape.lengthMax, ...partitions.map(firstUnreadId)])
+        return script(sweepScript, streams, [
+          shape.retainMs,
+          shape.lengthMax,
+          ...partitions.map(firstUnreadId),
+        ])
       })
       await Promise.all(sweeps)
     },

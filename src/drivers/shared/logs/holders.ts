@@ -13,7 +13,11 @@ const registerEveryMs = 60_000
 export function holderRegistration(
   { holders }: LogEngine,
   clock: Clock,
-  { log, group, isHolder }: { readonly log: string; readonly group: string; readonly isHolder: boolean },
+  {
+    log,
+    group,
+    isHolder,
+  }: { readonly log: string; readonly group: string; readonly isHolder: boolean },
 ): () => Promise<void> {
   let dueMs = Number.NEGATIVE_INFINITY
   return async () => {
@@ -24,7 +28,9 @@ export function holderRegistration(
 }
 
 /** The holder with the lowest checkpoint in each partition. */
-export function slowestHolders(checkpoints: readonly HolderCheckpoint[]): Map<number, HolderCheckpoint> {
+export function slowestHolders(
+  checkpoints: readonly HolderCheckpoint[],
+): Map<number, HolderCheckpoint> {
   const slowest = new Map<number, HolderCheckpoint>()
   for (const checkpoint of checkpoints) {
     const other = slowest.get(checkpoint.partition)
@@ -34,10 +40,17 @@ export function slowestHolders(checkpoints: readonly HolderCheckpoint[]): Map<nu
   return slowest
 }
 
-export async function readBacklogs(engine: LogEngine, log: string): Promise<readonly GroupBacklog[]> {
+export async function readBacklogs(
+  engine: LogEngine,
+  log: string,
+): Promise<readonly GroupBacklog[]> {
   const slowest = [...slowestHolders((await engine.holders?.checkpoints(log)) ?? []).values()]
   if (slowest.length === 0) return []
-  const requests = slowest.map(({ partition, position = oldestPosition }) => ({ partition, after: position, limit: 1 }))
+  const requests = slowest.map(({ partition, position = oldestPosition }) => ({
+    partition,
+    after: position,
+    limit: 1,
+  }))
   const pages = await engine.read(log, requests)
   return slowest.flatMap(({ group, partition, position }, index) => {
     const page = pages[index]

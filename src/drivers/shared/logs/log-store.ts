@@ -80,7 +80,8 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
           : translate(store, name, partition, position),
     }),
     ...(engine.holders && {
-      onBacklog: (name: string, listener: (backlog: GroupBacklog) => void) => open(name).onBacklog(listener),
+      onBacklog: (name: string, listener: (backlog: GroupBacklog) => void) =>
+        open(name).onBacklog(listener),
     }),
     async deleteGroup(name, group) {
       const log = open(name)

@@ -98,7 +98,10 @@ export function deleteGroupStatements(log: number, group: string): readonly SqlS
     `DELETE FROM holdfast_log_member WHERE group_id = ${GROUP}`,
     DELETE_GROUP,
   ]
-  return [...deletions.map((sql) => ({ sql, parameters: [log, group] })), holderStatement(log, group, false)]
+  return [
+    ...deletions.map((sql) => ({ sql, parameters: [log, group] })),
+    holderStatement(log, group, false),
+  ]
 }
 
 const encodeClaims = (claims: readonly PartitionClaim[]): string =>

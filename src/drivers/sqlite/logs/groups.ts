@@ -71,7 +71,9 @@ export function sqliteLogGroups(
         await file.run({ statements, durability: 'relaxed' })
       },
       async checkpoints(log) {
-        const statements = [{ sql: holderCheckpointsSql, parameters: [(await names.resolve(log)).id] }]
+        const statements = [
+          { sql: holderCheckpointsSql, parameters: [(await names.resolve(log)).id] },
+        ]
         const { results } = await file.run({ statements, mode: 'read' })
         return (results[0]?.rows ?? []).map(({ name, partition, position }) => ({
           group: String(name),

@@ -195,10 +195,11 @@ export const readingCases: readonly LogCase[] = [
   {
     name: 'what a group with keepUnread has not read outlives retainMs, until the group is deleted',
     shows: ['G-11'],
-    skip: (store) => store.onBacklog === undefined && 'a broker applies the retention',
+    skip: (store) => (store.onBacklog ? undefined : 'a broker applies the retention'),
     run: onLog(
       async ({ log, store, append, join, until }, { passMs }) => {
-        const firstId = async () => (await store.read(log, 0, 'oldest', { limit: 1 })).entries[0]?.id
+        const firstId = async () =>
+          (await store.read(log, 0, 'oldest', { limit: 1 })).entries[0]?.id
         const sweepUntil = (claim: string, holds: () => Promise<boolean>) =>
           until(claim, async () => {
             await passMs(300)
@@ -213,11 +214,17 @@ export const readingCases: readonly LogCase[] = [
         const member = join('slow', { keepUnread: true })
         await member.joined
         await append(entry('read'))
-        await until('it is read', async () => member.got.length === 1 && (await store.stats(log, 'slow')).waiting === 0)
+        await until(
+          'it is read',
+          async () => member.got.length === 1 && (await store.stats(log, 'slow')).waiting === 0,
+        )
         await member.leave()
         await append(entry('unread'))
         await passMs(1_100)
-        await sweepUntil('what was read is gone', async () => (await firstId()) !== 'read' && behind.size > 0)
+        await sweepUntil(
+          'what was read is gone',
+          async () => (await firstId()) !== 'read' && behind.size > 0,
+        )
         checkEqual(await firstId(), 'unread', 'the oldest entry')
         checkEqual([...behind], ['slow'], 'the groups that are behind')
         await store.deleteGroup?.(log, 'slow')
@@ -229,7 +236,7 @@ export const readingCases: readonly LogCase[] = [
   {
     name: 'a group that has never had an entry notices a loss, and a deleted group begins anew',
     shows: ['G-11'],
-    skip: (store) => store.onBacklog === undefined && 'a broker applies the retention',
+    skip: (store) => (store.onBacklog ? undefined : 'a broker applies the retention'),
     run: onLog(
       async ({ log, store, append, join, until }, { passMs }) => {
         async function missesEntries(): Promise<boolean> {
