@@ -8,6 +8,7 @@
  * reads them from the dead letters. Their reasons say which hold a key: those of release 0.6 hold none.
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
+import { isHoldfastError } from '../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { SqlValue } from '../../../core/runtime/sql.ts'
@@ -103,7 +104,9 @@ export class DeadRows {
   async add(row: KeyedRow, error: unknown): Promise<void> {
     const { node, name, holdsKeys } = this.#options
     const { seq, target, id, key } = row
-    const isHead = holdsKeys && key !== undefined
+    // The queue has the first message with this id. As after a refused `send`, the key goes on.
+    const isReused = isHoldfastError(error) && error.code === 'id-reused'
+    const isHead = holdsKeys && key !== undefined && !isReused
     await this.#exclusively(async () => {
       // First, because the move may take effect although it fails.
       if (isHead) this.#heads.set(laneOf(target, key), seq)

@@ -40,7 +40,32 @@ const variants = {
 }
 const dated = z.object({ at: z.date() })
 
-describe.each(Object.entries(variants))('%s', (_, sender) => {
+describe.each(Object.entries(variants))('%s', (kind, sender) => {
+  it(
+    'a reused id becomes a dead letter, and the later messages of its key go on',
+    withDatabase(async ({ node, database, pass }) => {
+      const orders = queue(node, 'orders')
+      const got = received(orders)
+      const send = sender(node, database, orders)
+      await node.start()
+      await send('first', { id: 'a', key: 'k' })
+      await send('other', { id: 'a', key: 'k' })
+      await send('throttled', { id: 'a', key: 'k', throttle: true })
+      await send('next', { id: 'b', key: 'k' })
+      await pass(70_000)
+      expect(got).toEqual(['first', 'next'])
+      const source =
+        kind === 'outbox'
+          ? outbox(node, 'mail')
+          : transactionalMessage(node, 'paid', { to: orders })
+      const letters = []
+      for await (const letter of source.deadLetters()) letters.push(letter)
+      expect(letters).toMatchObject([
+        { id: 'a', reason: expect.stringContaining('another payload') },
+      ])
+    }),
+  )
+
   it(
     'refuses what its destination would reject, and unknown options',
     withDatabase(async ({ node, database }) => {

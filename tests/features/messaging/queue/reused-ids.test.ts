@@ -42,6 +42,15 @@ describe('an id that is sent again', () => {
   )
 
   it(
+    'the content of a collection counts, although its JSON is empty',
+    withNode(async ({ node }) => {
+      const bills = queue(node, 'bills')
+      for (const _ of [1, 2]) await bills.send(new Set([1]), { id: '1' })
+      await expect(bills.send(new Set([2]), { id: '1' })).rejects.toMatchObject(reused)
+    }),
+  )
+
+  it(
     'a retry by the next version of a program is a repeat',
     withNode(async ({ node, another }) => {
       await queue(node, 'bills').send({ euros: 1 }, { id: '1' })
