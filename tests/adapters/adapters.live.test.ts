@@ -248,15 +248,20 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     expect(new Set(calls.map(({ requestId }) => requestId)).size).toBe(4)
   })
 
-  it('IK-5: a refusal is stored, an outage and a 403 are not', async () => {
+  it('IK-5: a refusal is stored, a 503 and a 403 are not', async () => {
     handler = ({ httpError }) =>
-      Promise.reject(
-        [new UnavailableError('down'), httpError(403)][calls.length - 1] ?? refuse('sold out'),
-      )
-    for (const status of [504, 403, 409, 409]) expect((await post('once', key)).status).toBe(status)
+      Promise.reject([httpError(503), httpError(403)][calls.length - 1] ?? refuse('sold out'))
+    for (const status of [503, 403, 409, 409]) expect((await post('once', key)).status).toBe(status)
     // The first attempt may have had an effect.
     expect((await post('once', key)).json.outcome).toBe('unknown')
     expect(calls.map(({ requestId }) => requestId)).toEqual(Array(3).fill(calls[0]?.requestId))
+  })
+
+  it('IK-5: the error of a handler is stored, because it may have had an effect', async () => {
+    handler = () => Promise.reject(new UnavailableError('down'))
+    for (const _ of [1, 2])
+      expect(await post('once', key)).toMatchObject(problem(504, 'unavailable'))
+    expect(calls).toHaveLength(1)
   })
 
   it('IK-6: no key, a long key and a multipart body are refused', async () => {
@@ -281,11 +286,11 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     expect(calls).toHaveLength(1)
   })
 
-  it('a client that goes aborts the signal, and its repeat gets the response that it missed', async () => {
+  it('a client that goes does not abort the signal, and its repeat gets the response that it missed', async () => {
     const leaving = new AbortController()
     handler = async ({ signal }) => {
       leaving.abort()
-      await aborted(signal)
+      await sleep(node.runtime.timers, 50, { signal })
       return { charged: true }
     }
     await expect(post('once', key, {}, leaving.signal)).rejects.toThrow('aborted')
@@ -308,10 +313,10 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     expect(await post('hurried-once', key)).toMatchObject(problem(504, 'deadline-exceeded'))
   })
 
-  it('a handler that never answers loses its key', async () => {
+  it('a handler that never answers is aborted, and does not run again', async () => {
     handler = () => new Promise(() => {})
     for (const _ of [1, 2]) expect((await post('held-briefly', key)).status).toBe(504)
-    expect(calls.map(({ signal }) => signal.aborted)).toEqual([true, true])
+    expect(calls.map(({ signal }) => signal.aborted)).toEqual([true])
   })
 
   it.each(['plain', 'once'])(

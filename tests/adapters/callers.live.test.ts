@@ -85,17 +85,42 @@ it.each(Object.entries(behindProxy))('IH-1: %s limits a client, not its port', a
   expect(await from('[2001:db8::1]:5001')).toEqual([200, '2001:db8::1'])
 })
 
-it('IH-1: without a trusted proxy the header is ignored', async () => {
-  const urls = [
-    await ofHono(new Hono().post((c) => c.text(forHono.clientAddress(c)))),
-    await ofExpress(
-      express().use((request, response) => void response.send(forExpress.clientAddress(request))),
-    ),
-  ]
-  for (const url of urls) {
-    expect(await post(url, { 'x-forwarded-for': '198.51.100.8' })).toEqual([200, '127.0.0.1'])
+it('IH-1: a proxy that is not trusted fails the request, unless its header is to be ignored', async () => {
+  const { limit } = parts()
+  for (const [options, status] of [
+    [undefined, 500],
+    [{ proxyHops: 0 }, 200],
+  ] as const) {
+    const inHono = new Hono().onError((_, c) => c.text('', 500))
+    const urls = [
+      await ofHono(inHono.post((c) => c.text(forHono.clientAddress(c, options)))),
+      await ofExpress(
+        express().use(forExpress.limited(limit, options), (_, response) => void response.end()),
+      ),
+    ]
+    for (const url of urls)
+      expect((await post(url, { 'x-forwarded-for': '198.51.100.8' }))[0]).toBe(status)
   }
+  const headers = { 'x-forwarded-for': '198.51.100.8' }
+  const socket = { remoteAddress: '203.0.113.1' }
+  expect(forExpress.clientAddress({ socket, headers })).toBe('203.0.113.1')
 })
+
+it.each([
+  [500, undefined, 1],
+  [503, undefined, 2],
+  [500, { rerunAfterError: true }, 2],
+])(
+  'IK-2: two requests that get %s with the options %o run %s times',
+  async (status, options, runs) => {
+    const handle = vi.fn((_, response) => void response.sendStatus(status))
+    const url = await ofExpress(
+      express().use(forExpress.idempotent(parts().charges, options), handle),
+    )
+    for (const _ of [1, 2]) expect((await post(url, { 'idempotency-key': 'a' }))[0]).toBe(status)
+    expect(handle).toHaveBeenCalledTimes(runs)
+  },
+)
 
 const rawReaders: Record<
   string,

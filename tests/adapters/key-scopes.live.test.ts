@@ -25,7 +25,10 @@ async function payments(kind: string, bodyOf = (_caller: Headers) => '{}') {
     serve(node, till, {
       pay: async (_, { id }) => Object(await charges.run(id, 0, async () => ++count)).response,
     })
-    return { proxyHops: 1, routes: [{ service: till, procedures: ['pay'] }] }
+    return {
+      proxyHops: 1,
+      routes: [{ service: till, procedures: ['pay'], headers: ['x-access-token'] }],
+    }
   })
   const charges = idempotency(shop.node, 'charges', { ttlMs: 600_000 })
   const userOf = (id: string | undefined) => id && { id }
@@ -61,17 +64,23 @@ describe.each(['Express', 'Hono', 'endpoint'])('%s', (kind) => {
     'IK-2: each credential has its own key %s',
     async (key) => {
       const pay = await payments(kind)
-      const callers = ['ann', 'bob'].flatMap((name): Headers[] => [
-        { authorization: `Bearer ${name}` },
-        { 'x-api-key': name },
-        { cookie: `theme=dark; connect.sid=${name}` },
-        { cookie: `access_token=${jwt(name, 1)}` },
-      ])
-      const moved = callers.map((caller) => ({ ...caller, ...from('198.51.100.9') }))
-      // To the middleware, the same request with another session cookie may be a retry.
-      const expected = kind === 'endpoint' ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 422, 3, 4, 5, 422, 6]
-      expect(await pay(key, ...callers)).toEqual(expected)
-      expect(await pay(key, ...moved)).toEqual(expected)
+      const credentials = [
+        (name: string) => ({ 'x-api-key': name }),
+        (name: string) => ({ cookie: `access_token=${jwt(name, 1)}` }),
+        // To the middleware, the same request with another token or session cookie may be a retry.
+        (name: string) => ({ authorization: `Bearer ${name}` }),
+        (name: string) => ({ cookie: `theme=dark; connect.sid=${name}` }),
+      ]
+      for (const route of [{}, from('198.51.100.9')]) {
+        const results: unknown[] = []
+        for (const [at, of] of credentials.entries())
+          results.push(
+            ...(await pay(`${at}-${key}`, { ...of('ann'), ...route }, { ...of('bob'), ...route })),
+          )
+        expect(results).toEqual(
+          kind === 'endpoint' ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 3, 4, 5, 422, 6, 422],
+        )
+      }
       const cookies = [
         'connect.sid=ann',
         '_hjSession_1=2; csrf_token=3; connect.sid=ann; theme=light',
@@ -93,6 +102,20 @@ describe.each(['Express', 'Hono', 'endpoint'])('%s', (kind) => {
     ]
     expect(await pay('order-1', ...callers, ...callers)).toEqual([1, 2, 3, 4, 1, 2, 3, 4])
     expect(await pay('order-1', { cookie: 'u=a; _ga=2', ...from('198.51.100.3') })).toEqual([3])
+  })
+
+  it('IK-2: a credential in any header keeps a response from other users, but not from a retry', async () => {
+    const pay = await payments(kind)
+    const [ann, bob] = ['ann', 'bob'].map((name) => ({ 'x-access-token': name }))
+    const proxied = {
+      traceparent: '00-1-2-01',
+      'x-request-id': '2',
+      via: '1.1 edge',
+      'cf-ray': '3',
+      'x-retry-count': '1',
+    }
+    const other = kind === 'endpoint' ? 2 : 422
+    expect(await pay('order-1', ann, bob, { ...ann, ...proxied })).toEqual([1, other, 1])
   })
 
   it('IK-2: a random key is recognised from another network', async () => {
@@ -117,7 +140,8 @@ it.each(['Express', 'Hono'])(
     const opaque = ['old', 'old', 'new'].map((token) => ({ authorization: `Bearer ${token}` }))
     expect(await pay(`d-${uuid}`, ...opaque)).toEqual([5, 5, 422])
     expect(await pay('e', from('198.51.100.1'), from('203.0.113.1'))).toEqual([6, 422])
+    expect(await pay('g', ...opaque)).toEqual([7, 7, 422])
     const keyed = { 'x-api-key': 'app' }
-    expect(await pay('f', { ...keyed, 'x-user': '7' }, keyed)).toEqual([7, 422])
+    expect(await pay('f', { ...keyed, 'x-user': '7' }, keyed)).toEqual([8, 422])
   },
 )

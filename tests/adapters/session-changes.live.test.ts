@@ -112,8 +112,8 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     handler = async ({ session }) => session.require()
     expect((await post('once', '', 'pay')).status).toBe(401)
     const guest = await login('guest')
-    handler = () => Promise.reject(new Error('the bank is down'))
-    expect((await post('once', guest, 'pay')).status).toBe(500)
+    handler = ({ httpError }) => Promise.reject(httpError(503))
+    expect((await post('once', guest, 'pay')).status).toBe(503)
     handler = async () => ({})
     const refused = await post('once', await login('guest'), 'pay')
     expect(refused.json).toMatchObject({ status: 422, code: 'id-reused', outcome: 'unknown' })
@@ -125,11 +125,11 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     handler = async ({ session }) => session.require()
     expect((await post('once', '', key)).status).toBe(401)
     const ids: unknown[] = []
-    handler = async ({ requestId }) => {
-      if (ids.push(requestId) === 1) throw new Error('the bank is down')
+    handler = async ({ requestId, httpError }) => {
+      if (ids.push(requestId) === 1) throw httpError(503)
       return {}
     }
-    expect((await post('once', await login('guest'), key)).status).toBe(500)
+    expect((await post('once', await login('guest'), key)).status).toBe(503)
     expect((await post('once', await login('ann'), key)).status).toBe(201)
     expect(ids[1]).toBe(ids[0])
   })

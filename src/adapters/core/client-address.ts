@@ -4,13 +4,13 @@
 import { ConfigurationError } from '../../core/errors/errors.ts'
 import { requireInteger, requireObject, requireOptions } from '../../core/options/arguments.ts'
 import { optionNames } from '../../core/options/option-names.ts'
-import { forwardedAddress } from '../../features/services/http/client-address.ts'
+import { forwardedAddress, requireNoProxy } from '../../features/services/http/client-address.ts'
 import { checkMiddlewareOptions } from './middleware-options.ts'
 
 export interface ClientAddressOptions {
   /**
    * The number of trusted proxies in front of the server, for reading `X-Forwarded-For`. 0 to 10.
-   * @defaultValue the framework's own setting (`trust proxy`, `trustProxy`); in Hono, 0
+   * @defaultValue the framework's own setting (`trust proxy`, `trustProxy`). Without one, a request that an internal address has forwarded fails.
    */
   readonly proxyHops?: number
 }
@@ -33,6 +33,9 @@ export interface AddressedRequest {
 
 const names = optionNames<ClientAddressOptions>({ proxyHops: true }, { trustProxy: 'proxyHops' })
 
+const proxyRemedy =
+  'set `proxyHops` to the number of proxies, or to 0 to ignore the header, or use the setting of your framework'
+
 /** @throws {InvalidArgumentError} */
 export function requireAddressOptions(subject: string, options?: ClientAddressOptions): void {
   requireOptions(`options of ${subject}`, options)
@@ -41,10 +44,12 @@ export function requireAddressOptions(subject: string, options?: ClientAddressOp
   requireInteger(`proxyHops of ${subject}`, proxyHops, 0, 10)
 }
 
-/** @throws {ConfigurationError} neither the connection nor a trusted header has an address. */
+/** @throws {ConfigurationError} neither the connection nor a trusted header has an address, or a proxy is not trusted. */
 export function resolveAddress(peer: Peer, options?: ClientAddressOptions): string {
   const proxyHops = options?.proxyHops
   const direct = (proxyHops === undefined ? peer.trusted : undefined) ?? peer.address
+  if (proxyHops === undefined && direct !== undefined && direct === peer.address)
+    requireNoProxy(direct, peer.forwardedFor, proxyRemedy)
   const address = forwardedAddress(direct ?? '', peer.forwardedFor, proxyHops ?? 0)
   if (address !== '') return address
   throw new ConfigurationError(

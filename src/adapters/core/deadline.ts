@@ -25,9 +25,11 @@ export function deadlineStep(options: DeadlineOptions): Step {
   return async (exchange) => {
     const controller = new AbortController()
     addSignal(exchange.state, controller.signal)
-    exchange.onDisconnect(() =>
-      controller.abort(new OutcomeUnknownError('the client has disconnected')),
-    )
+    exchange.onDisconnect(() => {
+      // The client of an idempotent request comes back for the response, which must not be the error of this abort.
+      if (exchange.state.isCaptured) return
+      controller.abort(new OutcomeUnknownError('the client has disconnected'))
+    })
     const handled = exchange.proceed()
     if ((await raceTimeout(timeoutMs, handled)) !== 'timeout' || exchange.headersSent())
       return handled

@@ -20,6 +20,8 @@ export interface Exchange<Request = unknown> {
   readonly state: ExchangeState
   /** @param name in lower case. */
   header(name: string): string | undefined
+  /** In lower case. */
+  headerNames(): readonly string[]
   /** The connection, and the user that the application's authentication has left on the request. */
   sender(): { readonly peer: Peer; readonly user: unknown }
   /** Returns bytes that are equal for equal bodies. The handler can still read the body. */

@@ -2,11 +2,12 @@
  * Implements the `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header). The response is stored before it is
  * sent, and a retry gets the same status, headers and body without running the handler.
  *
- * After a server error or a crash, the handler runs again with the same `requestId`.
+ * A server error is stored too, because the handler may have had an effect. After a crash, it runs again with the same `requestId`.
  */
 
 import { isHoldfastError, OutcomeUnknownError } from '../../core/errors/errors.ts'
 import {
+  requireBoolean,
   requireFunction,
   requireInteger,
   requireOptions,
@@ -16,6 +17,7 @@ import { optionNames } from '../../core/options/option-names.ts'
 import { anySignal } from '../../core/runtime/lifecycle/shared-signal.ts'
 import type { Codec } from '../../core/values/codec.ts'
 import { depthMax } from '../../core/values/nesting.ts'
+import { randomUuid } from '../../features/services/http/caller.ts'
 import { problem } from '../../features/services/http/problem.ts'
 import {
   type FindUnscoped,
@@ -49,24 +51,29 @@ import { checkMiddlewareOptions } from './middleware-options.ts'
 export interface IdempotentOptions<Request> {
   /**
    * Returns the user or tenant of a request, 1 to 1_000 characters. Each owner has its own keys. Without an owner the
-   * keys belong to the request's user, guest session, token or cookies, so a retry with a new token may run again.
+   * keys belong to the request's user, guest session, token or cookies, so a retry with a new token gets 422.
    * @defaultValue the owner of the session
    */
   readonly owner?: (request: Request) => string
   /**
-   * How long a handler may take to respond. Then its signal aborts, the client gets 504 and the key is released. 1 to
-   * 86_400_000.
+   * How long a handler may take to respond. Then its signal aborts and the client gets 504. 1 to 86_400_000.
    * @defaultValue 300_000
    */
   readonly holdMaxMs?: number
+  /**
+   * Lets a retry run the handler again after a 5xx response, instead of replaying that. Set it if all effects of the handler
+   * commit together at its end, or are idempotent by `requestId`.
+   * @defaultValue false
+   */
+  readonly rerunAfterError?: boolean
 }
 
 const names = optionNames<IdempotentOptions<unknown>>(
-  { owner: true, holdMaxMs: true },
+  { owner: true, holdMaxMs: true, rerunAfterError: true },
   { scope: 'owner', timeoutMs: 'holdMaxMs' },
 )
-/** Like server errors, these say nothing final about the request. */
-const transientStatuses = new Set([401, 403, 408, 425, 429])
+/** These say that the request was turned away for now. */
+const transientStatuses = new Set([401, 403, 408, 425, 429, 503])
 const unstoredHeaders = /^(set-cookie|date|connection|keep-alive|ratelimit.*)$/
 
 const invalidReply = (status: number, code: string, detail: string): Reply =>
@@ -79,9 +86,11 @@ export function idempotentStep<Request>(
   requireFunction('run of the idempotency', idempotency?.run)
   requireOptions('options of idempotent', options)
   checkMiddlewareOptions('idempotent', options, names, Reflect.get(idempotency, misuseContext))
-  const { owner: getOwner, holdMaxMs = 300_000 } = options ?? {}
+  const { owner: getOwner, holdMaxMs = 300_000, rerunAfterError = false } = options ?? {}
   if (getOwner !== undefined) requireFunction('owner', getOwner)
   requireInteger('holdMaxMs', holdMaxMs, 1, 86_400_000)
+  requireBoolean('rerunAfterError', rerunAfterError)
+  const isFinal = (reply: Reply): boolean => isFinalReply(reply, rerunAfterError)
 
   /** A key that the session used as a guest stays the guest's, or its retry after a login would run again. */
   async function sessionOwner(exchange: Exchange, key: string): Promise<string | undefined> {
@@ -127,23 +136,26 @@ export function idempotentStep<Request>(
     }
     // A repeat whose session cannot be read must not run again as that of a guest.
     if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
-    const { id, run, user, isAnonymous } = await locate(exchange, key, body)
-    // A client that authenticates with a header has no session that another request could change.
-    const hasCookieLogin = state.session !== undefined || !exchange.header('authorization')
+    const { id, run, user, isAnonymous, sender } = await locate(exchange, key, body)
+    // A header that names its user has no session or token whose renewal would change the scope.
+    const hasFixedScope =
+      state.session === undefined &&
+      Boolean(exchange.header('authorization')) &&
+      (randomUuid.test(key) || user?.source === 'claimed' || user?.source === 'user')
     const request = [exchange.method, exchange.target, digest(body)]
     const handled: Handled = {}
     const isUnauthorized = (): boolean => [401, 403].includes(handled.reply?.status ?? 0)
     const guardedRequest = { key, request, user, isAnonymous, isUnauthorized }
     const guarded =
-      getOwner === undefined && hasCookieLogin
+      getOwner === undefined && !hasFixedScope
         ? withKeyGuard(run, idempotency as Idempotency, guardedRequest)
         : run
-    const reply = await runOnce(exchange, guarded, id, holdMaxMs, handled)
+    const reply = await runOnce(exchange, guarded, { id, sender, holdMaxMs, isFinal }, handled)
     if (getOwner === undefined && state.isCaptured && state.hasNewSessionId && isFinal(reply)) {
       // The handler has created a session, as a sign-up does, and a repeat will come with its cookie.
       try {
         const next = await locate(exchange, key, body)
-        if (next.id !== id) await next.run(next.id, async () => toStoredReply(reply))
+        if (next.id !== id) await next.run(next.id, async () => toStoredReply(reply, next.sender))
       } catch (error) {
         // As in `runOnce`, the client must still learn that the work was done.
         if (!isHoldfastError(error)) throw error
@@ -169,7 +181,8 @@ export function idempotentStep<Request>(
     const options = { [requestScope]: scope?.proof } as IdempotentRunOptions
     const run: Run = (id, work) => (idempotency as Idempotency).run(id, request, work, options)
     const { user, isAnonymous } = scope ?? { user: keyUser({ owner }), isAnonymous: false }
-    if (id === unscopedId) return { id, user, isAnonymous, run }
+    const sender = scope?.sender
+    if (id === unscopedId) return { id, user, isAnonymous, sender, run }
 
     const find: FindUnscoped | undefined = Reflect.get(idempotency, findUnscoped)
     const runAfterUnscoped: Run = async (id, work) => {
@@ -181,7 +194,7 @@ export function idempotentStep<Request>(
         work({ signal, attempt: attempt + found.failedAttempts, requestId: unscopedId }),
       )
     }
-    return { id, user, isAnonymous, run: runAfterUnscoped }
+    return { id, user, isAnonymous, sender, run: runAfterUnscoped }
   }
 
   return async (exchange) => {
@@ -190,8 +203,25 @@ export function idempotentStep<Request>(
   }
 }
 
-const isFinal = (reply: Reply): boolean =>
-  reply === tooLarge || (reply.status < 500 && !transientStatuses.has(reply.status))
+/** Whether retries get this response, instead of running the handler. */
+function isFinalReply(reply: Reply, rerunAfterError: boolean): boolean {
+  if (reply === tooLarge) return true
+  if (transientStatuses.has(reply.status)) return false
+  return reply.status < 500 || !(rerunAfterError || hadNoEffect(reply))
+}
+
+/** `problems` says so only of the errors of our own middleware. */
+function hadNoEffect({ headers, body }: Reply): boolean {
+  if (!String(headers['content-type']).startsWith('application/problem+json')) return false
+  return /"outcome":"(?:not-applied|invalid)"\}$/.test(Buffer.from(body).toString())
+}
+
+interface KeyedRequest {
+  readonly id: string
+  readonly sender: string | undefined
+  readonly holdMaxMs: number
+  isFinal(reply: Reply): boolean
+}
 
 /** The handler's response, once it has run. */
 interface Handled {
@@ -201,17 +231,18 @@ interface Handled {
 async function runOnce(
   exchange: Exchange,
   run: Run,
-  id: string,
-  holdMaxMs: number,
+  { id, sender, holdMaxMs, isFinal }: KeyedRequest,
   handled: Handled,
 ): Promise<Reply> {
   async function work({ signal, attempt, requestId = id }: Attempt): Promise<StoredReply> {
     exchange.state.isRetry = attempt > 1
     exchange.state.requestId = requestId
     if (exchange.state.hasResponded) throw new OutcomeUnknownError('the deadline has passed')
+    // The handler would fail at once, and its error would be stored.
+    if (handled.reply === undefined) exchange.state.signal?.throwIfAborted()
     // An attempt that lost its key may get it back. The handler does not run again for that.
     handled.reply ??= await captureReply(exchange, signal, holdMaxMs)
-    if (isFinal(handled.reply)) return toStoredReply(handled.reply)
+    if (isFinal(handled.reply)) return toStoredReply(handled.reply, sender)
     throw new OutcomeUnknownError(`the handler answered ${handled.reply.status}`)
   }
   try {
@@ -219,7 +250,8 @@ async function runOnce(
     if (result.status === 'in-progress') return inProgress
     if (result.status === 'other-caller') return otherCaller
     if (result.status === 'executed' && handled.reply !== undefined) return handled.reply
-    const { status, headers, body } = result.response
+    const { status, headers, body, sender: first = sender } = result.response
+    if (first !== sender) return otherHeaders
     const marked = { ...headers, 'idempotent-replayed': 'true' }
     return { status, headers: marked, body: Buffer.from(body, 'base64') }
   } catch (error) {
@@ -241,7 +273,15 @@ const otherCaller = jsonReply(
     422,
     'id-reused',
     'unknown',
-    'This request was already sent with this Idempotency-Key, in another session. Use a random UUID as the key of each new request.',
+    'This request was already sent with this Idempotency-Key, in another session or with another token. Use a random UUID as the key of each new request.',
+  ),
+)
+const otherHeaders = jsonReply(
+  problem(
+    422,
+    'id-reused',
+    'unknown',
+    'This request was already sent with this Idempotency-Key, but with other headers. Use a random UUID as the key of each new request.',
   ),
 )
 const tooLarge = jsonReply(
@@ -267,13 +307,14 @@ async function captureReply(
   return jsonReply(problem(504, 'deadline-exceeded', 'unknown'))
 }
 
-function toStoredReply({ status, headers, body }: Reply): StoredReply {
-  if (body.length > storedLengthMax) return toStoredReply(tooLarge)
+function toStoredReply({ status, headers, body }: Reply, sender: string | undefined): StoredReply {
+  if (body.length > storedLengthMax) return toStoredReply(tooLarge, sender)
   const kept = Object.entries(headers).filter(([name]) => !unstoredHeaders.test(name))
   const reply = {
     status,
     headers: Object.fromEntries(kept),
     body: Buffer.from(body).toString('base64'),
+    ...(sender !== undefined && { sender }),
   }
-  return JSON.stringify(reply).length <= storedLengthMax ? reply : toStoredReply(tooLarge)
+  return JSON.stringify(reply).length <= storedLengthMax ? reply : toStoredReply(tooLarge, sender)
 }

@@ -9,7 +9,11 @@ import type { Reply } from './exchange.ts'
 import { isReused, type KeyUser, storedId } from './key-scope.ts'
 
 /** The stored format of a response, with the body in Base64. */
-export type StoredReply = Omit<Reply, 'body'> & { readonly body: string }
+export interface StoredReply extends Omit<Reply, 'body'> {
+  readonly body: string
+  /** As in `KeyScope`. Absent in the responses of 0.6. */
+  readonly sender?: string
+}
 
 export interface Attempt {
   readonly signal: AbortSignal

@@ -2,10 +2,17 @@
  * The scope of an idempotency key whose request has no owner. It should stay the same for every retry, because a retry in
  * another scope does not get the stored response.
  */
+
 import { createHash } from 'node:crypto'
 import { isHoldfastError } from '../../core/errors/errors.ts'
-import { claimedUser, identifyCaller, randomUuid } from '../../features/services/http/caller.ts'
+import {
+  claimedUser,
+  identifyCaller,
+  otherCookies,
+  randomUuid,
+} from '../../features/services/http/caller.ts'
 import { parseIpAddress } from '../../features/services/http/client-address.ts'
+import { senderHeaders } from '../../features/services/http/sender-headers.ts'
 import type { Peer } from './client-address.ts'
 import type { Exchange } from './exchange.ts'
 
@@ -22,6 +29,8 @@ export interface KeyScope {
   readonly isAnonymous: boolean
   /** What a retry must have in common with the first request, besides `Authorization`. */
   readonly proof: string | undefined
+  /** A hash of the headers that a replay needs. Only if neither a user nor a random key tells the callers apart. */
+  readonly sender?: string | undefined
 }
 
 export async function unownedScope(exchange: Exchange, key: string): Promise<KeyScope> {
@@ -40,6 +49,9 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
   const scope = Object.entries(scopes).find(([, value]) => value !== undefined) ?? []
   const isAllInHeader = scopes.claimed !== undefined && !guest && caller.proof === undefined
   const proof = isAllInHeader ? undefined : JSON.stringify([scope, guest, caller.proof])
+  // All users of a site may share the password of `Basic`.
+  const hasJwt = scopes.claimed !== undefined && !/^basic /i.test(header('authorization') ?? '')
+  const isKnown = hasJwt || scopes.user !== undefined || Boolean(guest) || randomUuid.test(key)
   return {
     id: storedId(undefined, key, ...scope),
     user: keyUser({
@@ -49,7 +61,14 @@ export async function unownedScope(exchange: Exchange, key: string): Promise<Key
     }),
     isAnonymous: !(guest || caller.proof || header('authorization') || scopes.user),
     proof,
+    sender: isKnown ? undefined : hashSender(exchange, key),
   }
+}
+
+function hashSender(exchange: Exchange, key: string): string {
+  const names = exchange.headerNames().filter((name) => name !== 'cookie')
+  const headers = senderHeaders(names, (name) => exchange.header(name))
+  return storedId(key, JSON.stringify([headers, otherCookies(exchange.header('cookie'))]))
 }
 
 /** @param names the user's name by its source. The first that is known counts. */

@@ -95,6 +95,7 @@ function createNodeExchange<Request extends NodeRequest>(
     method: request.method ?? 'GET',
     target: request.originalUrl ?? request.url ?? '/',
     header: (name) => request.headers[name]?.toString(),
+    headerNames: () => Object.keys(request.headers),
     sender: () => ({ peer: nodePeer(request), user: Reflect.get(request, 'user') }),
     body: () => readRequestBody(request),
     headersSent: () => raw.headersSent,

@@ -99,6 +99,7 @@ function createHonoExchange(
     method: req.method,
     target: req.url.slice(req.url.indexOf('/', 'https://'.length)),
     header: (name) => req.header(name),
+    headerNames: () => [...req.raw.headers.keys()],
     sender: () => ({ peer: peerOf(context), user: context.get('user') }),
     setHeader: (name, value) => void headers.set(name, value),
     setCookie: (line) => setHonoCookie(context, line),

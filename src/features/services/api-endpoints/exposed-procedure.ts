@@ -19,9 +19,10 @@ import { accessControl } from '../access/access-control.ts'
 import { forbiddenOrigin } from '../access/cross-site.ts'
 import type { EndpointSource } from '../endpoint.ts'
 import { originOf } from '../gateway/forwarding.ts'
-import { identifyCaller } from '../http/caller.ts'
+import { identifyCaller, randomUuid } from '../http/caller.ts'
 import { networkOf } from '../http/client-address.ts'
 import { type Problem, problem, problemOf } from '../http/problem.ts'
+import { isCustomCredential } from '../http/sender-headers.ts'
 import { type Procedures, registeredName } from '../rpc/service.ts'
 import { isStream, messageSchema } from '../rpc/streaming/stream-schema.ts'
 import { type Client, client } from '../service/client.ts'
@@ -156,10 +157,14 @@ export function exposedProcedure(
   function publicScope(exchange: HttpExchange, key: string): readonly string[] | undefined {
     const { address } = originOf(exchange, route.proxyHops)
     const { scope } = identifyCaller((name) => exchange.header(name), key, address)
+    if (scope === undefined) return undefined
+    const names = randomUuid.test(key) ? [] : credentialNames
+    const credentials = names.flatMap((name) => exchange.header(name) ?? [])
     // A list, so that it cannot equal the name of a verified caller.
-    return scope === undefined ? undefined : [scope]
+    return [scope, ...credentials]
   }
   const listed = route.headers?.map((header) => header.toLowerCase()) ?? []
+  const credentialNames = listed.filter(isCustomCredential).sort()
   function reportBug(error: unknown): void {
     node.observer.event('callFailed', {
       service: service.name,

@@ -17,7 +17,7 @@ import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.
 import { subscribers } from '../../../core/runtime/notifier.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { HealthState } from '../api-endpoints/grpc/health-state.ts'
-import { networkOf } from '../http/client-address.ts'
+import { networkOf, requireNoProxy } from '../http/client-address.ts'
 import { corsPolicy, isPreflight } from '../http/cors.ts'
 import { type Problem, type ProblemDocument, problem, problemOf } from '../http/problem.ts'
 import { gatewayFailures } from './failures.ts'
@@ -136,6 +136,8 @@ export async function gatewayServer(
       }
       if ('status' in admitted) return fail(exchange, admitted)
       const { limiter, handle } = admitted
+      if (limiter !== undefined && options.proxyHops === undefined)
+        requireNoProxy(exchange.remote, exchange.header('x-forwarded-for'), proxyRemedy)
       const client = originOf(exchange, proxyHops)
       const origin = trace === undefined ? client : { ...client, trace }
       const refusal = limiter && (await checkRateLimit(limiter, origin))
@@ -216,6 +218,9 @@ function toRouteView({ path, to, pool, counts }: Handler): object {
   const kind = pool !== undefined ? 'proxy' : to !== undefined ? 'procedure' : 'description'
   return { path, kind, to: to ?? null, ...counts, endpoints: pool?.states() ?? [] }
 }
+
+const proxyRemedy =
+  'set `proxyHops` of the gateway to the number of proxies, or to 0 to ignore the header'
 
 async function checkRateLimit(limiter: Limiter, { address }: Origin): Promise<Problem | undefined> {
   const allowance = await limiter.take(networkOf(address))

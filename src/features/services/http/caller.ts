@@ -7,7 +7,7 @@ import { networkOf } from './client-address.ts'
 export interface Caller {
   /** Separates its keys from those of others. `undefined` if the key does that by itself. */
   readonly scope: string | undefined
-  /** Its header credentials, or the subject of its JWT cookie. Unlike a session, these stay with one user. */
+  /** Its API key, or the subject of its JWT cookie. Unlike a session or a token, these stay with one user. */
   readonly user: string | undefined
   /** Its API key and cookies. A stored response is only for requests that have the same. */
   readonly proof: string | undefined
@@ -48,8 +48,14 @@ export function identifyCaller(
     return cookies.length > 0 ? cookies : networkOf(address)
   }
   const subjects = logins.flatMap(([, value]) => subjectOf(value) ?? [])
-  const text = JSON.stringify(scope())
-  return { scope: text, user: hasHeader ? text : subjects[0], proof }
+  const user = apiKey === undefined ? subjects[0] : JSON.stringify({ apiKey })
+  return { scope: JSON.stringify(scope()), user, proof }
+}
+
+/** The cookies that may say who calls, for a caller that no login cookie names. */
+export function otherCookies(header: string | undefined): readonly Cookie[] {
+  const stable = parseStableCookies(header)
+  return stable.some(([name]) => loginCookie.test(name)) ? [] : stable
 }
 
 /** The user that an `Authorization` header names: the user name of `Basic`, or the issuer and subject of a JWT. */

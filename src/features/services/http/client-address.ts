@@ -2,6 +2,7 @@
  * The address of an HTTP client, for the gateway and every adapter. Any client can write `X-Forwarded-For`, so only the
  * entries that trusted proxies have appended count.
  */
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { type Ipv6, parseIpv6 } from '../../../core/runtime/ipv6.ts'
 
 // Each request has an address, and this is several times faster than `ipaddr.js`.
@@ -46,6 +47,28 @@ export function forwardedAddress(
 ): string {
   const entry = proxyHops === 0 ? undefined : forwardedFor?.split(',').at(-proxyHops)
   return parseIpAddress(entry ?? '') ?? parseIpAddress(peer) ?? peer
+}
+
+/** Loopback, and the private, shared and link-local ranges. */
+const internalAddress =
+  /^(?:(?:10|127|192\.168|169\.254|172\.(?:1[6-9]|2\d|3[01])|100\.(?:6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.|::1$|f[cd][\da-f]{2}:|fe80:)/
+
+/**
+ * For a server that has no setting for proxies. If one of its own network forwards requests, all clients would have the
+ * address of that proxy. From a public address, the header is only the claim of a client.
+ * @throws {ConfigurationError}
+ */
+export function requireNoProxy(
+  peer: string,
+  forwardedFor: string | undefined,
+  remedy: string,
+): void {
+  if (!forwardedFor) return
+  const address = parseIpAddress(peer) ?? peer
+  if (!internalAddress.test(address) || forwardedAddress(peer, forwardedFor, 1) === address) return
+  throw new ConfigurationError(
+    `the request has X-Forwarded-For and comes from an internal address, but no proxy is trusted, so all clients would have one address and share one limit; ${remedy}`,
+  )
 }
 
 /**
