@@ -222,7 +222,8 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     expect(await post('once', eve, { other: 1 })).toMatchObject(reused)
     expect(await post('once?other', eve, { of: 'eve' })).toMatchObject(reused)
     const joe = { ...key, authorization: 'Bearer joe' }
-    expect((await post('once', joe, { of: 'eve' })).json.run).toBe(2)
+    expect(await post('once', joe, { of: 'eve' })).toMatchObject(problem(422, 'id-reused'))
+    expect((await post('once', joe, { of: 'joe' })).json.run).toBe(2)
     const runs = []
     for (const user of ['ann', 'bob', 'ann']) {
       runs.push((await post('once', { ...key, ...(await login(user)) })).json.run)

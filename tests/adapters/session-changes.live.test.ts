@@ -54,7 +54,7 @@ describe.each(Object.entries(frameworks))('%s', (_name, start) => {
     })
     return {
       status: response.status,
-      json: await response.json(),
+      json: await response.json().catch(() => undefined),
       cookie: response.headers.getSetCookie()[0]?.split(';')[0],
       isReplay: response.headers.has('idempotent-replayed'),
     }

@@ -22,26 +22,23 @@ const probe = { by: 0, min: Number.MIN_SAFE_INTEGER, max: Number.MIN_SAFE_INTEGE
 
 /** How long a call waits for an earlier one with its id and another amount, which may still be in flight. */
 const overlapMs = 5_000
-const rejectionsMax = 1_000
 
 export interface AmountContext {
   readonly records: RecordStore
   readonly timers: Timers
   readonly signal: AbortSignal
-  /** The records of this process's latest calls that changed nothing. No call needs to wait for those. */
-  readonly rejections: Set<string>
 }
 
 /**
  * Call it before the change.
- * @returns a function to call if the change was not applied.
- * @throws {KeyReusedError} the id has been applied with another amount.
+ * @returns a function to call if the change was not applied, which frees the id for another amount. It never rejects.
+ * @throws {KeyReusedError} the id has been applied with another amount, or still may be.
  */
 export async function recordAmount(
-  { records, timers, signal, rejections }: AmountContext,
+  { records, timers, signal }: AmountContext,
   subject: string,
   { space, key, by, id, retainMs }: CountedChange,
-): Promise<() => void> {
+): Promise<() => Promise<void>> {
   const record = {
     space: amountSpace,
     key: `${id.length}:${id}/${key}`,
@@ -49,41 +46,42 @@ export async function recordAmount(
     expiresInMs: retainMs,
   }
 
-  /** @returns the version of the record, if this call has written it. */
+  /** @returns the version of the record, if no other call relies on it. */
   async function write(): Promise<bigint | undefined> {
-    let version = await records.put({ ...record, expected: 'absent' })
-    let awaited = { value: '', forMs: 0 }
-    while (version === undefined) {
+    for (let waitedMs = 0; ; ) {
+      const version = await records.put({ ...record, expected: 'absent' })
+      if (version !== undefined) return version
       // In this order, because the record can change until the id is applied.
       const isApplied = (await records.add(space, key, { ...probe, id, retainMs })) !== undefined
       const existing = await records.get(amountSpace, record.key)
-      if (existing === undefined) return undefined
-      // The record of a call that was not applied is replaced, because it would expire too early.
-      const replace = () => records.put({ ...record, expected: existing.version })
-      if (existing.value === record.value) return isApplied ? undefined : replace()
-      if (isApplied) {
+      if (existing === undefined && isApplied) return undefined
+      if (existing === undefined) continue
+      if (existing.value === record.value) {
+        if (isApplied) return undefined
+        // The new version keeps the earlier call from deleting it, and it does not expire too early.
+        if ((await records.put({ ...record, expected: existing.version })) !== undefined)
+          return undefined
+        continue
+      }
+      if (isApplied || waitedMs >= overlapMs) {
+        const effect = isApplied ? 'has changed' : 'may still change'
         throw new KeyReusedError(
-          `the id "${id}" has changed ${subject} by ${existing.value}, and now comes with ${by}; give each change its own id, also a reversal`,
+          `the id "${id}" ${effect} ${subject} by ${existing.value}, and now comes with ${by}; give each change its own id, also a reversal`,
         )
       }
-      if (awaited.value !== existing.value) awaited = { value: existing.value, forMs: 0 }
-      if (awaited.forMs >= overlapMs || rejections.has(`${existing.version}/${record.key}`))
-        version = await replace()
-      else {
-        const pauseMs = Math.min(awaited.forMs + 10, overlapMs - awaited.forMs)
-        awaited.forMs += pauseMs
-        await sleep(timers, pauseMs, { signal })
-      }
+      const pauseMs = Math.min(waitedMs + 10, overlapMs - waitedMs)
+      waitedMs += pauseMs
+      await sleep(timers, pauseMs, { signal })
     }
-    return version
   }
 
   for (let tries = 1; ; tries += 1) {
     try {
       const version = await write()
-      return () => {
-        if (rejections.size >= rejectionsMax) rejections.clear()
-        rejections.add(`${version}/${record.key}`)
+      return async () => {
+        if (version === undefined) return
+        // If this fails, the id keeps its amount, and a call with another one is told so.
+        await records.put({ ...record, expected: version, expiresInMs: 0 }).catch(() => {})
       }
     } catch (cause) {
       if (outcomeOf(cause) !== 'unknown') throw cause

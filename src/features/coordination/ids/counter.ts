@@ -91,7 +91,6 @@ export function counter(node: HoldfastNode, name: string, options: CounterOption
 
 function createCounter(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
   const calls = trackCalls(node, `the counter "${name}"`)
-  const rejections = new Set<string>()
   const subjects = {
     add: `add() of the counter "${name}"`,
     tryAdd: `tryAdd() of the counter "${name}"`,
@@ -123,12 +122,12 @@ function createCounter(node: HoldfastNode, name: string, retainMs: number): Coun
       const addition = { by, ...bounds, ...once }
       if (id === undefined) return await addWithRetries(records, recordKey, addition)
       const onRejected = await recordAmount(
-        { records, timers: node.runtime.timers, signal, rejections },
+        { records, timers: node.runtime.timers, signal },
         `the key "${key}" of the counter "${name}"`,
         { space, key: recordKey, by, id, retainMs },
       )
       const number = await addWithRetries(records, recordKey, addition)
-      if (number === undefined) onRejected()
+      if (number === undefined) await onRejected()
       return number
     } finally {
       end()

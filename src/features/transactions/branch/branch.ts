@@ -40,6 +40,7 @@ import { requireSchema } from '../../../core/values/schema.ts'
 import { httpEndpoint } from '../remote/endpoint.ts'
 import type { BranchCall } from '../remote/wire.ts'
 import { undecided } from '../steps/step-context.ts'
+import { toIdempotencyKey } from '../steps/step-ids.ts'
 import { type BranchInput, readInput } from './accepted-input.ts'
 import { barrierExecutor } from './barrier.ts'
 import { batchExecutor, isBatchDatabase } from './batches.ts'
@@ -183,6 +184,11 @@ function requireDatabase(subject: string, { database, shardKey, prepare }: AnyOp
   )
 }
 
+function idempotencyKeyOf(id: string, { operation }: BranchCall): string {
+  if (operation === 'compensate') return toIdempotencyKey(id, 'undo')
+  return operation === 'confirm' || operation === 'cancel' ? toIdempotencyKey(id, operation) : id
+}
+
 function createBranch(
   node: HoldfastNode,
   name: string,
@@ -223,7 +229,14 @@ function createBranch(
     const timer = timers.schedule(timeoutMs, () =>
       deadline.abort(new DeadlineExceededError('unknown', `${subject} took over ${timeoutMs} ms`)),
     )
-    const context = { id: `${gid}/${branchId}`, gid, branchId, signal: deadline.signal }
+    const id = `${gid}/${branchId}`
+    const context = {
+      id,
+      idempotencyKey: idempotencyKeyOf(id, call),
+      gid,
+      branchId,
+      signal: deadline.signal,
+    }
     if (isFirstPhase(call) && !options.run) Object.assign(context, { [undecided]: true })
     let input: BranchInput | undefined
     deadlines.add(deadline)

@@ -18,8 +18,10 @@ import type { BranchInput } from './accepted-input.ts'
 export interface BranchContext<Tx> {
   /** The open transaction. Do not commit or keep it. */
   readonly tx: Tx
-  /** The same for every request of this branch: use it as the idempotency key in other systems. */
+  /** The same for every request of this branch. */
   readonly id: string
+  /** For calls of other systems. The same for every repeat, but different for each phase. */
+  readonly idempotencyKey: string
   readonly gid: string
   readonly branchId: string
   /** Aborts at the deadline. */

@@ -19,6 +19,7 @@ import {
   toStoredReason,
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
+import { checkCallOptions } from '../../../core/options/signal-option.ts'
 import type { Durable, End } from '../../../core/ports/durable.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import { completionWaiters } from '../../../core/primitives/decision/completion-waiters.ts'
@@ -174,7 +175,7 @@ function createChoreography<Event>(
   return {
     async wait(id, waitOptions) {
       requireOptions('options', waitOptions)
-      checkOptionNames(node, subject, waitOptions, runOptionNames)
+      checkCallOptions(node, subject, waitOptions, runOptionNames)
       return waiters.wait(keyOf(id), waitOptions?.signal)
     },
     async find(id) {

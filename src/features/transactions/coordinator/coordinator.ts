@@ -70,6 +70,7 @@ export class Coordinator {
   readonly waiters: CompletionWaiters<SettledCommit>
   readonly decisionWaiters: CompletionWaiters<SettledCommit>
   readonly #node: HoldfastNode
+  readonly #lateWork = new Set<Promise<void>>()
   readonly #runner: DecisionRunner
   readonly #log: Decisions
   /** By name, the highest version first. */
@@ -220,7 +221,8 @@ export class Coordinator {
   }
 
   async close(drainMs: number): Promise<void> {
-    await settledWithin(this.#node.runtime.timers, drainMs, this.#runner.drain())
+    const drained = this.#runner.drain().then(() => Promise.all(this.#lateWork))
+    await settledWithin(this.#node.runtime.timers, drainMs, drained)
     this.waiters.close()
     this.decisionWaiters.close()
     this.#removeSnapshot()
@@ -277,6 +279,10 @@ export class Coordinator {
     if (!isNew && matches) requireReadableValues(plan, ownership.state)
     const round = new Round(this.#node, plan, ownership, this.#runner)
     const span = childSpanOptions(ownership.state, 'consumer', { name, id: round.id, version })
+    round.onLateWork = (work) => {
+      this.#lateWork.add(work)
+      void work.finally(() => this.#lateWork.delete(work))
+    }
     round.onDecided = () => {
       this.decisionWaiters.onFinished(ownership.key, ifDecided(ownership))
       return this.#runner.beginFollowUp(ownership.key) ? 'continue' : 'no-slot'

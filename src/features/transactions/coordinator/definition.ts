@@ -14,6 +14,7 @@ import {
   requireText,
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, type OptionNames } from '../../../core/options/option-names.ts'
+import { checkCallOptions } from '../../../core/options/signal-option.ts'
 import type { BeginOptions, Durable, End, UntilOptions } from '../../../core/ports/durable.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { decisionRunnerOf } from '../../../core/primitives/decision/node-runner.ts'
@@ -109,7 +110,7 @@ export function defineCoordinated<Step extends object>(
   }
   function requireCallOptions(callOptions: (BeginOptions & UntilOptions) | undefined): void {
     requireOptions('options', callOptions)
-    checkOptionNames(node, callSubject, callOptions, runOptionNames)
+    checkCallOptions(node, callSubject, callOptions, runOptionNames)
     requireOneOf('until', callOptions?.until ?? 'ended', ['decided', 'ended'])
   }
   async function begin(

@@ -93,6 +93,8 @@ export class Round {
   finishTimeoutMs: number = Number.POSITIVE_INFINITY
   /** Called once the decision is stored, before the second phase. */
   onDecided: (() => 'continue' | 'no-slot') | undefined
+  /** Called with work that outlasts the round, and that a stop must wait for. */
+  onLateWork: ((work: Promise<void>) => void) | undefined
   /** The size of the state. Only transactions that store inputs, items or large results measure it. */
   #bytes: number | undefined
   #lastSave: Promise<void> | undefined
@@ -314,8 +316,10 @@ export class Round {
     const { node, plan, id, state } = this
     const { decode } = plan.inputValues // results have the codec of the input
     let results: unknown
+    const stepId = toStepId(node.runtime, `${plan.name}/${id}/${step.name}`, state.gid)
     return {
-      id: toStepId(node.runtime, `${plan.name}/${id}/${step.name}`, state.gid),
+      id: stepId,
+      idempotencyKey: stepId,
       attempt: isVote ? 1 : step.attempts,
       get results() {
         results ??= collectResults(state.steps, decode)

@@ -63,8 +63,8 @@ export interface IdempotencyOptions {
    */
   readonly database?: Driver<'database'>
   /**
-   * Declares that a refusal also proves that no earlier attempt took effect, as when every effect commits with `keep`.
-   * Otherwise a refusal after a failed attempt or a crash has the outcome `unknown`.
+   * Declares that a refusal also proves that no attempt took effect, as when every effect commits with `keep`.
+   * Otherwise a refusal that escapes from another call, or follows a failed attempt, has the outcome `unknown`.
    * @defaultValue false
    */
   readonly refusalIsFinal?: boolean

@@ -2,6 +2,7 @@
  * Implements `attempt.keep`: stores responses in the user's transactions, finds them for later attempts, and deletes them when
  * they expire.
  */
+
 import { outcomeOf } from '../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { Driver } from '../../../core/ports/driver.ts'
@@ -11,6 +12,7 @@ import { withJitterMs } from '../../../core/runtime/backoff.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { repeatUntilStopped } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { createDatabaseIdentity } from '../../../core/sql/database-identity/database-identity.ts'
 import { isMissingTable } from '../../../core/sql/join/join.ts'
 import { databaseOf, runWhenFree } from '../../../core/sql/leased-row/leased-row.ts'
 import type { LeasedRow } from '../../../core/sql/leased-row/types.ts'
@@ -21,6 +23,7 @@ import {
   deleteExpiredResponses,
   insertOrReadResponse,
   keepResponse,
+  otherDatabaseError,
   type ResponseRow,
   readResponse,
 } from './response-table.ts'
@@ -60,12 +63,16 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
   const store = async (): Promise<DatabaseStore> =>
     (await openDriver())?.database ?? node.port('database')
   const schema = database === undefined ? node.databaseSchema : database.schema
+  const identity = createDatabaseIdentity(node, {
+    subject: `keep() of idempotency "${name}"`,
+    table: 'holdfast_answer',
+    open: store,
+  })
   /** Attempts that have called `keep`. */
   const keeping = new WeakSet<KeyAttempt>()
   let isUsed = database !== undefined
   let isCleaning = false
 
-  /** If the user's transactions use a different database, the cleanup's failures reveal that responses pile up there. */
   function startCleanup(): void {
     if (isCleaning) return
     isCleaning = true
@@ -143,6 +150,7 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
   return {
     find,
     keep(tx, id, attempt, response) {
+      if (database === undefined && !node.hasEngine('database')) throw otherDatabaseError()
       isUsed = true
       keeping.add(attempt)
       const { onEarlierResponse } = attempt
@@ -151,6 +159,7 @@ export function createResponseStore(options: ResponseStoreOptions): ResponseStor
         onEarlierResponse,
         values,
         schema,
+        identity,
         leased: leasedRow(id, attempt),
       }
       const kept = keepResponse(tx, row, response)

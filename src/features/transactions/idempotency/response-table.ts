@@ -3,7 +3,12 @@
  * even if the process crashes right after the commit: a later attempt finds the stored response, rolls back, and returns it.
  */
 
-import { InvalidArgumentError, isRefusal, LeaseLostError } from '../../../core/errors/errors.ts'
+import {
+  ConfigurationError,
+  InvalidArgumentError,
+  isRefusal,
+  LeaseLostError,
+} from '../../../core/errors/errors.ts'
 import type { Encryption } from '../../../core/ports/data/encryption.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type {
@@ -14,7 +19,14 @@ import type {
   TransactionPart,
 } from '../../../core/ports/transaction.ts'
 import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
+import { locationSql } from '../../../core/runtime/text/database-location.ts'
+import {
+  type DatabaseIdentity,
+  type LocatedWrite,
+  readLocation,
+} from '../../../core/sql/database-identity/database-identity.ts'
 import { deleteExpired } from '../../../core/sql/join/delete-expired.ts'
+import { textOf } from '../../../core/sql/join/runner.ts'
 import { joinLeased, locking } from '../../../core/sql/leased-row/leased-row.ts'
 import type { LeasedRow } from '../../../core/sql/leased-row/types.ts'
 import { parseRecordText, recordText } from '../../../core/values/json/embedded.ts'
@@ -51,6 +63,8 @@ export interface KeepOptions extends ResponseRow {
   readonly values: Serializer
   /** The Postgres schema of the table. */
   readonly schema?: string | undefined
+  /** Of the database in which later attempts look for the response. */
+  readonly identity: DatabaseIdentity
   /** Called with the response that another attempt has committed, before `keepResponse` throws. */
   onEarlierResponse(response: StoredResponse): void
 }
@@ -58,6 +72,7 @@ export interface KeepOptions extends ResponseRow {
 /**
  * @returns the response as repeats will get it.
  * @throws {LeaseLostError} an earlier attempt has committed its response, so roll back.
+ * @throws {ConfigurationError} the transaction belongs to another database.
  */
 export function keepResponse<Tx extends Transaction, Response>(
   tx: Tx,
@@ -69,14 +84,45 @@ export function keepResponse<Tx extends Transaction, Response>(
   const encoded = encodeResponse(target.id, response, target.values)
   if (encoded.kind === 'error') throw new InvalidArgumentError(encoded.message)
   const stored = encoded.response
-  function* keep(dialect: SqlDialect): TransactionPart<Response> {
-    const first = yield* insertOrReadResponse(dialect, target, encoded)
-    if (first === undefined) return target.values.decode(stored) as Response
-    target.onEarlierResponse(first)
-    throw supersededError(target)
+  function* keep(dialect: SqlDialect): TransactionPart<Location> {
+    const row = yield* insertIfAbsent(dialect, target, encoded)
+    if (row === undefined) {
+      target.onEarlierResponse(yield* readFirstResponse(dialect, target))
+      throw supersededError(target)
+    }
+    return { dialect, location: row.location ?? (yield* readLocation(dialect)) }
   }
-  return joinLeased(tx, keep, target.schema)
+  function check(location: Location): Response | Promise<Response> {
+    const decode = () => target.values.decode(stored) as Response
+    return target.identity.require(tx, locatedWrite(target, location))?.then(decode) ?? decode()
+  }
+  const kept = joinLeased(tx, keep, target.schema) as Location | Promise<Location>
+  return (kept instanceof Promise ? kept.then(check) : check(kept)) as Joined<Tx, Response>
 }
+
+type Location = Pick<LocatedWrite, 'dialect' | 'location'>
+
+function locatedWrite({ id, request }: ResponseRow, location: Location): LocatedWrite {
+  return {
+    ...location,
+    // biome-ignore lint/correctness/useYield: no process reads the responses of another database
+    *isServed() {
+      return false
+    },
+    *undo() {
+      yield {
+        text: 'DELETE FROM holdfast_answer WHERE id = ? AND request = ?',
+        values: [id, request],
+      }
+    },
+    refusal: otherDatabaseError,
+  }
+}
+
+export const otherDatabaseError = (): ConfigurationError =>
+  new ConfigurationError(
+    'keep() got a transaction of a database in which later attempts would not look for the response; give idempotency() that database as its option database',
+  )
 
 const supersededError = ({ id }: ResponseRow): LeaseLostError =>
   new LeaseLostError(`another attempt at "${id}" has committed its answer; roll back`)
@@ -87,10 +133,14 @@ export function* insertOrReadResponse(
   target: ResponseRow,
   response: StoredResponse,
 ): TransactionPart<StoredResponse | undefined> {
-  const { id, request, forgetAtMs, encryption } = target
-  const text = encryption.encrypt(recordText(response), ['answer', id, request])
-  if (yield* insertIfAbsent(dialect, [id, request, text, Math.round(forgetAtMs)], target.leased))
-    return undefined
+  if (yield* insertIfAbsent(dialect, target, response)) return undefined
+  return yield* readFirstResponse(dialect, target)
+}
+
+function* readFirstResponse(
+  dialect: SqlDialect,
+  target: ResponseRow,
+): TransactionPart<StoredResponse> {
   const first = yield* readResponse(dialect, target)
   if (first === undefined) throw supersededError(target)
   return first
@@ -112,19 +162,27 @@ export function* readResponse(
   return row && parseRecordText(encryption.decrypt(String(row.answer), ['answer', id, request]))
 }
 
-/** It inserts without reading first, because two concurrent attempts would both read nothing. */
+/**
+ * It inserts without reading first, because two concurrent attempts would both read nothing.
+ * @returns `undefined` if the row exists. MySQL cannot return the location of its database.
+ */
 function* insertIfAbsent(
   dialect: SqlDialect,
-  values: readonly (string | number)[],
-  leased: LeasedRow | undefined,
-): TransactionPart<boolean> {
+  { id, request, forgetAtMs, encryption, leased }: ResponseRow,
+  response: StoredResponse,
+): TransactionPart<{ readonly location?: string } | undefined> {
+  const answer = encryption.encrypt(recordText(response), ['answer', id, request])
+  const values = [id, request, answer, Math.round(forgetAtMs)]
   const insert = 'INTO holdfast_answer (id, request, answer, forget_at) VALUES (?, ?, ?, ?)'
   if (dialect === 'mysql') {
     // An upsert that changes nothing counts as a row there, with the flags that clients set.
-    return (yield locking(leased, { text: `INSERT IGNORE ${insert}`, values })).changed === 1
+    const { changed } = yield locking(leased, { text: `INSERT IGNORE ${insert}`, values })
+    return changed === 1 ? {} : undefined
   }
-  const text = `INSERT ${insert} ON CONFLICT DO NOTHING RETURNING 1 AS kept`
-  return (yield locking(leased, { text, values })).rows.length === 1
+  const location = locationSql(dialect, 'holdfast_answer')
+  const text = `INSERT ${insert} ON CONFLICT DO NOTHING RETURNING ${location} AS location`
+  const [row] = (yield locking(leased, { text, values })).rows
+  return row && { location: textOf(row.location) }
 }
 
 export async function deleteExpiredResponses(

@@ -143,7 +143,8 @@ export function httpTransport(
         ],
       })
       if (reply instanceof Error) throw reply
-      reportsState = response.headers[versionHeader] !== undefined
+      // A proxy may respond in place of a `branch`.
+      reportsState ||= response.headers[versionHeader] !== undefined
       return reply
     },
   }

@@ -23,6 +23,7 @@ import type { SagaDefinition, SagaPlan } from './definition.ts'
 import { createDefinitionRegistry, isClaimable } from './definition-registry.ts'
 import { blockOnChangedDefinition, execute } from './executor.ts'
 import { createInputStore, inputLengthMax, joinExisting, validateInput } from './inputs.ts'
+import { requireSafeCallees } from './lost-rollbacks.ts'
 import { createOperatorActions } from './operator.ts'
 import { parkedMove } from './progress/parking.ts'
 import { createSagaWaiters, decisionOf } from './progress/waiters.ts'
@@ -133,6 +134,7 @@ export function createSagaEngine(
     const plan = registry.newest(name)
     const kind = kinds.get(name)
     if (kind === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
+    requireSafeCallees(plan, records)
     const id = requestedId ?? newId()
     requireText('id', id, 200)
     const text = joinTypes(plan.inputValues.stringify(input) ?? { text: 'null' })

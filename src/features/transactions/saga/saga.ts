@@ -21,7 +21,7 @@ import {
 } from '../../../core/options/arguments.ts'
 import { withDefault } from '../../../core/options/defaults.ts'
 import type { LastResort } from '../../../core/options/last-overload.ts'
-import { checkOptionNames } from '../../../core/options/option-names.ts'
+import { checkCallOptions } from '../../../core/options/signal-option.ts'
 import type {
   BeginOptions,
   Durable,
@@ -330,7 +330,7 @@ function createMethods(
   ): Promise<{ readonly id: string }> {
     requireBeginOptions(runOptions)
     requireIndependent(`saga "${name}"`, runOptions)
-    checkOptionNames(node, subject, runOptions, runOptionNames)
+    checkCallOptions(node, subject, runOptions, runOptionNames)
     const id = runOptions?.id
     return admit(() => defined.begin(input, id === undefined ? { isAwaited } : { id, isAwaited }))
   }
@@ -343,7 +343,7 @@ function createMethods(
     async wait(id: string, waitOptions?: UntilOptions) {
       requireText('id', id, 200)
       requireWaitOptions(waitOptions)
-      checkOptionNames(node, subject, waitOptions, runOptionNames)
+      checkCallOptions(node, subject, waitOptions, runOptionNames)
       const { signal, until } = waitOptions ?? {}
       const engine = await limitCall(
         runtime,

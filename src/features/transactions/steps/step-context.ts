@@ -33,6 +33,7 @@ export class CallContext implements StepContext<unknown> {
     },
   }
   readonly id: string
+  readonly idempotencyKey: string
   readonly attempt: number
   readonly results: unknown
   declare readonly signal: AbortSignal
@@ -45,6 +46,7 @@ export class CallContext implements StepContext<unknown> {
     limit: { readonly signal: AbortSignal },
   ) {
     this.id = call.id
+    this.idempotencyKey = call.idempotencyKey
     this.attempt = call.attempt
     this.results = call.results
     this.#limit = limit

@@ -35,3 +35,9 @@ export function toStepId(
   if (gid === undefined || id.length <= idLengthMax) return id
   return `${id.slice(0, idLengthMax - 33).toWellFormed()}~${deriveGid(id)}`
 }
+
+/** The first phase has the id itself. Other systems store these keys, so their format never changes. */
+export function toIdempotencyKey(id: string, phase: 'undo' | 'confirm' | 'cancel'): string {
+  const key = `${id}/${phase}`
+  return key.length <= idLengthMax ? key : `${deriveGid(id)}/${phase}`
+}

@@ -26,7 +26,7 @@ export type StoredResult<Result, Chosen = undefined> = [Chosen] extends [Codec]
 
 export interface SagaStep<Input, Results, Result, Stored = Result> {
   /**
-   * May run more than once for one saga, even concurrently on two machines: make it idempotent by `id`.
+   * May run more than once for one saga, even concurrently on two machines: make it idempotent by `idempotencyKey`.
    *
    * A refusal, returned or thrown, declares that this attempt changed nothing, and rolls the saga back at once. Any
    * other failure may have left an effect, also a refusal that escapes from another call, so the step is compensated. The result is stored, at most 16_384 characters.
@@ -121,8 +121,10 @@ export interface StepRetry {
 }
 
 export interface StepContext<Results> extends Required<Waiting> {
-  /** The same for every attempt of this step, and for its compensation: use it as the idempotency key. */
+  /** The same for every attempt of this step, and for its compensation, confirm or cancel. A `participant` pairs them by it. */
   readonly id: string
+  /** For calls of other systems. The same for every attempt, but different for `run` and `compensate`, and for `try`, `confirm` and `cancel`. */
+  readonly idempotencyKey: string
   /** The number of this attempt, from 1. */
   readonly attempt: number
   /** The results of earlier steps, by name. Each call gets a copy. */

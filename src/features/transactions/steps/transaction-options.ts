@@ -74,11 +74,9 @@ export const retainedOptionNames: OptionNames = optionNames<RetainedOptions<unkn
   { ...transactionOptions, retainMs: true, codec: true },
   aliases,
 )
-/** `begin` and `wait` take them too, so that one object serves all three. The last four let a step pass its context on. */
-export const runOptionNames: OptionNames = optionNames<
-  BeginOptions & UntilOptions & Record<'attempt' | 'results' | 'result' | 'index', never>
->(
-  { id: true, signal: true, until: true, attempt: true, results: true, result: true, index: true },
+/** `begin` and `wait` take them too, so that one object serves all three. */
+export const runOptionNames: OptionNames = optionNames<BeginOptions & UntilOptions>(
+  { id: true, signal: true, until: true },
   { key: 'id', workflowId: 'id', workflowID: 'id', idempotencyKey: 'id', jobId: 'id' },
 )
 

@@ -32,7 +32,7 @@ export function tccParticipants(steps: readonly TccHandlers[], round: Round): Pa
     const step = round.step(index)
     // Only a refusal says that nothing is reserved: a try that failed may have got halfway.
     if (ending === 'refused') step.doubt = undefined
-    else if (ending !== 'done') void awaitLateResult(index, returned)
+    else if (ending !== 'done') round.onLateWork?.(awaitLateResult(index, returned))
     else if (hasResult(step)) {
       results.set(index, step.result)
       await saveResult(round, index)
@@ -74,7 +74,7 @@ export function tccParticipants(steps: readonly TccHandlers[], round: Round): Pa
       // This owner lost the transaction, so its successor may lack the last results.
       const isLost =
         round.ownership.outcome === undefined || round.ownership.stopped instanceof LeaseLostError
-      if (isLost && results.size > 0) void addLateResults(round, results)
+      if (isLost && results.size > 0) round.onLateWork?.(addLateResults(round, results))
     },
   }
 }

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { counter } from '../../../../src/features/coordination/ids/counter.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
@@ -37,5 +38,21 @@ it(
       expect(results).toContain(total)
       expect(results).toEqual(amounts.map((by) => (BigInt(by) === total ? total : 'id-reused')))
     }
+  }),
+)
+
+it(
+  'a slow call keeps its id, however long another amount waits for it',
+  withNode(async ({ node }) => {
+    const stock = counter(node, 'stock')
+    const records = await node.port('records')
+    const add = records.add.bind(records)
+    vi.spyOn(records, 'add').mockImplementationOnce((...values) =>
+      sleep(node.runtime.timers, 8_000).then(() => add(...values)),
+    )
+    const slow = stock.add('soap', 5, { id: 'a' })
+    await sleep(node.runtime.timers, 100)
+    await expect(stock.add('soap', 3, { id: 'a' })).rejects.toMatchObject({ code: 'id-reused' })
+    expect(await slow).toBe(5n)
   }),
 )

@@ -2,6 +2,8 @@
  * Answers kept in transactions of real databases: attempts at once, of which one commits.
  */
 
+import { idempotency } from '../../../../src/api/transactions.ts'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -22,6 +24,7 @@ import { holdfast } from '../../../../src/node/index.ts'
 const node = holdfast({ namespace: 'shop', secrets: ['s'.repeat(32)] })
 const { encryption } = node
 const values = createSerializer('a response')
+const identity = { require() {} }
 const engineSuite = engineSuiteWith(describe)
 
 interface Connection {
@@ -49,7 +52,7 @@ async function contend({ connect, effects }: Database, begin: string): Promise<v
             first = response
           }
           const place = { id, request: 'x', forgetAtMs: 1, onEarlierResponse, values }
-          const reply = await keepResponse(connection, { ...place, encryption }, { number })
+          const reply = await keepResponse(connection, { ...place, encryption, identity }, { number })
           await connection.query('COMMIT')
           results.get(id)?.add(JSON.stringify(reply))
           return
@@ -97,6 +100,17 @@ engineSuite('postgres', 'answers kept on Postgres', () => {
       await contend({ connect: () => pool.connect(), effects }, `BEGIN ISOLATION LEVEL ${level}`)
     },
   )
+
+  test('keep refuses a transaction of another database, and leaves no row there', async () => {
+    await pool.query('CREATE DATABASE other')
+    const url = Object.assign(new URL(server.url), { pathname: '/other' }).href
+    await using shop = holdfast({ namespace: 'shop', otherwise: postgres(url), observe: [] })
+    const charges = idempotency(shop, 'charge', { ttlMs: 10_000 })
+    const keep = ({ keep }) => postgres(pool).transaction(async (tx) => keep(tx, 1).catch(String))
+    const { response } = Object(await charges.run('a', 1, keep))
+    expect(response).toContain('as its option database')
+    expect((await pool.query("SELECT FROM holdfast_answer WHERE id LIKE 'shop/%'")).rowCount).toBe(0)
+  })
 })
 
 engineSuite('mariadb', 'answers kept on MariaDB', () => {

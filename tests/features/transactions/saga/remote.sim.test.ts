@@ -3,7 +3,7 @@
  */
 import { describe, expect, it, vi } from 'vitest'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
-import { saga, tcc } from '../../../../src/api/transactions.ts'
+import { remoteBranch, saga, tcc } from '../../../../src/api/transactions.ts'
 import { UnavailableError } from '../../../../src/core/errors/errors.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 import { define, fail, fakeRemote, never, pass, rewriteState } from './fixtures.ts'
@@ -172,5 +172,23 @@ it(
     })
     expect((await outer.run(1)).reason).toContain('would commit on its own')
     expect(remote.requests).toEqual([])
+  }),
+)
+
+it(
+  'a log that can lose a rollback takes no saga whose callee has turned out to be no branch',
+  withNode(async ({ node }) => {
+    const records = await node.port('records')
+    records.capabilities = { ...records.capabilities, forgets: 'on-failover' }
+    const orderOf = (name: string, headers: Record<string, string>) =>
+      saga(node, name).step('pay', {
+        remote: remoteBranch('http://127.0.0.1/', {
+          fetch: async () => new Response('', { headers }),
+        }),
+      })
+    const own = orderOf('own', { 'holdfast-wire': '1' })
+    const foreign = orderOf('foreign', {})
+    for (const order of [own, own, foreign]) await order.run({})
+    await expect(foreign.run({})).rejects.toMatchObject({ code: 'capability-missing' })
   }),
 )

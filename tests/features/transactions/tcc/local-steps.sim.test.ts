@@ -1,5 +1,5 @@
 /** What local steps and callers of a TCC get: ids, results, items and the early decision. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { saga, tcc } from '../../../../src/api/transactions.ts'
 import { refuse } from '../../../../src/core/errors/errors.ts'
 import type { HoldfastNode } from '../../../../src/core/ports/node.ts'
@@ -121,6 +121,44 @@ it.each([150, 60_000])(
       expect(got).toEqual([undefined, 'hold', 'hold'])
       expect(await book.find('x')).toMatchObject({ end: { status: 'rolled-back' } })
     })(),
+)
+
+it(
+  'a stop waits for a result that comes too late, and stores it',
+  withNode(async ({ node }) => {
+    const book = tcc(node, 'book').step('card', {
+      ...noop,
+      timeoutMs: 100,
+      try: () => sleep(node.runtime.timers, 2_000).then(() => 'hold'),
+    })
+    await book.run(1)
+    const put = vi.spyOn(await node.port('records'), 'put')
+    await node.stop()
+    expect(put).toHaveBeenCalledWith(
+      expect.objectContaining({ value: expect.stringContaining('"hold"') }),
+    )
+  }),
+)
+
+it(
+  'each call of a step has its own idempotency key, which a retry keeps',
+  withNode(async ({ node }) => {
+    const keys: string[] = []
+    function note(_: unknown, { id, idempotencyKey }): void {
+      if (keys.push(idempotencyKey.replace(id, 'ID')) === 2) throw new Error('down')
+    }
+    const end = (isRefused: boolean) => (isRefused ? refuse('no') : 0)
+    const book = tcc<boolean>(node, 'book')
+      .step('a', { try: note, confirm: note, cancel: note })
+      .step('b', { ...noop, try: end })
+    const order = saga<boolean>(node, 'order')
+      .step('a', { run: note, compensate: note })
+      .step('b', { run: end })
+    await book.run(false)
+    await book.run(true)
+    await order.run(true)
+    expect(keys).toEqual(['ID', 'ID/confirm', 'ID/confirm', 'ID', 'ID/cancel', 'ID', 'ID/undo'])
+  }),
 )
 
 it(

@@ -1,7 +1,9 @@
 /**
  * The second phase: sends the decision to the branches, and ends the transaction.
  */
+
 import type { BranchOutcome } from '../../../../core/ports/database-store.ts'
+import { toIdempotencyKey } from '../../steps/step-ids.ts'
 import type { Participants } from '../protocol.ts'
 import { finishRemotely } from '../remote-calls.ts'
 import type { Round } from '../round.ts'
@@ -16,11 +18,15 @@ export async function finishBranch(
 ): Promise<void> {
   const step = round.step(index)
   step.attempts += 1
-  const ending = await round.call(index, 'finish', (context) =>
-    step.joined || round.definitionOf(index)?.remote
-      ? finishRemotely(round, index, decided, context)
-      : participants.finish(index, decided, context),
-  )
+  const ending = await round.call(index, 'finish', (context) => {
+    if (step.joined || round.definitionOf(index)?.remote)
+      return finishRemotely(round, index, decided, context)
+    const idempotencyKey = toIdempotencyKey(
+      context.id,
+      decided === 'committed' ? 'confirm' : 'cancel',
+    )
+    return participants.finish(index, decided, Object.assign(context, { idempotencyKey }))
+  })
   if (ending.kind !== 'done' || ending.result === 'ongoing') return
   step.doubt = undefined
   step.status = ending.result === 'committed' ? 'done' : 'undone'

@@ -8,7 +8,7 @@ import { isThrottled, rejectionOf } from '../../../../core/primitives/remote-bra
 import { toBranchId } from '../../../../core/primitives/remote-branch/ids.ts'
 import type { BranchCaller, RemoteBranch } from '../../../../core/primitives/remote-branch/types.ts'
 import { CallContext } from '../../steps/step-context.ts'
-import { toStepId } from '../../steps/step-ids.ts'
+import { toIdempotencyKey, toStepId } from '../../steps/step-ids.ts'
 import type { PlannedStep } from '../definition.ts'
 import { type Derived, toDerived } from '../progress/partial-results.ts'
 import type { SagaState, StepState } from '../state.ts'
@@ -82,7 +82,11 @@ function callWith(
   const id = toStepId(caller.runtime, `${plan.name}/${sagaId}/${progress.name}`, state.gid)
   attempt.isCalled = true
   if (run === undefined || compensate === 'remote') return send(caller, attempt, limit, id, input)
-  const context = new CallContext({ id, attempt: attempt.number, results, sagaId, epoch }, limit)
+  const idempotencyKey = move.kind === 'run' ? id : toIdempotencyKey(id, 'undo')
+  const context = new CallContext(
+    { id, idempotencyKey, attempt: attempt.number, results, sagaId, epoch },
+    limit,
+  )
   if (item !== undefined) {
     // A copy of an earlier list for every item would be quadratic, so it is made on demand.
     let copy: unknown
