@@ -7,6 +7,7 @@ export interface Process {
   readonly api
   readonly node
   readonly isReader: boolean
+  readonly database?: unknown
   /** Runs the work in a transaction of the application's database. Absent on an engine without SQL. */
   readonly inTransaction?: (work: (tx) => unknown) => Promise<unknown>
 }
@@ -21,7 +22,7 @@ export interface Feature {
   define(process: Process): Carrier
 }
 
-const poll = { timeout: 30_000, interval: 5 }
+const poll = { timeout: 15_000, interval: 5 }
 const concurrency = 4
 
 /** For a feature that delivers its values. */
@@ -163,7 +164,7 @@ export const features: Record<string, Feature> = {
   },
 
   tcc: {
-    needs: 'all',
+    needs: 'sql',
     define: ({ api, node }) =>
       durable(
         api
@@ -185,8 +186,8 @@ export const features: Record<string, Feature> = {
 
   participant: {
     needs: 'sql',
-    define({ api, node, inTransaction }) {
-      const participant = api.participant(node, 'participant')
+    define({ api, node, database, inTransaction }) {
+      const participant = api.participant(node, 'participant', { database })
       const apply = (id: string, value?: unknown) =>
         inTransaction((tx) => participant.apply(tx, id, () => value))
       return { write: apply, read: apply }

@@ -35,7 +35,7 @@ export interface Plan {
   readonly readerBuild?: () => string
 }
 
-async function apiOf(engine: Engine, build?: string) {
+export function apiOf(engine: Engine, build?: string) {
   const modules = ['', '/coordination', '/data', '/messaging', '/services', '/transactions']
   const paths = [...modules, '/drivers/sqlite', `/drivers/${engine}`].map((one) => `holdfast${one}`)
   const load = createRequire(join(build ?? process.cwd(), 'package.json'))
@@ -48,7 +48,10 @@ function connect(api, engine: Engine, url: string, folder: string, cleanUps: (()
     const pool = engine === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url)
     cleanUps.push(() => pool.end())
     const database = api[engine](pool)
-    return { options: { otherwise: database, database }, inTransaction: (work) => database.transaction(work) }
+    return {
+      options: { otherwise: database, database },
+      inTransaction: (work) => database.transaction(work),
+    }
   }
   if (engine === 'redis') return { options: { otherwise: api.redis(url) } }
   const file = join(folder, 'store.db')
@@ -66,7 +69,10 @@ function connect(api, engine: Engine, url: string, folder: string, cleanUps: (()
       connection.exec('COMMIT')
     }
   }
-  return { options: { database: api.sqlite(connection), otherwise: api.sqlite(file) }, inTransaction }
+  return {
+    options: { database: api.sqlite(connection), otherwise: api.sqlite(file) },
+    inTransaction,
+  }
 }
 
 export function testRoundTrips({ engine, isEncrypted, runs, readerBuild }: Plan): void {
@@ -88,13 +94,13 @@ export function testRoundTrips({ engine, isEncrypted, runs, readerBuild }: Plan)
         engine === 'sqlite' ? undefined : await Reflect.get(engines, `${engine}Server`)()
       cleanUps.push(() => server?.stop())
       for (const isReader of [true, false]) {
-        const api = await apiOf(engine, isReader ? readerBuild?.() : undefined)
+        const api = apiOf(engine, isReader ? readerBuild?.() : undefined)
         const { options, inTransaction } = connect(api, engine, server?.url, folder, cleanUps)
         const secrets = isEncrypted && { secrets: ['a secret of at least thirty-two characters'] }
         const common = { namespace: 'shop', singleton: false, observe: [], listen: '127.0.0.1:0' }
         const node = api.holdfast({ ...common, ...options, ...secrets })
         cleanUps.push(() => node.stop())
-        const process = { api, node, isReader, inTransaction }
+        const process = { api, node, isReader, database: options.database, inTransaction }
         sides.push(Object.fromEntries(names.map((name) => [name, features[name].define(process)])))
         await node.start()
       }

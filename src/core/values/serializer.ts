@@ -6,7 +6,7 @@ import { errorMessage } from '../errors/describe-error.ts'
 import { FormatTooNewError, InvalidArgumentError, SchemaMismatchError } from '../errors/errors.ts'
 import type { Codec } from './codec.ts'
 import { embed, typesOf } from './json/embedded.ts'
-import { type EncodedJson, encodeJson, jsonForOthers } from './json/encode.ts'
+import { type EncodedJson, encodeJson, jsonForOthers, requireJsonForOthers } from './json/encode.ts'
 import { restore } from './json/restore.ts'
 import { isStackOverflow, nestingError, requireEncodedDepth } from './nesting.ts'
 
@@ -34,9 +34,13 @@ export interface Serializer {
   requireReadable(stored: unknown): unknown
 }
 
-/** @param subject for messages: `the payload of queue "orders"`. */
-export function createSerializer(subject: string, codec?: Codec): Serializer {
+/**
+ * @param subject for messages: `the payload of queue "orders"`.
+ * @param isSentOn the value goes to another program later, so what JSON would drop is refused now.
+ */
+export function createSerializer(subject: string, codec?: Codec, isSentOn = false): Serializer {
   function stringify(value: unknown): EncodedValue | undefined {
+    if (isSentOn) requireJsonForOthers(subject, value)
     if (codec === undefined) return encodeJson(subject, value)
     let json: unknown
     try {

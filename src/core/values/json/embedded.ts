@@ -51,6 +51,10 @@ export function embed({ text, types }: EncodedJson): unknown {
 export const typesOf = (embedded: unknown): string | undefined =>
   embedded instanceof AnnotatedJson ? embedded.types : undefined
 
+/** Only the JSON, for the views of operators, which are sent as JSON. */
+export const jsonOf = (embedded: unknown): unknown =>
+  embedded instanceof AnnotatedJson ? embedded.json : embedded
+
 export const embedText = (joined: string): unknown => embed(splitTypes(joined))
 
 /** The reverse of `embedText`. */

@@ -72,6 +72,11 @@ export function encodeJson(
 export const jsonForOthers = (subject: string, value: unknown): string | undefined =>
   encodeJson(subject, value, { isForOthers: true })?.text
 
+/** @throws {InvalidArgumentError} as `jsonForOthers`. */
+export function requireJsonForOthers(subject: string, value: unknown): void {
+  if (!isPlainJson(value)) jsonForOthers(subject, value)
+}
+
 /** Whether the value comes back from JSON as it is, apart from members that are `undefined`. It allocates nothing. */
 export function isPlainJson(value: unknown, levels: number = plainDepthMax): boolean {
   if (typeof value === 'number') return isJsonNumber(value)
@@ -87,7 +92,7 @@ export function isPlainJson(value: unknown, levels: number = plainDepthMax): boo
   if (!isPlainObject(value)) return false
   for (const key in value) {
     const member = (value as Record<string, unknown>)[key]
-    if (typeof member === 'string' || member === undefined) continue
+    if (typeof member === 'string' || typeof member === 'boolean' || member === undefined) continue
     if (!isPlainJson(member, levels - 1)) return false
   }
   return true

@@ -168,6 +168,7 @@ export const isJsonNumber = (number: unknown): boolean =>
 
 /** `Object` for a plain object and for most instances. Not `instanceof`: values also come from other realms, such as Jest's. */
 export function kindNameOf(value: object): string {
+  if (Object.getPrototypeOf(value) === Date.prototype) return 'Date'
   const name = Object.prototype.toString.call(value).slice(8, -1)
   return name === 'Uint8Array' && globals.Buffer?.isBuffer(value) ? 'Buffer' : name
 }

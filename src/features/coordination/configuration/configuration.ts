@@ -112,9 +112,13 @@ export function seenValuesOf(part: object): readonly SeenValue[] {
  * Defines a shared configuration whose type has instances of classes. After the first update they are plain data.
  *
  * @example
- * const sale = configuration(node, 'sale', { initial: { endsAt: new Date(0) } })
+ * class Sale {
+ *   percent = 10
+ *   isOn() { return this.percent > 0 }
+ * }
+ * const sale = configuration(node, 'sale', { initial: new Sale() })
  * await node.start()
- * const endsAt = new Date(sale.current().endsAt)
+ * const { percent } = sale.current()
  */
 export function configuration<Value>(
   node: HoldfastNode,

@@ -13,6 +13,8 @@ export interface SenderInternals {
   readonly optionNames: OptionNames
   /** @throws {InvalidArgumentError} the destination cannot honor an option. */
   checkOptions?(options: MessageOptions): void
+  /** Whether other programs read the payloads. `undefined` until the store is open; the relay checks again. */
+  isForOthers?(): boolean | undefined
   /** As `QueueStore.cancelledAgoMs`. Absent for a topic. */
   cancelledAgoMs?(id: string): Promise<number | undefined>
   /**

@@ -77,16 +77,9 @@ export function remoteDestination(
     },
   }
   const owner = `${kind === 'outbox' ? kind : 'transactional message'} "${name}"`
-  const payloads = createPayloads(owner, {})
   senders.set(destination, {
-    payloads: {
-      ...payloads,
-      encodeNow(payload) {
-        const { text, form } = payloads.encodeNow(payload).body
-        // There is no schema that could make it a promise.
-        return { body: new Body(payloads.forOthers(text) as string, form), checking: undefined }
-      },
-    },
+    payloads: createPayloads(owner, {}),
+    isForOthers: () => true,
     optionNames: names,
     checkOptions(options) {
       for (const option of ['delayMs', 'urgent', 'coalesce', 'throttle', 'headers'] as const) {

@@ -12,6 +12,7 @@ import { requireLength, requireOptions } from '../../../core/options/arguments.t
 import { checkOptionNames } from '../../../core/options/option-names.ts'
 import { encryptedBodyBytesMax, requireEncryptable } from '../../../core/ports/data/encryption.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { catchRejection } from '../../../core/runtime/lifecycle/guarded-call.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { joinTypes, splitTypes } from '../../../core/values/json/text.ts'
 import { restoreValue } from '../../../core/values/serializer.ts'
@@ -80,9 +81,11 @@ export function prepareMessage(
     options,
   }: { readonly id: string; readonly payload: unknown; readonly options: SentLater },
 ): PreparedMessage {
-  const { payloads } = internalsOf(to)
+  const { payloads, isForOthers } = internalsOf(to)
   const { body, checking } = payloads.encodeNow(payload)
   checking?.catch(() => {}) // if the caller does not await it, the relay validates again and dead-letters it
+  // The relay would find it only after the commit.
+  if (isForOthers?.()) catchRejection(payloads.forOthers(body.text), () => {})
   const { form } = body
   const { text: json, types } = splitTypes(body.text)
   // The annotations take more room in the body than in the row.

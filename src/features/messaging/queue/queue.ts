@@ -296,6 +296,7 @@ function createQueue<Payload>(
   senders.set(part, {
     payloads,
     optionNames: messageOptionNames,
+    isForOthers: () => lazy.current()?.store.isExisting?.(name),
     cancelledAgoMs: async (id) => (await lazy.open()).store.cancelledAgoMs?.(name, id),
   })
   return part

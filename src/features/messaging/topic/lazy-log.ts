@@ -11,6 +11,8 @@ export interface LazyLog {
   readonly node: HoldfastNode
   readonly name: string
   open(): Promise<LogStore>
+  /** `undefined` until the store is open. */
+  isExisting(): boolean | undefined
   /** For `node.start()`. It throws on permanent errors, and leaves a failed declaration to be retried on use. */
   start(): Promise<void>
 }
@@ -46,8 +48,10 @@ export function createLazyLog(
   name: string,
   { retainMs, partitions }: Partial<LogShape>,
 ): LazyLog {
+  let isExisting: boolean | undefined
   async function openNow(): Promise<LogStore> {
     const store = await node.port('logs')
+    isExisting = store.isExisting?.(name)
     await node.nameClaims?.claim('topic', name)
     // Omitted settings keep their stored values.
     const shape = await store.declare(name, {
@@ -69,6 +73,7 @@ export function createLazyLog(
     node,
     name,
     open,
+    isExisting: () => isExisting,
     async start() {
       await node.port('logs')
       await open().catch((error: unknown) => {

@@ -195,6 +195,6 @@ function createTopic<Payload>(
       await log.start()
     },
   }
-  senders.set(part, { payloads, optionNames: entryOptionNames })
+  senders.set(part, { payloads, optionNames: entryOptionNames, isForOthers: log.isExisting })
   return part
 }

@@ -22,6 +22,7 @@ import { requireRemote } from '../../../core/primitives/remote-branch/require-re
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { requireCodec } from '../../../core/values/codec.ts'
 import { embedText, sortedText } from '../../../core/values/json/embedded.ts'
+import { requireJsonForOthers } from '../../../core/values/json/encode.ts'
 import { createSerializer } from '../../../core/values/serializer.ts'
 import { type JoinOptions, parseJoins } from '../joins/join-options.ts'
 import { registrationEndpoint } from '../joins/registration.ts'
@@ -124,6 +125,8 @@ export function defineCoordinated<Step extends object>(
     requireText('id', id, 200)
     // Copy the input now, because the caller may change it while this call waits.
     const newest = part.newest(name)
+    const isSentOn = newest.steps.some((step) => step.remote && !step.input && !step.items)
+    if (isSentOn && !newest.options.input) requireJsonForOthers(`input of ${label}`, input)
     const stored = embedText(
       sortedText(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
     )
@@ -211,7 +214,7 @@ function addStep(
   const timeoutMs = plan.protocol.add(subject, step as never)
   const { codec } = plan.options
   const values = createSerializer(`the result of ${subject}`, codec)
-  const inputValues = createSerializer(`the input of ${subject}`, codec)
+  const inputValues = createSerializer(`the input of ${subject}`, codec, remote !== undefined)
   plan.steps.push({
     name,
     timeoutMs,

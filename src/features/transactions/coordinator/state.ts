@@ -7,7 +7,7 @@ import type { BranchOutcome } from '../../../core/ports/database-store.ts'
 import type { DecidedEnd, DurableView, End } from '../../../core/ports/durable.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision } from '../../../core/primitives/decision/types.ts'
-import { recordBytes } from '../../../core/values/json/embedded.ts'
+import { jsonOf, recordBytes } from '../../../core/values/json/embedded.ts'
 import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
@@ -195,8 +195,6 @@ export const isUndecided = ({ outcome, state }: Pick<StoredCommit, 'outcome' | '
   outcome === undefined && state?.arbiter === undefined && !state?.isVoteOver
 
 /** For callers that have no definition. Each reads the record again, so nothing is shared. */
-const asStored: ResultReader = (stored) => stored
-
 export function collectResults(
   steps: readonly BranchState[],
   read: ResultReader,
@@ -222,7 +220,7 @@ export const hasEnded = (state: CommitState | null): boolean =>
 export function toEnd(
   state: CommitState | null,
   decision: CommitDecision | undefined,
-  read: ResultReader = asStored,
+  read: ResultReader = jsonOf,
 ): End<unknown> | undefined {
   return decision && hasEnded(state) ? toResult(state, decision, read) : undefined
 }
@@ -251,7 +249,7 @@ function toResult(
 
 export function toCommitView(
   stored: StoredCommit,
-  read: ResultReader = asStored,
+  read: ResultReader = jsonOf,
 ): DurableView<End<unknown>> {
   const { key, state, outcome } = stored
   const [, name = ''] = key.split('/')

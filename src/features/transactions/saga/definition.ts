@@ -275,7 +275,7 @@ function planStep(
     ),
     refusalIsFinal,
     resultValues: createSerializer(`the result of ${subject}`, codec),
-    inputValues: createSerializer(`the input of ${subject}`, codec),
+    inputValues: createSerializer(`the input of ${subject}`, codec, isRemote),
     ...target,
   }
 }

@@ -15,6 +15,7 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { canonicalJson } from '../../../core/values/canonical-json.ts'
 import { embedText } from '../../../core/values/json/embedded.ts'
+import { requireJsonForOthers } from '../../../core/values/json/encode.ts'
 import { joinTypes } from '../../../core/values/json/text.ts'
 import { resumeParked } from '../steps/parking.ts'
 import { createGid } from '../steps/step-ids.ts'
@@ -137,6 +138,8 @@ export function createSagaEngine(
     requireSafeCallees(plan, records)
     const id = requestedId ?? newId()
     requireText('id', id, 200)
+    const isSentOn = plan.steps.some((step) => step.remote && !step.derive && !step.scopes)
+    if (isSentOn && !plan.input) requireJsonForOthers(`input of saga "${name}"`, input)
     const text = joinTypes(plan.inputValues.stringify(input) ?? { text: 'null' })
     requireLength(`input of saga "${name}"`, text, inputLengthMax)
     const key = keyOf(name, id)

@@ -8,10 +8,10 @@ import type { DecisionRunner } from '../../../core/primitives/decision/decision-
 import { parkedWatch } from '../../../core/primitives/decision/parked-watch.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision, Decisions } from '../../../core/primitives/decision/types.ts'
-import { restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
+import { jsonOf, restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
 import { parkedSince, type TransactionListing } from '../steps/listing.ts'
 import { toStepSummary } from '../steps/step-summary.ts'
-import { type DefinitionRegistry, resultReader } from './definition-registry.ts'
+import type { DefinitionRegistry } from './definition-registry.ts'
 import {
   collectResults,
   parkedOf,
@@ -106,7 +106,7 @@ export function toSagaOutcome<Results>(
 
 export function toDurableView<Results>(
   saga: StoredSaga,
-  read: ResultReader = resultReader(undefined),
+  read: ResultReader = jsonOf,
 ): DurableView<End<Results>> {
   const { name, id, status, steps, parked } = toSagaView(saga)
   const stepViews = steps.map(

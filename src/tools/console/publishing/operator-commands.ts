@@ -12,6 +12,8 @@ import {
 } from '../../../core/options/arguments.ts'
 import type { Durable } from '../../../core/ports/durable.ts'
 import type { HoldfastNode, Pausable } from '../../../core/ports/node.ts'
+import { isPlainJson } from '../../../core/values/json/encode.ts'
+import { parseValue, stringifyValue } from '../../../core/values/json/text.ts'
 import type { Cache } from '../../../features/caches/cache.ts'
 import { reservedPrefix } from '../../../features/caches/entries/keys.ts'
 import { readHotKeys, type WithHotKeys } from '../../../features/caches/monitoring/section.ts'
@@ -19,6 +21,7 @@ import type { Configuration } from '../../../features/coordination/configuration
 import type { Candidate } from '../../../features/coordination/election/candidate.ts'
 import type { Queue } from '../../../features/messaging/queue/queue.ts'
 import { evictLease } from '../work/locks/reader.ts'
+import { fromPlainJson, toPlainJson } from '../work/values.ts'
 import type { DeadLetterSummary, ListedHotKey, NodeInfo } from './sections.ts'
 
 type Commands = Readonly<Record<string, (node: HoldfastNode, input: never) => Promise<unknown>>>
@@ -55,7 +58,8 @@ const readCommands: Commands = {
     )
     const part = requirePart<Configuration<unknown>>(node, 'configuration', name)
     await part.ready()
-    return { value: part.current(), history: seenValuesOf(part) }
+    const history = seenValuesOf(part).map((seen) => ({ ...seen, value: toEditable(seen.value) }))
+    return { value: toEditable(part.current()), history }
   },
 }
 
@@ -112,10 +116,15 @@ const writeCommands: Commands = {
     requirePart<Configuration<unknown>>(node, 'configuration', input.name).update((current) => {
       if (input.value === undefined)
         throw new InvalidArgumentError('value is absent; expected JSON')
-      if (JSON.stringify(current) === JSON.stringify(input.expected)) return input.value
+      if (JSON.stringify(toEditable(current)) === JSON.stringify(input.expected))
+        return fromPlainJson(input.value)
       throw refuse('another operator or process has changed it meanwhile; nothing was saved')
     }),
 }
+
+/** An operator who changes one member must not turn the dates of the others into text. */
+const toEditable = (value: unknown): unknown =>
+  isPlainJson(value) ? value : toPlainJson(parseValue(stringifyValue('the value', value) ?? 'null'))
 
 /** @returns functions that unregister the commands and the snapshot. */
 export function offerOperatorCommands(node: HoldfastNode): (() => void)[] {

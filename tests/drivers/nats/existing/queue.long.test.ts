@@ -18,6 +18,18 @@ const quickly = { concurrency: 4, attemptsMax: 2, backoff: { baseMs: 20, capMs: 
 const subjects = ['orders.>']
 
 engineSuiteWith(describe, { controlled: true })('nats', 'queues on existing streams', () => {
+  test.each([queue, topic])('%o sends plain JSON, and refuses a Map', async (define) => {
+    const { url } = await startedNats()
+    const other = await otherProgram(url)
+    await other.api.streams.add({ name: 'ORDERS', subjects })
+    const existing = { orders: { stream: 'ORDERS', subject: 'orders.new' } }
+    const orders = define(shopNodes()(nats(url, { existing })).node, 'orders')
+    await expect(orders.send({ lines: new Map() })).rejects.toThrow('a Map at lines')
+    await orders.send({ at: new Date(0) })
+    const stored = await other.api.streams.getMessage('ORDERS', { seq: 1 })
+    expect(stored?.string()).toBe('{"at":"1970-01-01T00:00:00.000Z"}')
+  })
+
   test.each(['limits', 'interest', 'workqueue'] as const)(
     'with %s retention, id, subject, headers and bytes survive a retry, a dead letter and a redrive',
     async (retention) => {

@@ -50,6 +50,19 @@ it(
 )
 
 it(
+  'an edit of a configuration keeps the dates and sets in it',
+  withNode(async (fixture) => {
+    await using node = await peer(fixture, 'order')
+    const initial = { percent: 5, endsAt: new Date(0), skus: new Set(['soap']) }
+    const sale = configuration(node, 'sale', { initial })
+    const { value: expected } = await node.ask('order', 'configurations/read', { name: 'sale' })
+    const value = { ...expected, percent: 10 }
+    await node.ask('order', 'configurations/replace', { name: 'sale', expected, value })
+    expect(sale.current()).toEqual({ ...initial, percent: 10 })
+  }),
+)
+
+it(
   'of two operators who edit one configuration, the second overwrites nothing',
   withNode(async (fixture) => {
     await using node = await peer(fixture, 'order')

@@ -1,9 +1,11 @@
 /**
  * Stored messages as entries and details.
  */
+
 import { isEncrypted } from '../../../../core/ports/data/encryption.ts'
 import type { ListedMessage, MessageState } from '../../../../core/ports/data/queue-admin.ts'
 import type { DeadLetter } from '../../../../core/ports/queue-store.ts'
+import { parseValue, splitTypes } from '../../../../core/values/json/text.ts'
 import type {
   WorkAction,
   WorkDetail,
@@ -12,6 +14,7 @@ import type {
   WorkStatus,
   WorkValue,
 } from '../types.ts'
+import { toPlainJson } from '../values.ts'
 
 /** A broker does not tell when a dead letter was published. */
 export type MessageView = Omit<ListedMessage, 'publishedAtMs'> & { readonly publishedAtMs?: number }
@@ -46,7 +49,7 @@ export function toEntry(name: string, view: MessageView): WorkEntry {
 function parseBody(body: string): WorkValue {
   if (isEncrypted(body)) return { hidden: 'It is encrypted with a secret that this process lacks.' }
   try {
-    return { json: JSON.parse(body) }
+    return { json: splitTypes(body).types ? toPlainJson(parseValue(body)) : JSON.parse(body) }
   } catch {
     return { json: body } // Another program wrote this body.
   }

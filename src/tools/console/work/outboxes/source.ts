@@ -2,10 +2,12 @@
  * The rows of transactional outboxes in the node's `database`. A row is deleted when it has been relayed, so a healthy
  * outbox has few or none.
  */
+
 import { InvalidArgumentError, isHoldfastError } from '../../../../core/errors/errors.ts'
 import { requireOneOf } from '../../../../core/options/arguments.ts'
 import type { DatabaseStore } from '../../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
+import { restore } from '../../../../core/values/json/restore.ts'
 import {
   deleteRows,
   moveRow,
@@ -80,6 +82,8 @@ function toEntry(node: HoldfastNode, name: string, row: OutboxRow): WorkEntry {
   }
 }
 
+const payloadOf = ({ payload, types }: StoredMessage): unknown => restore(payload, types)
+
 function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail {
   const entry = toEntry(node, name, row)
   const { id, target, message, at } = row
@@ -99,7 +103,7 @@ function toDetail(node: HoldfastNode, name: string, row: OutboxRow): WorkDetail 
       },
     ],
     values: [
-      { label: 'Payload', value: toWorkValue(() => decrypt().payload) },
+      { label: 'Payload', value: toWorkValue(() => payloadOf(decrypt())) },
       { label: 'Options', value: toWorkValue(() => decrypt().options) },
     ],
     attemptList:
