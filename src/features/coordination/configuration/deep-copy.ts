@@ -1,9 +1,9 @@
-import { copyLeaf } from '../../../core/values/copy-value.ts'
-
 /**
  * A deep copy of a configuration value, so that no reader can change what another sees. A schema may have made instances of
  * its own classes: those cannot be copied safely, and are shared.
  */
+import { copyLeaf } from '../../../core/values/copy-value.ts'
+
 export function deepCopy<Value>(value: Value): Value {
   return copyUnknown(value) as Value
 }
