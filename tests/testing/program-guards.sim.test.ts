@@ -163,7 +163,7 @@ const correct: Record<string, Scenario> = {
   ),
   'a job that is meant to fail': working(jobWith(boom), { mayFail: ['export'] }),
   'a workflow that catches the error of a step, and refuses': working(
-    workflowWith((flow) => flow.step('pay', boom).catch(() => refuse('no'))),
+    workflowWith((flow) => flow.step('pay', boom, { attemptsMax: 5 }).catch(() => refuse('no'))),
   ),
   'a workflow whose step fails once, and which then waits': working(
     workflowWith((flow) => flow.step('pay', failsOnce).then(() => flow.waitForSignal('never'))),
