@@ -130,7 +130,8 @@ async function produce(runtime: Runtime, production: Production): Promise<void> 
         const delayMs = 100 + number * 100
         const { bootId, monotonicMs } = runtime.clock
         const due = { bootId, monotonicMs: monotonicMs() + delayMs }
-        await orders.send({ key, number, due }, { id, delayMs })
+        // A repeat has another due time.
+        await orders.send({ key, number, due }, { id, delayMs, throttle: true })
       } else await orders.send({ key, number }, { id, key })
       sent.get(key)?.add(number)
       progress.set(key, number + 1)

@@ -63,11 +63,11 @@ export function createGroupConsumer<Payload>(
     runningHandlers = worker.running
     membership = enter()
     removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {
-      return {
-        group: resources.label,
-        partitions: worker.partitions(),
-        ...(await store.stats(log.name, name)),
-      }
+      const inLog = await store.stats(log.name, name)
+      // The queue's snapshot reports its dead letters, and its engine's failures.
+      const { waiting, oldestMs } = await resources.dead.addToStats(inLog).catch(() => inLog)
+      const partitions = worker.partitions()
+      return { group: resources.label, partitions, ...inLog, waiting, oldestMs }
     })
     if (begin === 'newest') await settledWithin(timers, joinTimeoutMs, membership.joined)
   }

@@ -191,15 +191,8 @@ export function createGroup<Payload>(definition: GroupDefinition<Payload>): Grou
     discard: (ids) => calls.run(async () => (await openResources()).dead.discard(ids)),
     async stats() {
       const [store, { dead }] = await Promise.all([log.open(), openResources()])
-      // In this order, a message that moves to the queue meanwhile is not missed.
-      const inLog = await store.stats(log.name, name)
-      const inQueue = await dead.stats()
-      return {
-        waiting: inLog.waiting + inQueue.waiting,
-        oldestMs: Math.max(inLog.oldestMs, inQueue.oldestMs),
-        dead: inQueue.dead,
-        members: inLog.members,
-      }
+      const { waiting, oldestMs, members } = await store.stats(log.name, name)
+      return dead.addToStats({ waiting, oldestMs, members })
     },
     ...lifecycle.running,
   }

@@ -2,7 +2,7 @@
  * The types that the files of a consumer group share.
  */
 
-import type { StoredEntry } from '../../../core/ports/log-store.ts'
+import type { GroupStats, StoredEntry } from '../../../core/ports/log-store.ts'
 import type { Page, Running } from '../../../core/ports/node.ts'
 import type { ConsumeOptions, ResolvedConsumerOptions } from '../queue/consume-options.ts'
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
@@ -61,7 +61,8 @@ export interface DeadQueue<Payload> {
   list(page?: Page): AsyncIterable<DeadLetter>
   redrive(selector: Redriven, rate?: RedriveOptions): Promise<number>
   discard(ids: readonly string[]): Promise<number>
-  stats(): Promise<{ readonly waiting: number; readonly oldestMs: number; readonly dead: number }>
+  /** @param inLog is read first, so that a message that moves to the queue meanwhile is not missed. */
+  addToStats(inLog: GroupStats): Promise<GroupStats & { readonly dead: number }>
 }
 
 /** What a consumer has once the label of its group is settled. */

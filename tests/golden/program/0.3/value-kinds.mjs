@@ -79,9 +79,11 @@ const messages = {
         { id: 'small', key: 'ann', bytes: 4, last: '80', noteLength: 3 },
       ],
     },
-    define({ node }) {
+    define({ node, engine }) {
       const uploads = topic(node, 'uploads', { ...retained, codec: rawBytes })
-      const group = groupOf(uploads)
+      // There a message that waits behind a dead letter is not listed with it.
+      const followers = engine === 'nats' ? { followers: 'continue' } : {}
+      const group = uploads.group('reader', { start: 'oldest', ...followers })
       const send = (id, bytes, length) =>
         uploads.send(bytes, { id, key: 'ann', headers: { 'x-note': 'n'.repeat(length) } })
       const shown = ([bytes, { id, key, headers }]) => ({

@@ -66,6 +66,12 @@ const letterHeaders = new Set([
 ])
 const bodyLengthMax = 262_144
 const traceLengthMax = 600
+/** Beyond the visibility timeout. Short, because a new owner of a partition reads these records. */
+const finishedRetainMs = 3_600_000
+/** A consumer must drop the letter, and none may be running. */
+const discardedRetainMs = 30 * 86_400_000
+/** Up to about 10_000 held keys. */
+const statsPagesMax = 11
 const followerReason = 'an earlier message of its key has failed'
 
 type Letter = Pick<DeadLetter, 'id' | 'key' | 'headers' | 'payload'>
@@ -184,7 +190,7 @@ export function createDeadQueue<Payload>({
         { details: { queue: name, capability: 'admin' } },
       )
     }
-    for (const turn of turns) await sender.finish(turn)
+    for (const turn of turns) await sender.finish(turn, discardedRetainMs)
     return inner.redrive(letters.map(({ id }) => id))
   }
 
@@ -200,6 +206,7 @@ export function createDeadQueue<Payload>({
       await sender.sendInTurn({ ...letter, key }, key, entry)
     },
     consume(handler, options, slots) {
+      const retainMs = finishedRetainMs + (options.ttlMs ?? 0)
       const handle: Handler<unknown> = async (payload, delivery) => {
         const turn = parseTurn(delivery.headers)
         if (turn === undefined || !(await sender.isFinished(turn))) {
@@ -209,7 +216,7 @@ export function createDeadQueue<Payload>({
           // Another attempt may be running, which the next message of the key must not overtake.
           if (turn !== undefined) delivery.signal.throwIfAborted()
         }
-        if (turn !== undefined) await sender.finish(turn)
+        if (turn !== undefined) await sender.finish(turn, retainMs)
         await expireOriginal(delivery)
         return undefined
       }
@@ -257,23 +264,28 @@ export function createDeadQueue<Payload>({
       for (const letter of letters) {
         const turn = parseTurn(letter.headers)
         // A key that keeps a message is finished with that one.
-        if (turn !== undefined && !keysWithLetters.has(turn.key)) await keys.finish(turn)
+        if (turn !== undefined && !keysWithLetters.has(turn.key)) await keys.finish(turn, finishedRetainMs)
         await expireOriginal(letter)
       }
       return count
     },
-    async stats() {
-      const { waiting: ready, inFlight, oldestMs, dead } = await inner.stats()
+    async addToStats(inLog) {
+      const { dead, ...inQueue } = await inner.stats()
       const hasKeys = await sender.hasKeys()
-      const stats = { waiting: ready + inFlight, oldestMs, dead }
-      if (hasKeys && stats.waiting === 0) return stats
+      let waiting = inQueue.waiting + inQueue.inFlight
+      let { oldestMs } = inQueue
       // The queue knows neither the age of a message that is being retried, nor those that wait in records.
-      const nowMs = node.runtime.clock.wallMs()
-      for await (const [, { last, done, sinceMs }] of keys.list()) {
-        if (!hasKeys) stats.waiting += last - done - 1
-        stats.oldestMs = Math.max(stats.oldestMs, Math.round(nowMs - sinceMs))
+      const held = hasKeys && waiting === 0 ? [] : keys.list('', statsPagesMax)
+      for await (const [, { last, done, sinceMs }] of held) {
+        if (!hasKeys) waiting += last - done - 1
+        oldestMs = Math.max(oldestMs, Math.round(node.runtime.clock.wallMs() - sinceMs))
       }
-      return stats.waiting === 0 ? { ...stats, oldestMs: 0 } : stats
+      return {
+        ...inLog,
+        waiting: inLog.waiting + waiting,
+        oldestMs: Math.max(inLog.oldestMs, waiting === 0 ? 0 : oldestMs),
+        dead,
+      }
     },
   }
 }

@@ -26,8 +26,6 @@ export interface KeyState {
 }
 
 const space = 'topic-held-keys'
-/** A record outlives its last message, so that a redelivery does not come after the key's later messages. */
-const finishedRetainMs = 7 * 86_400_000
 /** 100 years. */
 const heldRetainMs = 3_155_760_000_000
 const pageMax = 1_000
@@ -85,26 +83,30 @@ export class HeldKeys {
     return taken
   }
 
-  /** Safe to repeat. */
-  async finish({ key, number }: Turn): Promise<KeyState | undefined> {
+  /**
+   * Safe to repeat.
+   * @param retainMs how long a redelivery of the key's last message is recognized. It would come after later messages.
+   */
+  async finish({ key, number }: Turn, retainMs: number): Promise<KeyState | undefined> {
     let state: KeyState | undefined
     await updateRecord(this.#node, space, this.#prefix + key, (value) => {
       state = parse(value)
       if (state === undefined || state.done >= number) return undefined
       state = { ...state, last: Math.max(state.last, number), done: number }
-      const expiresInMs = isHeld(state) ? heldRetainMs : finishedRetainMs
+      const expiresInMs = isHeld(state) ? heldRetainMs : retainMs
       return { value: JSON.stringify(state), expiresInMs }
     })
     return state
   }
 
-  /** Yields the held keys whose name starts with `start`. */
-  async *list(start = ''): AsyncIterable<readonly [key: string, state: KeyState]> {
+  /** Yields the held keys whose name starts with `start`, from at most `pagesMax` pages of records. */
+  async *list(start: string, pagesMax = Number.POSITIVE_INFINITY): AsyncIterable<readonly [key: string, state: KeyState]> {
     const records = await this.#node.port('records')
     const prefix = this.#prefix + start
     let after = prefix
     // Most partitions have none, and a large first page would read the records of others.
-    for (let limit = 10; ; limit = pageMax) {
+    for (let pages = 0; pages < pagesMax; pages++) {
+      const limit = pages === 0 ? 10 : pageMax
       const page = await records.list(space, { after, limit })
       for (const { key, value } of page) {
         if (!key.startsWith(prefix)) return

@@ -121,8 +121,8 @@ export class LetterSender {
   }
 
   /** Lets the next message of the key go. Safe to repeat. */
-  async finish(turn: Turn): Promise<void> {
-    const state = await this.#options.keys.finish(turn)
+  async finish(turn: Turn, retainMs: number): Promise<void> {
+    const state = await this.#options.keys.finish(turn, retainMs)
     if (await this.hasKeys()) return
     const next = { key: turn.key, number: turn.number + 1 }
     const isNextWaiting = state?.done === turn.number && state.last > turn.number
