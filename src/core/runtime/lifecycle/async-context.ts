@@ -13,6 +13,8 @@ import {
 export interface AsyncContext<Value> {
   getStore(): Value | undefined
   run<Result>(value: Value, work: (argument: Value) => Result, argument: Value): Result
+  /** Sets the value for the rest of the current microtask. Use it only if `canEnterContext`. */
+  enterWith?(value: Value): void
   /** Before Node 24, every promise of the process pays for a context from its first `run` until this call. */
   disable(): void
 }
@@ -23,6 +25,9 @@ export interface AsyncContext<Value> {
  */
 export const isAsyncContextCheap: boolean =
   !('_propagate' in AsyncLocalStorage.prototype) || 'Bun' in globalThis
+
+/** V8 restores the context after each microtask. */
+export const canEnterContext: boolean = isAsyncContextCheap && !('Bun' in globalThis)
 
 export function asyncContext<Value>(): AsyncContext<Value> {
   return isAsyncContextCheap ? new AsyncLocalStorage() : hookedContext()

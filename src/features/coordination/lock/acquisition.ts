@@ -8,25 +8,19 @@ import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { responseGraceMs } from '../../../core/primitives/lease/wait-queue.ts'
 import { isAsyncContextCheap } from '../../../core/runtime/lifecycle/async-context.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
-import type { Call } from './deadlock/awaited-calls.ts'
 import { Precedence } from './deadlock/precedence.ts'
 import { type WatchedUse, withDeadlockDetection } from './deadlock/watched-waits.ts'
 import { toStoredKey } from './key-path.ts'
-import { type Acquire, createLeaseSource, type Grant, type LeaseSource } from './lease-source.ts'
+import { type Acquire, createLeaseSource, type LeaseSource } from './lease-source.ts'
 import { type LeaseDefinition, requireCapabilities } from './options.ts'
 import { withNestedCalls } from './reentrancy/nested-calls.ts'
 import { withCount } from './several-leases.ts'
-import { runInFrame } from './task-frames.ts'
 
 export interface Acquisition extends LeaseSource {
   readonly node: HoldfastNode
   readonly isWatched: boolean
-  /** Runs `work` so that its calls find the grants. */
-  within<Result>(
-    grants: readonly Grant[],
-    call: Call | undefined,
-    work: () => Result | Promise<Result>,
-  ): Result | Promise<Result>
+  /** Whether the calls inside a `run` must find its grants. */
+  readonly hasFrames: boolean
 }
 
 const holdersShownMax = 5
@@ -99,10 +93,7 @@ export function createAcquisition(
     acquire: canNest
       ? withNestedCalls({ node, isReader, isReentrant, waitsLong }, acquire)
       : acquire,
-    within: (grants, call, work) =>
-      canNest || isWatched
-        ? runInFrame({ node, grants, isWatched, call, isOpen: true }, work)
-        : work(),
+    hasFrames: canNest || isWatched,
     async close(reason: ClosedError) {
       await Promise.all([source.close(reason), gates.close(reason)])
     },

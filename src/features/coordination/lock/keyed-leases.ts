@@ -25,7 +25,7 @@ import { type Grant, leasesOf, type Wait } from './lease-source.ts'
 import { countNames, type LeaseDefinition, tryNames } from './options.ts'
 import { Entry } from './reentrancy/entry.ts'
 import { acquireInOrder } from './several-leases.ts'
-import { currentFrames } from './task-frames.ts'
+import { closeFrame, currentFrames, runInFrame } from './task-frames.ts'
 import type { Permit, PermitOptions, Rights, WaitMs } from './types.ts'
 
 type Work<Held, Result> = (held: Held) => Result | Promise<Result>
@@ -73,7 +73,7 @@ export function createKeyedLeases<Right extends Permit>(
     acquireAll: `acquireAll() of ${subject}`,
   }
   const acquisition = createAcquisition(node, definition, prefix)
-  const { acquire, within } = acquisition
+  const { acquire, isWatched, hasFrames } = acquisition
   const calls = definition.isBackground ? undefined : trackCalls(node, subject)
   const { callGate } = node.runtime
   let stopped: ClosedError | undefined
@@ -122,7 +122,7 @@ export function createKeyedLeases<Right extends Permit>(
   }
 
   const begin = <Result>(call: (call?: Call) => Promise<Result>): Promise<Result> =>
-    acquisition.isWatched && currentFrames().length > 0 ? observeCall(call) : call()
+    isWatched && currentFrames().length > 0 ? observeCall(call) : call()
 
   /** A healthy engine still gets time to free the key, so that the caller can take it again at once. */
   async function settledOrAborted(released: Promise<void>, signal: AbortSignal): Promise<void> {
@@ -140,14 +140,17 @@ export function createKeyedLeases<Right extends Permit>(
     { signal, call }: Wait,
   ): Promise<Result> {
     const end = admit(permit)
-    const run = (): Result | Promise<Result> => within(grants, call, () => work(permit))
+    const frame = hasFrames ? { node, grants, isWatched, call, isOpen: true } : undefined
+    const run = (): Result | Promise<Result> =>
+      callGate === undefined ? work(permit) : callGate.within(() => work(permit))
     let result: Result
     let isCutOff: boolean
     try {
-      result = throwIfRefusal(await (callGate === undefined ? run() : callGate.within(run)))
+      result = throwIfRefusal(await (frame === undefined ? run() : runInFrame(frame, run)))
     } catch (error) {
       throw escapedError(error)
     } finally {
+      if (frame !== undefined) closeFrame(frame)
       end?.()
       isCutOff = isClosed && !permit.isHeld()
       // A failure is reported as `leaseReleaseFailed`.

@@ -3,7 +3,7 @@
  */
 
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { asyncContext } from '../../../core/runtime/lifecycle/async-context.ts'
+import { asyncContext, canEnterContext } from '../../../core/runtime/lifecycle/async-context.ts'
 import { heldLocks } from '../../../core/runtime/lifecycle/continuation.ts'
 import type { Call } from './deadlock/awaited-calls.ts'
 import type { Grant } from './lease-source.ts'
@@ -31,19 +31,27 @@ const leaveFrames = <Result>(work: () => Result): Result =>
 export const currentFrames = (): readonly Frame[] =>
   context.getStore()?.filter(({ isOpen }) => isOpen) ?? noFrames
 
-export async function runInFrame<Result>(
+/**
+ * Opens the frame, which the caller must close. Call it only after an `await`, because the context may last for the rest of
+ * the current microtask.
+ */
+export function runInFrame<Result>(
   frame: Frame,
   work: () => Result | Promise<Result>,
-): Promise<Result> {
-  const frames = [...currentFrames(), frame]
+): Result | Promise<Result> {
+  const outer = currentFrames()
+  const frames = outer.length === 0 ? [frame] : [...outer, frame]
   heldLocks.leave = leaveFrames
   running += 1
-  try {
-    // A lazy thenable, such as a query builder, starts when it is awaited. That must also happen inside.
-    return await context.run(frames, async () => await work(), frames)
-  } finally {
-    frame.isOpen = false
-    running -= 1
-    if (running === 0) context.disable()
-  }
+  // A lazy thenable, such as a query builder, starts when it is awaited. That must also happen inside.
+  if (!canEnterContext) return context.run(frames, async () => await work(), frames)
+  // It costs half as much as `run`, and covers the caller's `await`.
+  context.enterWith?.(frames)
+  return work()
+}
+
+export function closeFrame(frame: Frame): void {
+  frame.isOpen = false
+  running -= 1
+  if (running === 0 && !canEnterContext) context.disable()
 }
