@@ -62,8 +62,11 @@ export function createBunTurnGuard(): (listener: TurnListener) => () => void {
   }
 }
 
-/** Bun does not emit `rejectionHandled` for every late handler. Both `await` and `then` read a promise's `constructor`. */
-function onHandled(promise: object, notify: () => void): void {
+/**
+ * Replaces the event `rejectionHandled`, which Bun omits for some handlers and Deno emits after the turn. Both `await` and `then`
+ * read a promise's `constructor`.
+ */
+export function onHandled(promise: object, notify: () => void): void {
   const prototype: object = Object.getPrototypeOf(promise)
   function get(): unknown {
     notify()

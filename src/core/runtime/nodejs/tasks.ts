@@ -8,7 +8,7 @@ import { withoutContext } from '../lifecycle/continuation.ts'
 import { processWide } from '../modules/process-wide.ts'
 import type { TurnListener } from '../runtime.ts'
 import type { Tasks } from '../tasks.ts'
-import { createBunTurnGuard } from './bun-turn-guard.ts'
+import { createBunTurnGuard, onHandled } from './bun-turn-guard.ts'
 
 export type TaskFailed = (name: string, error: unknown) => void
 
@@ -84,6 +84,7 @@ function intercept(): () => void {
       return false
     }
     owners.set(promise, listener)
+    if (isDeno) onHandled(promise, () => listener.onRejectionHandled(promise))
     listener.onUnhandledRejection(promise, reason)
     return true
   }
