@@ -48,7 +48,7 @@ const correct = `
   const batched = cache(node, 'a', { freshMs: 1, loadAll: async (ids, { addTags }) => new Map(ids.map((id) => [Number(id), order])) })
   same(await batched.get(1), valid as Order | undefined)
   const dated = cache(node, 'a', { freshMs: 1, load: async (id) => new Date(id), loadAll: async (ids) => new Map(ids.map((id) => [id, new Date(id)])) })
-  same(await dated.get(1n), valid as string | undefined)
+  same(await dated.get(1n), valid as Date | undefined)
   same(await cache(node, 'a', { freshMs: 1, schema, loadAll: async (ids) => new Map(ids.map((sku) => [sku, order])) }).get(1), valid as Order | undefined)
 `
 

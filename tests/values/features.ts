@@ -18,7 +18,8 @@ export interface Carrier {
 }
 
 export interface Feature {
-  readonly needs: 'cache' | 'queues' | 'logs' | 'all' | 'sql'
+  /** A port, `shared` for any general engine, or `sql` for one with durable transactions. */
+  readonly needs: 'cache' | 'queues' | 'logs' | 'shared' | 'sql' | 'search'
   define(process: Process): Carrier
 }
 
@@ -72,7 +73,7 @@ export const features: Record<string, Feature> = {
   'cache with tags': cacheOf('tagged', () => ({}), 'tagged'),
 
   store: {
-    needs: 'all',
+    needs: 'shared',
     define({ api, node }) {
       const store = api.store(node, 'store')
       const long = (id: string) => (id.endsWith('1') ? id.padEnd(500, 'x') : id)
@@ -87,7 +88,7 @@ export const features: Record<string, Feature> = {
   },
 
   sessions: {
-    needs: 'all',
+    needs: 'shared',
     define({ api, node }) {
       const sessions = api.sessions(node, 'sessions', { idleMs: 600_000 })
       return {
@@ -98,7 +99,7 @@ export const features: Record<string, Feature> = {
   },
 
   configuration: {
-    needs: 'all',
+    needs: 'shared',
     define({ api, node }) {
       const configuration = api.configuration(node, 'configuration', { initial: { id: '' } })
       return {
@@ -142,7 +143,7 @@ export const features: Record<string, Feature> = {
   },
 
   'transactional message': {
-    needs: 'all',
+    needs: 'shared',
     define(process) {
       const { queue: to, read } = queueOf(process, 'confirmed')
       const options = { to, checkBack: () => 'commit' }
@@ -152,7 +153,7 @@ export const features: Record<string, Feature> = {
   },
 
   saga: {
-    needs: 'all',
+    needs: 'shared',
     define: ({ api, node }) =>
       durable(
         api
@@ -175,7 +176,7 @@ export const features: Record<string, Feature> = {
   },
 
   idempotency: {
-    needs: 'all',
+    needs: 'shared',
     define({ api, node }) {
       const keys = api.idempotency(node, 'keys', { ttlMs: 60_000 })
       const run = async (id: string, value?: unknown) =>
@@ -207,7 +208,7 @@ export const features: Record<string, Feature> = {
   },
 
   search: {
-    needs: 'sql',
+    needs: 'search',
     define({ api, node }) {
       const index = api.searchIndex(node, 'index', { fields: { id: 'keyword' } })
       return {
@@ -218,7 +219,7 @@ export const features: Record<string, Feature> = {
   },
 
   call: {
-    needs: 'all',
+    needs: 'shared',
     define({ api, node, isReader }) {
       const service = api.service('echo', { procedures: { send: api.procedure() } })
       const { receive, read } = inbox()

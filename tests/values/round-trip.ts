@@ -12,14 +12,14 @@ import * as engines from '../../src/api/testing/engines.ts'
 import { anyValue, asJson, expected, fingerprint, unstorable } from './arbitraries.ts'
 import { type Carrier, features } from './features.ts'
 
-const everything = ['cache', 'queues', 'logs', 'all', 'sql']
+const ofSql = ['cache', 'queues', 'logs', 'shared', 'sql']
 /** What each engine serves. SQLite serves the rest. */
 const served = {
-  sqlite: everything,
-  postgres: everything,
-  mariadb: everything,
-  mysql: everything,
-  redis: ['cache', 'queues', 'logs', 'all'],
+  sqlite: [...ofSql, 'search'],
+  postgres: [...ofSql, 'search'],
+  mariadb: ofSql,
+  mysql: ofSql,
+  redis: ['cache', 'queues', 'logs', 'shared'],
   memcached: ['cache'],
   rabbitmq: ['queues'],
   nats: ['queues', 'logs'],
