@@ -100,7 +100,10 @@ export class HeldKeys {
   }
 
   /** Yields the held keys whose name starts with `start`, from at most `pagesMax` pages of records. */
-  async *list(start: string, pagesMax = Number.POSITIVE_INFINITY): AsyncIterable<readonly [key: string, state: KeyState]> {
+  async *list(
+    start: string,
+    pagesMax: number = Number.POSITIVE_INFINITY,
+  ): AsyncIterable<readonly [key: string, state: KeyState]> {
     const records = await this.#node.port('records')
     const prefix = this.#prefix + start
     let after = prefix
