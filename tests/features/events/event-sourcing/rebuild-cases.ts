@@ -127,6 +127,19 @@ export function rebuildCases(dialect, open) {
     expect(await ask('SELECT * FROM note')).toHaveLength(1)
   })
 
+  test('CQ-2: a projection without tables says whether it was renamed', async () => {
+    const { started, ask, total } = await bank()
+    await ask(create('line'))
+    const options = { tables: {}, apply: (tx, event) => insert(tx, 'line', event) }
+    const old = await started('statement', options)
+    await old.book('a', 700)
+    await old.node.stop()
+    await expect(started('lines', options)).rejects.toThrow('renamedFrom: false')
+    await started('mail', { tables: {}, apply() {}, renamedFrom: false })
+    await (await started('lines', { ...options, renamedFrom: 'statement' })).book('b', 20)
+    expect(await total()).toBe(720)
+  })
+
   test('CQ-2: a renamed projection applies no event twice, also beside its former name', async () => {
     const { started, total } = await bank()
     const old = await started('statement')

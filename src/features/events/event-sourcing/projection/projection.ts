@@ -128,7 +128,8 @@ export function projection<Tx>(node: HoldfastNode, name: string, given: object):
   requireOneOf(`onFailure of ${subject}`, onFailure, ['block', 'park'])
   requireInteger(`version of ${subject}`, version, 1, 1_000_000)
   requireInteger(`ttlMs of ${subject}`, ttlMs, 1_000, 86_400_000)
-  if (renamedFrom !== undefined) requireText(`renamedFrom of ${subject}`, renamedFrom, 100)
+  if (renamedFrom !== undefined && renamedFrom !== false)
+    requireText(`renamedFrom of ${subject}`, renamedFrom, 100)
   requireOptions(`tables of ${subject}`, tables)
   for (const [table, create] of Object.entries(tables)) {
     requireFunction(`${shownValue(table)} in tables of ${subject}`, create)

@@ -54,8 +54,8 @@ export interface ReadModelOptions<Tx> extends ModelDefinition, Callbacks<Tx> {
   readonly sources: readonly Source[]
   readonly into: Database<Tx>
   readonly ttlMs: number
-  /** The `path` that it had before a rename. */
-  readonly formerPath: string | undefined
+  /** The `path` that it had before a rename, or `false` if it is known to be new. */
+  readonly formerPath: string | false | undefined
 }
 
 /** Call `checkpoints` first, which opens it. */
@@ -104,9 +104,14 @@ export function createReadModel<Tx>(
     const database =
       dialect === 'mysql' ? migratedDatabase(into) : { dialect, migrate, schema, run: ask }
     await ensureSchema(node, database, projectionSchema)
-    const path = await run(() => resolveCheckpointPath(definition, model.formerPath))
+    const path = await run(() => resolveCheckpointPath(definition, model.formerPath || undefined))
     if (path !== undefined) model.path = path
-    else await requireNoRename(node, model, await run(() => findOtherOwners(model)))
+    else
+      await requireNoRename(
+        node,
+        model,
+        await run(() => findOtherOwners(model, model.formerPath !== false)),
+      )
     await copies.createLive()
     const { live } = await readStored()
     if (live.cursors.size > 0 || !isOwn(model, live)) return
@@ -186,9 +191,11 @@ async function requireNoRename<Tx>(
     if (!isCandidate || node.findPart('projection', name) !== undefined) continue
     const checks = sources.flatMap((source) => owner.cursors.map((at) => source.includes(at)))
     if (!(await Promise.all(checks)).includes(true)) continue
+    const tables = owner.shared.join(', ')
+    const otherwise = tables ? 'give it its own tables' : 'set renamedFrom: false'
     throw new ConfigurationError(
-      `the projection "${nameOf(node, path)}" would apply events again that "${name}" has applied to ${owner.shared.join(', ')}. ` +
-        `If you renamed it, set renamedFrom: '${name}'; otherwise give it its own tables`,
+      `the projection "${nameOf(node, path)}" would apply events again that "${name}" has applied${tables && ` to ${tables}`}. ` +
+        `If you renamed it, set renamedFrom: '${name}'; otherwise ${otherwise}`,
     )
   }
 }

@@ -64,8 +64,8 @@ export interface ProjectionOptions<Tx, State, Event, Table extends string = neve
    * @defaultValue 10_000
    */
   readonly ttlMs?: number
-  /** The former name of this projection. It continues from that checkpoint, if there is one. */
-  readonly renamedFrom?: string
+  /** The former name of this projection. It continues from that checkpoint, if there is one. `false` says that a projection without `tables` is new. */
+  readonly renamedFrom?: string | false
 }
 
 /** Aggregates of any types. */

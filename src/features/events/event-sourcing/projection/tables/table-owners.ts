@@ -27,7 +27,11 @@ export interface TableOwner {
 const aliasOf = (path: string): string => `former name of ${path}`
 const formerTablesOf = (path: string): string => `former tables of ${path}`
 
-export function* findOtherOwners(model: ModelDefinition): TransactionPart<readonly TableOwner[]> {
+/** @param mayBeUnlisted counts the projections without `tables`, if this one has none either. */
+export function* findOtherOwners(
+  model: ModelDefinition,
+  mayBeUnlisted = false,
+): TransactionPart<readonly TableOwner[]> {
   const { rows } = yield sql(
     `SELECT * FROM holdfast_projection WHERE role = 'live' AND projection <> ? ORDER BY projection`,
     model.path,
@@ -36,7 +40,8 @@ export function* findOtherOwners(model: ModelDefinition): TransactionPart<readon
   for (const row of rows) {
     const path = textOf(row.projection)
     const shared = tablesOf(row).filter((name) => Object.hasOwn(model.tables, name))
-    if (shared.length === 0) continue
+    const areUnlisted = tablesOf(row).length + Object.keys(model.tables).length === 0
+    if (shared.length === 0 && !(mayBeUnlisted && areUnlisted)) continue
     const live = findCheckpoint((yield sql(selectCheckpoints, path)).rows, 'live')
     const cursors = live ? [live, ...live.cursors.values()].filter(({ id }) => id !== '') : []
     owners.push({ path, shared, cursors })
