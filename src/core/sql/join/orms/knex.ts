@@ -33,6 +33,14 @@ export function isKnex(tx: unknown): tx is Knex {
   return typeof tx === 'function' && hasMethods(tx, 'raw', 'transaction', 'queryBuilder')
 }
 
+/** Knex puts the statement with its values, and so the payload, before the driver's message. */
+function withoutStatement(error: unknown): unknown {
+  if (!(error instanceof Error) || !error.message.includes(' - ')) return error
+  const { message, stack } = error
+  const own = message.slice(message.lastIndexOf(' - ') + ' - '.length)
+  return Object.assign(error, { message: own, stack: stack?.replace(message, () => own) })
+}
+
 /** @param orm for messages. */
 export function knexRunner(trx: Knex, orm = 'Knex'): AsyncRunner {
   if (trx.isTransaction !== true) {
@@ -51,9 +59,12 @@ export function knexRunner(trx: Knex, orm = 'Knex'): AsyncRunner {
     // sqlite3 cannot bind a bigint, and Knex throws on one when it formats an error.
     const raw = trx.raw(text, dialect === 'mysql' ? values : values.map(withoutBigint))
     if (dialect === 'mysql') raw.options(rowsAsObjects)
-    const mapped = await raw.on('query-response', (_, query) => {
+    raw.on('query-response', (_, query) => {
       response = query.response
     })
+    const mapped = await raw.then(undefined, (error: unknown) =>
+      Promise.reject(withoutStatement(error)),
+    )
     return response ?? mapped
   }
 
