@@ -29,6 +29,7 @@ import type { PoolContext } from './context.ts'
 import { endTransaction, executeControl, executeDdl } from './control.ts'
 import { databaseError, toLogicalError } from './errors.ts'
 import { explainInSession, planInSession } from './explain.ts'
+import { executeMerge } from './merge-statement.ts'
 import { factsOf, findOwnTable } from './statement-facts.ts'
 import { PoolTransaction, type SessionState, unshardedTables } from './transaction.ts'
 
@@ -216,6 +217,8 @@ function executeCommand(
       'noTransaction',
       'LOCK TABLE can only be used in transaction blocks',
     )
+  if (keyword === 'merge' && context.engine === 'postgres' && !transaction?.progress.migration)
+    return executeMerge(session, request)
   if (/^discard\s+all$/i.test(text)) return resetAll(session, 'DISCARD')
   if (kind === 'show' && !/^show\s+(count|warnings|errors)\b/i.test(text))
     return context.engine === 'postgres'

@@ -66,6 +66,23 @@ export function postgresSqlCases(fixture: PoolFixture): void {
     fixture.refused(text, reason, [], fixture.atomic),
   )
 
+  it('runs a MERGE that needs only the default database', async () => {
+    const { same, refused, real } = fixture
+    const merge = (
+      source: string,
+    ) => `MERGE INTO notes n USING ${source} v (id, body) ON n.id = v.id
+      WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT VALUES (v.id, v.body)`
+    for (const _ of [1, 2]) {
+      expect(await same(merge('(VALUES (900, ?))'), ['users'])).toMatchObject({ count: 1 })
+      await same('SELECT * FROM notes ORDER BY id')
+    }
+    await refused(merge('(SELECT id, email FROM users)'), /MERGE names users/)
+    await real.a.query('CREATE VIEW "Addresses" AS SELECT id, email FROM users')
+    await refused(merge('"Addresses"'), /users/).finally(() =>
+      real.a.query('DROP VIEW "Addresses"'),
+    )
+  })
+
   it('groups by one now() in query()', async () => {
     const groups = await fixture.shop.query((tables) =>
       tables
