@@ -81,7 +81,7 @@ export interface ShardsOptions<Tx> {
    * only its own shard.
    */
   readonly generatedIds?: readonly string[]
-  /** The ids of findings of `check()` that you have reviewed. They are left out, and no longer refuse a resharding. */
+  /** The ids of findings of `check()` that you have reviewed. They are left out, and refuse neither a start nor a resharding. */
   readonly accept?: readonly string[]
   /** The database in which `pool()` and `migrate()` keep all other tables. It must be the same in all processes. */
   readonly defaultDatabase?: string

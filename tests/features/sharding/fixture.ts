@@ -97,7 +97,12 @@ export function fixture(engine: Engine): Fixture {
     open(options, path = records()) {
       const node = holdfast({ namespace: 'test', records: sqlite(path), observe: [] })
       defer(() => node.stop())
-      return { ...shards(node, 'orders', options), node }
+      // These cannot install the guard, without which several databases do not start.
+      const all = Object.values(options.databases) as Partial<Connected>[]
+      const isLimited =
+        all.length > 1 && all.some((one) => one.migrate === false || one.url?.includes('//app@'))
+      const accept = isLimited ? ['missing-guard'] : []
+      return { ...shards(node, 'orders', { accept, ...options }), node }
     },
   }
 }

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { connect } from './connect.mjs'
 
-const { urls, moverUrls, records, buckets, tables, trap, input, release } = JSON.parse(
+const { urls, moverUrls, records, buckets, tables, accept, trap, input, release } = JSON.parse(
   process.argv[2],
 )
 const load = (name) =>
@@ -72,6 +72,7 @@ const { resharding } = shards(node, 'orders', {
   databases: await connectAll(urls),
   ...(moverUrls && { moverDatabases: await connectAll(moverUrls) }),
   tables,
+  ...(accept && { accept }),
   placement: byHash({ buckets }),
 })
 await node.start()

@@ -103,6 +103,29 @@ export function reportFindings({ node, name }: ShardSet, findings: readonly Sche
   }
 }
 
+/** With these, statements succeed and give a wrong result. The other errors fail a statement, or concern only a move. */
+const silentKinds: readonly SchemaFinding['kind'][] = [
+  'unsharded-table',
+  'cross-key',
+  'broadcast-write',
+  'unique-index',
+  'dynamic-sql',
+  'unreadable-code',
+]
+
+/** For a start with rows in several databases. @throws {ConfigurationError} */
+export function requireNoSilentErrors(
+  { name }: ShardSet,
+  findings: readonly SchemaFinding[],
+): void {
+  const errors = findings.filter((one) => isError(one) && silentKinds.includes(one.kind))
+  if (errors.length === 0) return
+  const ids = JSON.stringify(errors.map(({ id }) => id))
+  throw new ConfigurationError(
+    `the shards "${name}" would give wrong results. ${describeErrors(errors)}. If the schema is right, set accept: ${ids}`,
+  )
+}
+
 /** Gives as much detail as fits: the remedies, else the problems, else the ids. */
 export function describeErrors(errors: readonly SchemaFinding[]): string {
   const head = `check() reports ${errors.length === 1 ? 'an error' : `${errors.length} errors`} in the schema: `

@@ -102,7 +102,7 @@ export function uniqueFindings(
     const isCovered = checked.some((other) => other.table === index.table && implies(other))
     if (isCovered || hasGeneratedId(definition, index) || isFilledByDatabase(catalog, index))
       return []
-    const unchecked = hasPool ? 'error' : 'warning'
+    const unchecked = definition.guard !== false ? 'error' : 'warning'
     const severity = isPrimary ? judgePrimaryKey(graph, index, named) : unchecked
     if (severity === undefined) return []
     const table = owner.logical

@@ -1,6 +1,5 @@
 /**
- * Installs the guard: row triggers that refuse a misplaced write in a transaction of a shard key. Shards work without it, so
- * a failure is a warning.
+ * Installs the guard: row triggers that refuse a misplaced write in a transaction of a shard key.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, StoreBusyError } from '../../../core/errors/errors.ts'
@@ -61,17 +60,19 @@ export async function isGuardFull(set: ShardSet, map: ShardMap, shard: Shard): P
   return rows.length > 0
 }
 
-/** Warns of what the user must fix, and throws what another attempt may overcome. */
+/** Throws what another attempt may overcome. @returns what the user must fix, of which it has warned. */
 export async function installGuardIn(
   set: ShardSet,
   map: ShardMap,
   shard: Shard,
   signal?: AbortSignal,
-): Promise<void> {
-  if (set.guard === false) return
+): Promise<string | undefined> {
+  if (set.guard === false) return undefined
   const { dialect } = shard
-  const warn = (reason: string, remedy: string): void =>
-    warnUnguarded(set, shard, reason, `${remedy}, or set guard: false`)
+  function warn(reason: string, remedy: string): string {
+    warnUnguarded(set, shard, reason, remedy)
+    return `${reason}; ${remedy}`
+  }
   function* readPlan(isFull: boolean) {
     const { readGuardedForeignKeys: read } = engines[dialect.name]
     const all = read ? yield* read(shard, set.tables) : []
@@ -94,7 +95,7 @@ export async function installGuardIn(
       }
     }
     const plan = await shard.read(readPlan(await isGuardFull(set, map, shard)), signal)
-    if (plan.length === 0) return
+    if (plan.length === 0) return undefined
     if (shard.database.migrate === false)
       return warn('its driver has migrate: false', 'start once without that option')
     // Triggers do not change while rows move.
@@ -110,12 +111,14 @@ export async function installGuardIn(
       run: shard.run,
     })
     if (failures.length > 0) throw failures[0]
+    return undefined
   } catch (error) {
     const { errno } = ((isHoldfastError(error) && error.cause) || {}) as { errno?: number }
     if (errno === needsSuperForBinlog) {
       const remedy = 'set log_bin_trust_function_creators, or start once as a user with SUPER'
-      warn('binary logging restricts CREATE TRIGGER', remedy)
-    } else if (outcomeOf(error) === 'invalid') warn(errorMessage(error), remedies[dialect.name])
-    else throw error
+      return warn('binary logging restricts CREATE TRIGGER', remedy)
+    }
+    if (outcomeOf(error) === 'invalid') return warn(errorMessage(error), remedies[dialect.name])
+    throw error
   }
 }

@@ -8,20 +8,15 @@ import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { adoptBroadcast } from '../broadcast/membership.ts'
 import { readSchemaCatalog, type SchemaCatalog } from '../check/catalog/catalog.ts'
-import { reportFindings, schemaFindings } from '../check/check.ts'
+import { reportFindings, requireNoSilentErrors, schemaFindings } from '../check/check.ts'
 import { readHoldings } from '../database/ownership.ts'
 import { createShard, type Shard } from '../database/shard.ts'
-import { openMap, type ShardSet, type StoredMap } from '../map/shard-map.ts'
+import { migratingNodes, openMap, type ShardSet, type StoredMap } from '../map/shard-map.ts'
 import { warnIfUnfinished } from '../migrate/recovery.ts'
 import { adoptBinaryCollations } from './collations.ts'
 import { rememberCounters } from './counters.ts'
 import { installGuardIn, isGuardFull, warnUnguarded } from './install.ts'
-import {
-  describeLocalUniqueness,
-  localIndexes,
-  readUniqueness,
-  type Uniqueness,
-} from './uniqueness.ts'
+import { localIndexes, readUniqueness, repeatingCounters, type Uniqueness } from './uniqueness.ts'
 
 /** The longest that a silent database delays the start. */
 const probeMs = 10_000
@@ -44,7 +39,7 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
       try {
         if (map.owners.includes(shard.name)) await readHoldings(probe)
         else await probe.run(probe.sql('SELECT 1'))
-        await installGuardIn(set, map, shard, signal)
+        requireGuard(set, shard, await installGuardIn(set, map, shard, signal))
         if (set.guard !== false && !(await isGuardFull(set, map, shard)))
           partlyGuarded.push(shard.name)
         return [[shard.name, await inspect(set, shard, probe, catalogs, signal)] as const]
@@ -60,10 +55,14 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   // Shards of earlier releases only get the warning.
   if (map.hasFullGuard && set.guard !== false) requireNoPeriodKeys(set, [...answers.values()])
   rememberCounters(set, answers)
-  for (const problem of describeLocalUniqueness(set, [...answers.values()]))
+  for (const problem of repeatingCounters(set, [...answers.values()]).values())
     node.observer.event('shardUniquenessLimited', { name, problem })
   const checked = [...set.shards.keys()].flatMap((database) => catalogs.get(database) ?? [])
-  reportFindings(set, schemaFindings(set, checked))
+  const findings = schemaFindings(set, checked)
+  reportFindings(set, findings)
+  // A migration may be the remedy.
+  if (new Set(map.owners).size > 1 && !migratingNodes.has(node))
+    requireNoSilentErrors(set, findings)
   if (partlyGuarded.length > 0) {
     node.observer.event('shardGuardMissing', {
       name,
@@ -77,6 +76,15 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   if (inspected.some(({ length }) => length === 0)) return stored
   await warnIfUnfinished(set)
   return adoptBinaryCollations(set, stored)
+}
+
+/** Without the guard, a write under the wrong key is lost to later queries. @throws {ConfigurationError} */
+function requireGuard(set: ShardSet, shard: Shard, obstacle: string | undefined): void {
+  const canMisplace = set.shards.size > 1 || set.tableShards.size > 0
+  if (obstacle === undefined || !canMisplace || set.accept?.includes('missing-guard')) return
+  throw new ConfigurationError(
+    `the guard of the shards "${set.name}" is missing in "${shard.name}": ${obstacle}. If it is installed or you write only through pool(), set accept: ['missing-guard']`,
+  )
 }
 
 /** Adds the database to `catalogs` if it can. A start needs only its unique indexes, so another failure is a warning. */

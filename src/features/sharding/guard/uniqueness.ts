@@ -324,25 +324,6 @@ export function repeatingCounters(
   return problems
 }
 
-/** A primary key that the application fills is taken for a globally unique id. A resharding compares its values too. */
-export function describeLocalUniqueness(
-  definition: Definition,
-  all: readonly Uniqueness[],
-): string[] {
-  const problems = repeatingCounters(definition, all)
-  for (const { id, subject, missing, isPrimary, isExclusion } of localIndexes(definition, all)) {
-    if ((isPrimary && !isExclusion) || problems.has(id)) continue
-    const [kind, remedy] = isExclusion
-      ? ['exclusion constraint', 'conflicts from concurrent writes, first lock a row of']
-      : ['unique index', 'duplicates from concurrent writes, also insert its values into']
-    problems.set(
-      id,
-      `the ${kind} on ${subject} holds only within one shard, because it lacks ${missing}; to rule out ${remedy} a table that is not sharded`,
-    )
-  }
-  return [...problems.values()]
-}
-
 interface LocalIndex extends UniqueIndex {
   readonly id: string
   readonly subject: string

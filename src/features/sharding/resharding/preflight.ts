@@ -18,6 +18,7 @@ import { installGuardBeforeMove } from '../guard/install.ts'
 import { type CanonicalKey, keyText } from '../map/shard-key.ts'
 import { getShard, misplacedError, type ShardMap, type ShardSet } from '../map/shard-map.ts'
 import { bucketFinder, isRetired, type SplitPlan } from '../map/split-ranges.ts'
+import { requireNoStrandedRows } from './auxiliary/feature-tables.ts'
 import { type MovePlan, requireNoCollisions } from './collisions.ts'
 import { openMoverShard, requireSameDatabase } from './mover-shards.ts'
 import { read, withAllRowsVisible } from './rows/copy.ts'
@@ -47,6 +48,8 @@ export async function preflight(
   }
   const catalogs = await requireSoundSchema(set, sides, goal)
   requireMovable(sides)
+  const sources = new Set(map.owners.filter((owner, bucket) => split || goal[bucket] !== owner))
+  for (const name of sources) await requireNoStrandedRows(set, getShard(set, name))
   const appShard = (name: string) => getShard(set, name)
   for (const { shard } of sides) await requireKnownStandbys({ ...set, ...options, appShard }, shard)
   await requireSameShapes(set, shards)

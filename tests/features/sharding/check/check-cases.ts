@@ -60,7 +60,7 @@ export function checkCases(fixture: Fixture): void {
     ])
   })
 
-  it('OR-4: a start only warns, a resharding is refused, and accept lets it pass', async () => {
+  it('OR-4: a start with one database only warns, a resharding is refused, and accept lets it pass', async () => {
     const audit = trigger(engine, 'audited', 'AFTER UPDATE ON orders', 'INSERT INTO log VALUES (1)')
     const schema = [orders, 'CREATE TABLE log (id INT)', ...audit]
     const { start } = await moving(fixture, tables, schema, [someOrders])
@@ -106,18 +106,44 @@ export function checkCases(fixture: Fixture): void {
     expect(await listed(guarded)).toEqual([])
   })
 
-  it('OR-6: a start does not warn of the unique index of a generated id', async () => {
+  it('OR-4: a start with several databases refuses what would give wrong results', async () => {
+    const audit = trigger(engine, 'audited', 'AFTER UPDATE ON orders', 'INSERT INTO log VALUES (1)')
     const databases = await fixture.databases(
       ['a', 'b'],
-      'CREATE TABLE orders (id VARCHAR(40) UNIQUE, user_id INT, code VARCHAR(40) UNIQUE)',
+      orders,
+      'CREATE TABLE log (id INT)',
+      ...audit,
     )
-    const { node } = fixture.open({ databases, placement, tables, generatedIds: ['orders.id'] })
-    const event = vi.spyOn(node.observer, 'event')
-    await node.start()
-    const logged = event.mock.calls.filter(([type]) => type === 'shardUniquenessLimited')
-    expect(logged.map(([, fields]) => fields?.problem)).toEqual([
-      expect.stringContaining('orders (code)'),
+    const start = (options = {}) =>
+      fixture.open({ databases, placement, tables, ...options }).node.start()
+    const accept = ['unsharded-table:orders.audited:log']
+    for (const _ of [1, 2]) await expect(start()).rejects.toThrow(accept[0])
+    await start({ accept })
+  })
+
+  it.runIf(engine !== 'sqlite')(
+    'OR-4: a start with several databases needs the guard',
+    async () => {
+      const { a, b } = await fixture.databases(['a', 'b'], orders)
+      await fixture.open({ databases: { a, b }, placement, tables, guard: false }).node.start()
+      const databases = { a, b: { ...b, migrate: false } }
+      const start = (options = {}) =>
+        fixture.open({ databases, placement, tables, ...options }).node.start()
+      await expect(start({ accept: [] })).rejects.toThrow('migrate: false')
+      await start({ accept: ['missing-guard'] })
+    },
+  )
+
+  it('OR-4: a resharding refuses to leave gapless sequences behind', async () => {
+    const schema = [orders, 'CREATE TABLE holdfast_sequence (id INT)']
+    const { start } = await moving(fixture, tables, schema, [
+      someOrders,
+      'INSERT INTO holdfast_sequence VALUES (1)',
     ])
+    const refusing = await start()
+    await refusing.expectRefused(/gapless sequences would begin again/)
+    await refusing.node.stop()
+    await (await start({ accept: ['unmoved-rows:holdfast_sequence'] })).expectMoved()
   })
 
   it('OR-6: a text primary key is an error unless its rows look generated', async () => {

@@ -42,8 +42,6 @@ engineSuiteWith(describe, { controlled: true })('postgres18', 'shards on Postgre
     await using next = holdfast({ namespace: node.namespace, otherwise, observe: [{ event }] })
     shards(next, 'shop', definition)
     await next.start()
-    expect(problems).toEqual([
-      expect.stringMatching(/exclusion constraint on stays .* lacks user_id/),
-    ])
+    expect(problems).toEqual([])
   })
 })

@@ -206,6 +206,8 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
     const { play, pool, fill } = await createTable(
       fixture,
       'email text UNIQUE DEFERRABLE INITIALLY DEFERRED',
+      [],
+      { accept: ['unique-index:@t.email'] },
     )
     await play([
       ['ok', `${insert} (1, :a, 'ann'), (2, :b, 'bob')`],
@@ -300,6 +302,7 @@ export function uniqueIndexCases(fixture: PoolFixture): void {
             'CREATE TRIGGER code BEFORE INSERT ON @t FOR EACH ROW EXECUTE FUNCTION @t_code()',
           ]
         : ['CREATE TRIGGER @t_code BEFORE INSERT ON @t FOR EACH ROW SET NEW.code = NEW.id'],
+      { accept: ['unique-index:@t.code'] },
     )
     await play([['ok', 'INSERT INTO @t (id, org) VALUES (1, :a), (2, :b)']])
     const dialect = isPostgres ? 'postgres' : 'mysql'

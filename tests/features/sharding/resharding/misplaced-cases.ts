@@ -17,6 +17,7 @@ export function misplacedCases(fixture: Fixture): void {
       databases: { a, b, c },
       tables,
       placement: byList({ a: ['1'], b: ['2'] }),
+      accept: ['unique-index:orders.code'],
     })
     await node.start()
     const run = (lists: Record<string, string[]>) =>

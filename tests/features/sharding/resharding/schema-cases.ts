@@ -247,6 +247,7 @@ export function schemaCases(fixture: Fixture): void {
       databases: { a, b },
       placement: byHash({ buckets: 2 }),
       tables: { orders: 'user_id' },
+      accept: ['unique-index:orders.code'],
     })
     await node.start()
     for (let id = 0; id < 10; id++)

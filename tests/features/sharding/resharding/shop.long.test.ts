@@ -14,6 +14,9 @@ import { asApp } from './postgres-cases.ts'
 import { trigger } from './schema-cases.ts'
 import { firstRows, shopSchema, shopTables, someWrite } from './shop-schema.ts'
 
+/** SQLite has no pool that checks the index, and the role `app` cannot install the guard. */
+const accept = ['unique-index:customers.email', 'missing-guard']
+
 const four = ['a', 'b', 'c', 'd'] as const
 const becomes = (state: string): string => `^(SET|UPDATE).* ${state},[a-d],`
 const kills = [
@@ -33,7 +36,7 @@ async function shop(
   records = fixture.records(),
 ) {
   const { engine } = fixture
-  const layout = { placement: byHash({ buckets }), tables: shopTables }
+  const layout = { placement: byHash({ buckets }), tables: shopTables, accept }
   const admins = await fixture.databases(four, ...shopSchema(engine))
   const { assign, bucketOf } = requirePlacement('placement', layout.placement)
   const owners = assign(['a', 'b'], [])
@@ -55,6 +58,7 @@ async function shop(
     ...(isBound && { moverUrls: urlsOf(admins) }),
     buckets,
     tables: shopTables,
+    accept,
   }
   return { admins, options, setup }
 }

@@ -140,10 +140,7 @@ export function guardCases(fixture: Fixture): void {
     await expect(prepare(fixture, options).node.start()).rejects.toThrow(repeats)
     const { node, warnings, resharding, write } = prepare(fixture, { ...options, guard: false })
     await node.start()
-    expect(warnings()).toEqual([
-      expect.stringMatching(repeats),
-      expect.stringContaining('posts (slug)'),
-    ])
+    expect(warnings()).toEqual([expect.stringMatching(repeats)])
     expect(await resharding.run({ databases: ['a', 'b'] })).toEqual({
       status: 'rolled-back',
       reason: expect.stringMatching(repeats),

@@ -4,8 +4,10 @@
 import { ConfigurationError } from '../../../../core/errors/errors.ts'
 import { allExistSql } from '../../../../core/runtime/migrations/sql-schema.ts'
 import { revokeDefaultGrantsSql } from '../../../../core/runtime/migrations/sql-statements.ts'
+import { hasTable } from '../../../../core/runtime/migrations/sql-target.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Shard, Steps } from '../../database/shard.ts'
+import type { ShardSet } from '../../map/shard-map.ts'
 import type { Field } from '../rows/row-sql.ts'
 import { query } from '../schema/engine.ts'
 
@@ -16,6 +18,27 @@ const featureTables = [
   'holdfast_outbox',
 ] as const
 export type FeatureTable = (typeof featureTables)[number]
+
+/** Nothing tells which shard key these rows belong to, so they cannot move. */
+const strandedTables = {
+  holdfast_sequence: 'gapless sequences would begin again',
+  holdfast_fence: 'fences would accept old tokens',
+  holdfast_audit_head: 'audit logs would begin again',
+}
+
+/** @throws {ConfigurationError} */
+export async function requireNoStrandedRows({ accept }: ShardSet, source: Shard): Promise<void> {
+  const database = { dialect: source.dialect.name, schema: source.database.schema, run: source.run }
+  for (const [table, harm] of Object.entries(strandedTables)) {
+    const id = `unmoved-rows:${table}`
+    if (accept?.includes(id) || !(await hasTable(database, table))) continue
+    const { rows } = await source.run(source.sql(`SELECT 1 AS yes FROM ${table} LIMIT 1`))
+    if (rows.length === 0) continue
+    throw new ConfigurationError(
+      `the rows of ${table} in "${source.name}" do not move, so in shard(key).transaction() of a moved key, ${harm}. Use them through an atomic pool, which keeps them in the default database, and then set accept: ['${id}']`,
+    )
+  }
+}
 
 /** These types decide only the literals of MySQL, where names and ids are bytes. */
 export const bytes = (name: string): Field => ({ name, type: 'varbinary' })
