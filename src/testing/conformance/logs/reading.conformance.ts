@@ -234,7 +234,7 @@ export const readingCases: readonly LogCase[] = [
     ),
   },
   {
-    name: 'a group that has never had an entry notices a loss, and a deleted group begins anew',
+    name: 'a group that has never had an entry notices a loss, and a deleted group starts again',
     shows: ['G-11'],
     skip: (store) => (store.onBacklog ? undefined : 'a broker applies the retention'),
     run: onLog(
