@@ -71,7 +71,7 @@ export function commandNode(options: HoldfastOptions): HoldfastNode {
 }
 
 function createNode(options: HoldfastOptions, { isCommand = false } = {}): ProcessNode {
-  const { namespace, listen = '127.0.0.1:0', advertise, strict, singleton } = options
+  const { namespace, listen = '127.0.0.1:0', advertise, strict = true, singleton } = options
   const published: Publications = publications(() => runtime)
   const observer = createObserver(options, published)
   checkNames({ observer, strict }, options)

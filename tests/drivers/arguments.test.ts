@@ -171,13 +171,12 @@ describe('an unknown option', () => {
       'callTimeoutMs',
       (options) => cluster({ members: ['127.0.0.1:1'], ...options }),
     ],
-  ])('%s is refused by a strict node, which suggests %s', (option, suggestion, make) =>
+  ])('%s is refused by an error that suggests %s', (option, suggestion, make) =>
     withNode(async ({ node: { runtime, observer } }) => {
       const opened = make({ [option]: 1 }).open({
         runtime,
         observer,
         namespace: 'test',
-        strict: true,
       })
       await expect(opened).rejects.toThrow(
         `has no option "${option}"; did you mean "${suggestion}"?`,

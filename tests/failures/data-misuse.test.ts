@@ -168,10 +168,8 @@ it.each([
     (node) => workload(node, 'w', { command: ['true'], copies: 0, needs: { memory: 1 } }),
   ],
   ['clearAt', (node) => alert(node, 'a', { when: Number, above: 1, forMs: 0, clearat: 0 })],
-])('a strict node suggests %s', (suggestion, misuse) =>
-  withNode(
-    ({ node }) =>
-      expect((async () => misuse(node))()).rejects.toThrow(`did you mean "${suggestion}"`),
-    { strict: true },
+])('an unknown option is refused, suggesting %s', (suggestion, misuse) =>
+  withNode(({ node }) =>
+    expect((async () => misuse(node))()).rejects.toThrow(`did you mean "${suggestion}"`),
   )(),
 )

@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from '../errors/errors.ts'
 import { closestWord } from '../errors/suggestion.ts'
-import { type Misuse, type MisuseContext, reportMisuse } from './misuse.ts'
+import { type MisuseContext, warnOfUnknownOption } from './misuse.ts'
 
 export interface OptionNames {
   readonly known: ReadonlySet<string>
@@ -30,16 +30,20 @@ export function optionNames<Options>(
  * @throws {InvalidArgumentError}
  */
 export function checkOptionNames(
-  { observer, strict = true }: MisuseContext,
+  context: MisuseContext,
   subject: string,
   options: object | undefined,
   names: OptionNames,
 ): void {
+  if (context.strict !== false) {
+    requireKnownOptions(subject, options, names)
+    return
+  }
   if (typeof options !== 'object') return
   for (const name in options) {
-    if (!names.known.has(name) && isSet(options, name)) {
-      reportMisuse({ observer, strict }, unknownOption(subject, name, names))
-    }
+    if (names.known.has(name) || !isSet(options, name)) continue
+    const { message, fields } = describeUnknown(subject, name, names)
+    warnOfUnknownOption(context, message, fields)
   }
 }
 
@@ -55,7 +59,7 @@ export function requireKnownOptions(
   if (typeof options !== 'object') return
   for (const name in options) {
     if (names.known.has(name) || !isSet(options, name)) continue
-    const { message, fields } = unknownOption(subject, name, names)
+    const { message, fields } = describeUnknown(subject, name, names)
     throw new InvalidArgumentError(message, { details: fields })
   }
 }
@@ -64,7 +68,7 @@ function isSet(options: object, name: string): boolean {
   return Object.hasOwn(options, name) && (options as Record<string, unknown>)[name] !== undefined
 }
 
-function unknownOption(subject: string, name: string, names: OptionNames): Misuse {
+function describeUnknown(subject: string, name: string, names: OptionNames) {
   const option = name.slice(0, 60)
   const suggestion = suggestionFor(option, names)
   const advice =
@@ -72,8 +76,6 @@ function unknownOption(subject: string, name: string, names: OptionNames): Misus
       ? `its options are ${[...names.known].join(', ') || 'none'}`
       : `did you mean "${suggestion}"?`
   return {
-    event: 'optionUnknown',
-    key: `${subject} ${option}`,
     message: `${subject} has no option ${JSON.stringify(option)}; ${advice}`,
     fields: { subject, option, ...(suggestion === undefined ? {} : { suggestion }) },
   }

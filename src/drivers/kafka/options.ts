@@ -70,7 +70,7 @@ const existingNames = optionNames<ExistingKafkaTopic>(
   { name: 'topic', groupId: 'groups', group: 'groups' },
 )
 
-/** @throws {InvalidArgumentError} the node is strict. */
+/** @throws {InvalidArgumentError} an option is unknown. */
 export function checkKafkaOptionNames(context: MisuseContext, options?: KafkaOptions): void {
   checkCredentialNames(context, 'kafka()', options, names)
   for (const [name, entry] of Object.entries(options?.existing ?? {})) {

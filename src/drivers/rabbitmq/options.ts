@@ -81,7 +81,7 @@ const existingNames = optionNames<ExistingRabbitmqQueue>(
 
 const subjectOf = (name: string): string => `existing[${JSON.stringify(name)}] of rabbitmq()`
 
-/** @throws {InvalidArgumentError} the node is strict, and an option is unknown. */
+/** @throws {InvalidArgumentError} an option is unknown. */
 export function checkRabbitmqOptionNames(context: MisuseContext, options: RabbitmqOptions): void {
   checkOptionNames(context, 'rabbitmq()', options, names)
   for (const [name, entry] of Object.entries(options.existing ?? {})) {

@@ -37,7 +37,7 @@ const credentialNames = optionNames<Credentials>(
 
 /**
  * Also checks the names in `tls`, whose unknown fields are dropped.
- * @throws {InvalidArgumentError} a name is unknown and the node is strict.
+ * @throws {InvalidArgumentError} a name is unknown.
  */
 export function checkCredentialNames(
   context: MisuseContext,

@@ -110,7 +110,6 @@ export class Scene {
         namespace: this.namespace,
         process: `p${this.processes.length}`,
         otherwise: drivers[this.engine](link.url),
-        strict: true,
         singleton: false,
         ...options,
         observe: [{ event }, ...(options?.observe ?? [])],

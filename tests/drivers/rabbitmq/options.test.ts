@@ -21,7 +21,7 @@ test.each([
 
 test('an unknown option of an existing queue is reported with the nearest name', () => {
   const options = { existing: { orders: { exchange: 'sales', routing_key: 'order' } } }
-  expect(() =>
-    checkRabbitmqOptionNames({ observer: silentObserver, strict: true }, options),
-  ).toThrow('did you mean "routingKey"?')
+  expect(() => checkRabbitmqOptionNames({ observer: silentObserver }, options)).toThrow(
+    'did you mean "routingKey"?',
+  )
 })

@@ -42,7 +42,6 @@ export function withWorkflows(
         world.node(own, {
           otherwise: sqlite('/test.db'),
           observe,
-          strict: true,
           ...options,
           ...more,
         })

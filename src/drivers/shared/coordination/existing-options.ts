@@ -77,7 +77,7 @@ export function parseExistingLocks(
   })
 }
 
-/** @throws {InvalidArgumentError} the node is strict, and an option is unknown. */
+/** @throws {InvalidArgumentError} an option is unknown. */
 export function checkExistingNames(
   context: MisuseContext,
   format: LockFormat,

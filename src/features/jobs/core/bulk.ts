@@ -55,7 +55,7 @@ export async function applyToAll(
 ): Promise<number> {
   const { node, name, kind } = client.options
   const subject = `${command.method}() of ${client.subject}`
-  // Strict, because a misspelled condition would select every job.
+  // Even with `strict: false`, because a misspelled condition would select every job.
   toPageRequests({ observer: node.observer, strict: true }, subject, statusesByKind[kind], filter)
   requireConditions(subject, filter)
   const status = selectStatuses(subject, command, filter)

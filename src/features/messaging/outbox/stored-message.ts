@@ -112,7 +112,7 @@ export function prepareMessage(
   }
 }
 
-/** Drops `id` and unknown options. Those were reported to the sender, and must not make a strict relay reject the message. */
+/** Drops `id` and unknown options. Those were reported to the sender, and must not make the relay reject the message. */
 function knownOptions(to: Destination<never, never>, options: SentLater): SentLater {
   const { known } = internalsOf(to).optionNames
   return Object.fromEntries(

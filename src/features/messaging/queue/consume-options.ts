@@ -104,7 +104,7 @@ const backoffNames = optionNames<Backoff>(
   { delay: 'baseMs', maxDelay: 'capMs' },
 )
 
-/** @param subject `consume() of queue "orders"`. @throws {InvalidArgumentError} the node is strict. */
+/** @param subject `consume() of queue "orders"`. @throws {InvalidArgumentError} an option is unknown. */
 export function checkConsumerNames(
   context: MisuseContext,
   subject: string,

@@ -132,7 +132,7 @@ export function requireGateway(name: string, options: GatewayOptions): void {
   requireInteger(`bodyBytesMax ${subject}`, bodyBytesMax, 1, 2 ** 40)
 }
 
-/** For options that have passed `requireGateway`. @throws {InvalidArgumentError} the node is strict. */
+/** For options that have passed `requireGateway`. @throws {InvalidArgumentError} an option is unknown. */
 export function checkGatewayNames(
   node: MisuseContext,
   name: string,

@@ -186,7 +186,7 @@ export function requireRoutes(gateway: string, routes: Routes): void {
   routeTable(routes.flatMap((route) => ('service' in route ? [] : [[route.path, route] as const])))
 }
 
-/** For routes that have passed `requireRoutes`. @throws {InvalidArgumentError} the node is strict. */
+/** For routes that have passed `requireRoutes`. @throws {InvalidArgumentError} an option is unknown. */
 export function checkRouteNames(node: MisuseContext, gateway: string, routes: Routes): void {
   for (const [index, route] of routes.entries()) {
     const subject = `route ${index} of the gateway "${gateway}"`

@@ -77,8 +77,6 @@ export interface RpcClientOptions {
   readonly observer?: Observer
   /** Counts the output streams that are open: they outlive their calls. */
   readonly openStreams?: { begin(): () => void }
-  /** An input that the format would damage is an error instead of a warning. */
-  readonly strict?: boolean | undefined
   readonly codec?: Codec
   readonly limits?: ClientLimits
   readonly keepalive?: Partial<Keepalive>

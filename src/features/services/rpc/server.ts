@@ -91,8 +91,6 @@ export interface RpcServerOptions {
   /** Announced to clients, which compare it with the entry in the registry. */
   readonly namespace?: string
   readonly observer?: Observer
-  /** An output that the format would damage is an error instead of a warning. */
-  readonly strict?: boolean | undefined
   readonly codec?: Codec
   readonly limits?: ServerLimits
   readonly keepalive?: Partial<Keepalive>
@@ -282,7 +280,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
         displaced: (call) => refuseOverloaded(call, group),
       })
       const { messageBytesMax } = limits
-      const shared = { group, codec, messageBytesMax, observer, strict: options.strict }
+      const shared = { group, codec, messageBytesMax }
       for (const target of servedProcedures(service, handlers, serving, shared)) {
         const key = `${target.route}@${service.version}`
         if (served.get(key)?.group.closing === false && !serving.replaces) {

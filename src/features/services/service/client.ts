@@ -239,7 +239,6 @@ function clientPart<P extends Procedures>(
     tls: node.endpoint.tls,
     observer,
     openStreams: streams,
-    strict: node.strict,
     retry: {
       attemptsMax: options.attemptsMax ?? 3,
       backoff: (attempt) => nextPauseMs(backoff, runtime.random, attempt, 0),

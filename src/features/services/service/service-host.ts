@@ -22,7 +22,7 @@ export function serviceHost(node: HoldfastNode): ServiceHost {
 }
 
 function hostPart(node: HoldfastNode): ServiceHost & Part {
-  const { runtime, observer, strict, endpoint, namespace } = node
+  const { runtime, observer, endpoint, namespace } = node
   const { listen: address, tls } = endpoint
   const server = openOnce(() =>
     rpcServer(runtime, {
@@ -30,7 +30,6 @@ function hostPart(node: HoldfastNode): ServiceHost & Part {
       tls,
       namespace,
       observer,
-      strict,
       idempotency: recentCalls(runtime),
     }),
   )

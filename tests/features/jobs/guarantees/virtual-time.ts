@@ -42,7 +42,6 @@ function withFixture<Value>(body: (fixture: Fixture) => Promise<Value>): Promise
         otherwise: sqlite('/test.db'),
         runtime: withFixedJitter(own),
         observe,
-        strict: true,
         ...options,
       })
     let count = 0

@@ -175,24 +175,21 @@ describe.each(Object.entries(kinds))('%s', (_, make) => {
   )
 
   it(
-    'refuses unknown options on a strict node, and uses none itself',
-    withNode(
-      async ({ node }) => {
-        expect(() => make(node, { shema: dated })).toThrow('did you mean "schema"?')
-        const { sender, reader } = make(node)
-        await expect(sender.send(1, { jobId: 'a' })).rejects.toThrow('did you mean "id"?')
-        await expect(sender.sendAll([{ data: 1 }])).rejects.toThrow('did you mean "payload"?')
-        await expect(sender.send(new WeakMap())).rejects.toThrow('is a WeakMap')
-        expect(() => reader.consume(() => {}, { concurrency: 1, attempts: 3 })).toThrow(
-          '"attemptsMax"',
-        )
-        reader.consume(() => refuse('no'), { concurrency: 1 })
-        await node.start()
-        await sender.send(1)
-        await pass(node)
-        expect(await reader.redrive('all', { count: 1, everyMs: 1 })).toBe(1)
-      },
-      { strict: true },
-    ),
+    'refuses unknown options, and uses none itself',
+    withNode(async ({ node }) => {
+      expect(() => make(node, { shema: dated })).toThrow('did you mean "schema"?')
+      const { sender, reader } = make(node)
+      await expect(sender.send(1, { jobId: 'a' })).rejects.toThrow('did you mean "id"?')
+      await expect(sender.sendAll([{ data: 1 }])).rejects.toThrow('did you mean "payload"?')
+      await expect(sender.send(new WeakMap())).rejects.toThrow('is a WeakMap')
+      expect(() => reader.consume(() => {}, { concurrency: 1, attempts: 3 })).toThrow(
+        '"attemptsMax"',
+      )
+      reader.consume(() => refuse('no'), { concurrency: 1 })
+      await node.start()
+      await sender.send(1)
+      await pass(node)
+      expect(await reader.redrive('all', { count: 1, everyMs: 1 })).toBe(1)
+    }),
   )
 })

@@ -17,7 +17,7 @@ const withDatabase = (body) => () => {
   const database = userDatabase()
   const run = (fixture) =>
     body({ ...fixture, database, pass: (ms = 6_000) => sleep(fixture.node.runtime.timers, ms) })
-  return withNode(run, { database: sqlite(database), strict: true })()
+  return withNode(run, { database: sqlite(database) })()
 }
 
 function received(from) {

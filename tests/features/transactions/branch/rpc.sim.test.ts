@@ -38,7 +38,7 @@ it(
 it(
   'reports input that JSON would lose',
   withNode(async ({ another }) => {
-    const send = caller(another({ strict: true }), remoteBranch(done))
+    const send = caller(another(), remoteBranch(done))
     await expect(send('try', 'a', { tags: new Set([1]) })).rejects.toThrow('a Set at tags')
   }),
 )

@@ -100,23 +100,20 @@ describe.each(Object.entries(variants))('%s', (_, define) => {
 
   it(
     'what would lose content is refused as input, and is undone as a result',
-    withNode(
-      async ({ node }) => {
-        const undone = []
-        const made = define(
-          node,
-          {},
-          { first: () => new WeakMap(), second() {}, undo: () => void undone.push('a') },
-        )
-        await expect(made.run({ tags: new WeakSet() })).rejects.toThrow('a WeakSet at tags')
-        expect(await made.run(1)).toMatchObject({
-          status: 'rolled-back',
-          reason: expect.stringContaining('a WeakMap'),
-        })
-        expect(undone).toEqual(['a'])
-      },
-      { strict: true },
-    ),
+    withNode(async ({ node }) => {
+      const undone = []
+      const made = define(
+        node,
+        {},
+        { first: () => new WeakMap(), second() {}, undo: () => void undone.push('a') },
+      )
+      await expect(made.run({ tags: new WeakSet() })).rejects.toThrow('a WeakSet at tags')
+      expect(await made.run(1)).toMatchObject({
+        status: 'rolled-back',
+        reason: expect.stringContaining('a WeakMap'),
+      })
+      expect(undone).toEqual(['a'])
+    }),
   )
 
   it(
@@ -202,11 +199,8 @@ it.each([
   ],
   ['retainMs', (node) => participant(node, 'p', { ttlMs: 1 })],
   ['isolation', (node) => transactionalStore(node, 's', { control: mvcc({ isolationLevel: 1 }) })],
-])('an unknown option is an error in strict mode, which suggests %s', (name, misuse) =>
-  withNode(
-    async ({ node }) => {
-      await expect((async () => misuse(node))()).rejects.toThrow(`did you mean "${name}"`)
-    },
-    { strict: true },
-  )(),
+])('an unknown option is an error, which suggests %s', (name, misuse) =>
+  withNode(async ({ node }) => {
+    await expect((async () => misuse(node))()).rejects.toThrow(`did you mean "${name}"`)
+  })(),
 )

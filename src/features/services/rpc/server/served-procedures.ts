@@ -1,7 +1,6 @@
 /** The procedures of a service as a server keeps them, and whether a request fits one. */
 
 import { type HoldfastError, InvalidArgumentError } from '../../../../core/errors/errors.ts'
-import type { MisuseContext } from '../../../../core/options/misuse.ts'
 import type { Authorize } from '../../access/access-control.ts'
 import type { Codec } from '../codec.ts'
 import { withCompression } from '../compression.ts'
@@ -32,7 +31,7 @@ export function servedProcedures(
   service: Service<Procedures>,
   handlers: Readonly<Record<string, unknown>>,
   { authorize, interceptors = [], stallMaxMs = 60_000, leases }: ServingOptions,
-  server: MisuseContext & {
+  server: {
     readonly group: ServedGroup
     readonly codec: Codec
     readonly messageBytesMax: number

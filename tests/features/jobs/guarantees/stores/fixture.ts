@@ -90,7 +90,6 @@ export function runOn(engine: string, cases: Cases): void {
             otherwise: driver,
             ...(hasOutbox && { database: sqlite(connection) }),
             observe: [{ event: (...event) => void events.push(event) }],
-            strict: true,
             ...options,
           })
           drivers.push(driver)
