@@ -58,10 +58,12 @@ export function refundHandlers(
     },
     async decide({ refundId, approved }) {
       try {
-        // All decisions have one id, so the first wins and a repeat is dropped.
+        // All decisions have one id, so the first wins.
         await refund.signal(refundId, 'decided', { approved }, { id: 'decision' })
       } catch (error) {
-        if (!isHoldfastError(error) || error.code !== 'not-running') throw error
+        const isDecided =
+          isHoldfastError(error) && ['not-running', 'id-reused'].includes(error.code)
+        if (!isDecided) throw error
       }
       const run = await refund.find(refundId)
       return run === undefined ? null : viewOf(run)

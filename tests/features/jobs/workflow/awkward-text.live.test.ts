@@ -32,7 +32,7 @@ function casesOf(engine: string, start): void {
     const [id, signalId] = [longest(200), longest(200)]
     const idle = workflow(given.node, 'signalled', { concurrency: 0 }, () => {})
     await idle.signalOrBegin(id, withNul, 'first', null, { id: signalId })
-    for (const payload of ['first', 'repeat'])
+    for (const payload of ['first', 'first'])
       await Promise.all(names.map((name) => idle.signal(id, name, payload, { id: signalId })))
     const { signals } = await idle.find(id)
     expect(signals.map(({ name }) => name).sort()).toEqual(names.toSorted())

@@ -68,14 +68,16 @@ export const workflowCases: Cases = {
     })
     const web = workflow(await another(), 'order', { concurrency: 0 }, () => {})
     await web.begin(0, { id: 'r' })
-    for (const [at, id] of ['z', 'a', 'z', 'Z'].entries()) await web.signal('r', 'a', at, { id })
+    for (const id of ['z', 'a', 'z', 'Z']) await web.signal('r', 'a', id, { id })
     await node.start()
     await suspended(store, made)
-    await web.signal('r', 'a', 'repeat', { id: 'a' })
+    await web.signal('r', 'a', 'a', { id: 'a' })
+    const reused = web.signal('r', 'a', 'other', { id: 'a' })
+    await expect(reused).rejects.toMatchObject({ code: 'id-reused' })
     await web.signal('r', 'b', 'of b', { id: 'a' })
     await web.signal('r', 'unread', 1)
     await web.signal('r', 'a', 'last')
-    expect((await web.wait('r')).result).toEqual([0, 1, 3, 'last', 'of b'])
+    expect((await web.wait('r')).result).toEqual(['z', 'a', 'Z', 'last', 'of b'])
     expect((await web.find('r')).signals).toMatchObject([{ name: 'unread', payload: 1 }])
     for (const id of ['r', 'unknown'])
       await expect(web.signal(id, 'a', 1)).rejects.toMatchObject(notRunning)
@@ -91,7 +93,7 @@ export const workflowCases: Cases = {
     await made.begin([], { id: 'r' })
     for (const n of range(30)) {
       await web.signal('r', 'n', n, { id: `${n}` })
-      if (n < 29) await web.signal('r', 'n', 'repeat', { id: `${n >> 1}` })
+      if (n < 29) await web.signal('r', 'n', n >> 1, { id: `${n >> 1}` })
     }
     expect((await made.wait('r')).result).toEqual(range(30))
     const { input, continuations, steps } = await made.find('r')
@@ -138,7 +140,7 @@ export const workflowCases: Cases = {
 
   async 'children get their options, and report to a parent in another process'(store) {
     const { node, another, expect } = store
-    const ship = job(node, 'ship', { retainMs: 0 })
+    const ship = job(node, 'ship', { retainMs: 0, retainFailedMs: 0 })
     const made = workflow(node, 'order', {}, (_, flow) =>
       Promise.all([
         flow.run('low', ship, rich, { group: 'g' }),
@@ -152,7 +154,7 @@ export const workflowCases: Cases = {
     const [later] = await all(ship.list({ status: 'delayed' }))
     expect(later.parent).toEqual({ name: 'order', id: 'r' })
     const [worker, order] = [await another(), []]
-    const shipping = job(worker, 'ship', { retainMs: 0 })
+    const shipping = job(worker, 'ship', { retainMs: 0, retainFailedMs: 0 })
     shipping.consume((input, { group }) => {
       order.push([input, group])
       return input === 'refuse' ? refuse('no') : input
