@@ -146,7 +146,9 @@ export function createDeliveryFilter(options: DeliveryFilterOptions): DeliveryFi
   function releaseUnchecked(): void {
     for (const receipt of checking) {
       abandoned.add(receipt)
-      runtime.tasks.spawn('release a message', () => options.settle(receipt, release))
+      runtime.tasks.spawn('release a message', async () => {
+        await options.settle(receipt, release)
+      })
     }
     checking.clear()
   }

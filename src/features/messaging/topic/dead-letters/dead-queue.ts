@@ -264,7 +264,8 @@ export function createDeadQueue<Payload>({
       for (const letter of letters) {
         const turn = parseTurn(letter.headers)
         // A key that keeps a message is finished with that one.
-        if (turn !== undefined && !keysWithLetters.has(turn.key)) await keys.finish(turn, finishedRetainMs)
+        if (turn !== undefined && !keysWithLetters.has(turn.key))
+          await keys.finish(turn, finishedRetainMs)
         await expireOriginal(letter)
       }
       return count
