@@ -223,7 +223,7 @@ export const jobCases: Cases = {
   async 'ended jobs expire after retainMs and no sooner, and others never'(store) {
     const { node, expect } = store
     const retainMs = 1_500
-    const mail = job(node, 'mail', { retainMs })
+    const mail = job(node, 'mail', { retainMs, retainFailedMs: retainMs })
     mail.consume((input, { log }) => log('ran').then(() => (input ? refuse('no') : 0)))
     await node.start()
     await mail.begin(0, { id: 'delayed', delayMs: dayMs })
