@@ -16,7 +16,7 @@ const { schedule } = await load('./compute')
 const { tokenBucket } = await load('./resilience')
 const { engine, url, isWorker, ttlMs, poisonAttemptsMax, refused, transactionsMax } = settings
 const { isResident, retainMs, revision } = settings
-const retention = retainMs === undefined ? {} : { retainMs }
+const retention = retainMs === undefined ? {} : { retainMs, retainFailedMs: retainMs }
 const backoff = { baseMs: 50, capMs: 200 }
 
 /** The input says what a handler or step does. */
