@@ -14,7 +14,7 @@ import { firstBranchOnMysql } from './commit/first-branch.ts'
 import { type Connection, connect, type PoolContext } from './context.ts'
 import { acrossShardsRefusal, databaseError } from './errors.ts'
 import { type Characteristics, LocalTransaction } from './local-transaction.ts'
-import { LockSession } from './value-locks.ts'
+import { LockSession } from './lock-session.ts'
 
 /** What outlasts a transaction. */
 export interface SessionState {

@@ -8,48 +8,15 @@ import type { Shard } from '../database/shard.ts'
 import { digestOf } from '../guard/settings.ts'
 import { textLiteral } from '../resharding/rows/row-sql.ts'
 import { pagesOf } from '../sql/list.ts'
-import type { Connection } from './context.ts'
 import { databaseError, isConnectionLost, lostError } from './errors.ts'
 import { randomLockWaitMs } from './local-transaction.ts'
+import { namesPerStatement, releaseSql } from './lock-session.ts'
 import type { PoolTransaction } from './transaction.ts'
 import type { UniqueValues } from './types.ts'
 
 /** MariaDB searches all locks of a session for each new one. Above this number, a transaction locks the whole index. */
 const namedLocksMax = 5_000
-const namesPerStatement = 1_000
 const userLockDeadlock = 3058
-
-/** A connection of MySQL with named locks. It outlasts the transaction that borrows it. */
-export class LockSession {
-  readonly names: Set<string> = new Set()
-  /** Its `release` can only close it. */
-  readonly lent: Connection
-  readonly #connection: Connection
-  #isReleased = false
-
-  constructor(connection: Connection) {
-    this.#connection = connection
-    this.lent = { ...connection, release: (isClean) => isClean || this.#end(false) }
-  }
-
-  /** Never rejects, because closing the connection frees the locks too. */
-  async release(): Promise<void> {
-    try {
-      for (const page of pagesOf([...this.names], namesPerStatement))
-        if (!this.#isReleased) await this.lent.ask(`DO ${page.map(releaseSql)}`)
-      this.#end(true)
-    } catch {
-      this.#end(false)
-    }
-  }
-
-  #end(isClean: boolean): void {
-    if (!this.#isReleased) this.#connection.release(isClean)
-    this.#isReleased = true
-  }
-}
-
-const releaseSql = (name: string): string => `RELEASE_LOCK('${name}')`
 
 function deadlockError({ context }: PoolTransaction, shard: Shard, cause?: unknown): Error {
   const message = `deadlock assumed: a transaction with locks waited for a unique value that another one writes, in "${shard.name}"; try restarting the transaction`
