@@ -24,7 +24,7 @@ import type { SagaDefinition, SagaPlan } from './definition.ts'
 import { createDefinitionRegistry, isClaimable } from './definition-registry.ts'
 import { blockOnChangedDefinition, execute } from './executor.ts'
 import { createInputStore, inputLengthMax, joinExisting, validateInput } from './inputs.ts'
-import { requireSafeCallees } from './lost-rollbacks.ts'
+import { unsafeCalleeError } from './lost-rollbacks.ts'
 import { createOperatorActions } from './operator.ts'
 import { parkedMove } from './progress/parking.ts'
 import { createSagaWaiters, decisionOf } from './progress/waiters.ts'
@@ -135,7 +135,6 @@ export function createSagaEngine(
     const plan = registry.newest(name)
     const kind = kinds.get(name)
     if (kind === undefined) throw new InvalidArgumentError(`saga "${name}" is not defined`)
-    requireSafeCallees(plan, records)
     const id = requestedId ?? newId()
     requireText('id', id, 200)
     const isSentOn = plan.steps.some((step) => step.remote && !step.derive && !step.scopes)
@@ -143,6 +142,9 @@ export function createSagaEngine(
     const text = joinTypes(plan.inputValues.stringify(input) ?? { text: 'null' })
     requireLength(`input of saga "${name}"`, text, inputLengthMax)
     const key = keyOf(name, id)
+    const unsafe = unsafeCalleeError(plan, records)
+    // A repeated call still joins its saga.
+    if (unsafe !== undefined && (await stored.find(key)) === undefined) throw unsafe
     const checked =
       plan.input && (await validateInput(plan, text, () => readStoredInput(requestedId && key)))
     const gid = createGid(runtime, records, () => [

@@ -115,9 +115,12 @@ export const probes = [
     callback: 'worker',
     async define({ node, scene, version, callback }) {
       const url = await service(scene)
-      const remote = remoteBranch(url, {
-        headers: ({ input }) => callback(input.id).then(() => ({})),
-      })
+      const remote = remoteBranch(
+        { action: url },
+        {
+          headers: ({ input }) => callback(input.id).then(() => ({})),
+        },
+      )
       return inVersions(version, (options) =>
         saga(node, 'order', options).step(`pay-${options.version}`, { remote, timeoutMs }),
       )

@@ -336,6 +336,17 @@ it('a limiter counts each client, however the path is spelled', async () => {
   expect((await from('2.2.2.2')).status).toBe(200)
 })
 
+it('a limiter refuses a request from a proxy that is not configured', async () => {
+  const { url } = await front([await backend(echo)], {}, (node) => {
+    const rate = tokenBucket({ count: 1, everyMs: 3_600_000, burst: 1 })
+    const logins = limiter(node, 'logins', { rate, outage: 'allow' })
+    return { routes: [{ path: '/login', to: 'web', limiter: logins }] }
+  })
+  const headers = { 'x-forwarded-for': '198.51.100.8' }
+  expect((await sendRequest(`${url}/login`, '', { headers })).status).toBe(500)
+  expect((await sendRequest(`${url}/login`, '')).status).toBe(200)
+})
+
 it('refuses what is over a limit or has no route, and a port that is taken', async () => {
   const { address, next } = await holding()
   const limits = { requestsMax: 1, bodyBytesMax: 10, hosts: ['127.0.0.1'] }

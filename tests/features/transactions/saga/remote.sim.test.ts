@@ -188,7 +188,8 @@ it(
       })
     const own = orderOf('own', { 'holdfast-wire': '1' })
     const foreign = orderOf('foreign', {})
-    for (const order of [own, own, foreign]) await order.run({})
+    for (const order of [own, own, foreign, foreign]) await order.run({}, { id: 'a' })
+    await own.run({})
     await expect(foreign.run({})).rejects.toMatchObject({ code: 'capability-missing' })
   }),
 )

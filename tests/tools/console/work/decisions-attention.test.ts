@@ -131,7 +131,7 @@ it(
       run: (_, { signal }) => sleep(node.runtime.timers, 900_000, { signal }),
       timeoutMs: 1_000_000,
     })
-    const retry = { baseMs: 200_000, capMs: 200_000, jitter: 'none' } as const
+    const retry = { baseMs: 3_600_000, capMs: 3_600_000 }
     const patient = saga(node, 'patient', { version: 1 }).step('pay', { run: fail, retry })
     const stuck = saga(node, 'stuck', { version: 1 })
       .step('book', {
