@@ -80,7 +80,8 @@ export interface FindOptions<Document> extends Waiting {
   /** The pagination cursor: `next` of the previous page. */
   readonly after?: string | undefined
   /**
-   * Leaves out shards that fail, or do not answer in half of the remaining time. One shard must answer.
+   * Leaves out shards that fail, or do not answer in half of the remaining time. One shard must answer. Also searches an index
+   * whose first fill has not ended.
    * @defaultValue false
    */
   readonly partial?: boolean

@@ -6,8 +6,10 @@ import { requireInteger, requireOptions } from '../../../core/options/arguments.
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { type FindOptions, type Found, find } from '../find.ts'
+import type { View } from './catalog.ts'
 import { analysisOf } from './contents.ts'
 import type { IndexContext } from './context.ts'
+import { progressOf } from './filler.ts'
 import type { Generation } from './generations.ts'
 import type { OpenIndex } from './open-index.ts'
 
@@ -31,6 +33,32 @@ function findMissingField(
     const kind = layout.fields.get(name)?.kind
     return kind !== undefined && kind !== serving.layout.fields.get(name)?.kind
   })
+}
+
+/** Whether the serving generation follows a table, and has not had all its rows yet. */
+function isInFirstFill({ source }: IndexContext, view: View, serving: Generation): boolean {
+  if (serving !== (view.isReader ? view.followed : source && view.own)) return false
+  const { step = 'copy', cursor } = progressOf(view, serving) ?? {}
+  return step === 'copy' && (cursor === undefined || Object(cursor).isFirst === true)
+}
+
+async function awaitFirstFill(
+  { context, catalog }: OpenIndex,
+  signal: AbortSignal | undefined,
+  deadlineMs: number,
+): Promise<void> {
+  const { clock, timers } = context.node.runtime
+  for (let isFresh = false; ; isFresh = true) {
+    const view = await catalog.usable()
+    if (!isInFirstFill(context, view, view.serving)) return
+    if (isFresh && clock.monotonicMs() >= deadlineMs) {
+      throw new UnavailableError(
+        `the search index "${context.name}" is still being filled from its table; wait for ready(), or set partial to search the rows that it has`,
+      )
+    }
+    if (isFresh) await sleep(timers, pollMs, { signal })
+    await catalog.read(pollMs)
+  }
 }
 
 /** @returns the serving generation, if it has the fields that the search uses. */
@@ -77,7 +105,9 @@ export async function findInServing(
   const searched = await limitCall(runtime, limit, async () => {
     const opened = await open()
     const { context, catalog } = opened
-    const serving = await awaitFields(opened, options, beganMs + timeoutMs / 2)
+    const waitEndMs = beganMs + timeoutMs / 2
+    if (options.partial !== true) await awaitFirstFill(opened, signal, waitEndMs)
+    const serving = await awaitFields(opened, options, waitEndMs)
     const { sets, bodyOf } = catalog.shardsOf(serving)
     const analysis = await analysisOf(serving.layout)
     const { values } = context

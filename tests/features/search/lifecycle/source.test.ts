@@ -179,3 +179,20 @@ it(
     })
   }),
 )
+
+it(
+  'a search waits for the first fill or fails, unless it is partial, and does not wait for a later one',
+  inShop(async ({ insert, follow, pass }) => {
+    insert(1_200)
+    const { index, changes } = await follow(first, { afterRead: () => pass(2_000) })
+    await expect(index.find('', { timeoutMs: 2_000 })).rejects.toMatchObject({
+      code: 'unavailable',
+    })
+    expect((await index.find('', { partial: true })).total).toBeLessThan(1_200)
+    expect((await index.find('', { timeoutMs: 60_000 })).total).toBe(1_200)
+    await changes.reset()
+    await pass(3_000)
+    expect((await index.status()).fill).toBeDefined()
+    expect((await index.find('', { timeoutMs: 500 })).total).toBe(1_200)
+  }),
+)

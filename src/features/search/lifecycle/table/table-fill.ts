@@ -23,12 +23,16 @@ interface TableCursor {
   readonly badCount: number
   readonly keys?: KeyCursor | undefined
   readonly scan?: ScanCursor | undefined
+  /** The generation is new, so it lacks the rows that are still to be copied. */
+  readonly isFirst?: boolean
 }
 
 type TableProgress = Progress<TableCursor> & { readonly cursor: TableCursor }
 
 /** A rebuild is refused if bad rows have cost it more than this share of the serving generation's documents. */
 const lostShareMax = 0.1
+/** The first changes can arrive before the fill begins. With more documents, the index was in use before it got `source`. */
+const earlyDocumentsMax = 5_000
 const refusedCheckMs = 30_000
 
 export function createTableFill(context: TableContext, retries: Retries): FillStep {
@@ -86,7 +90,9 @@ export function createTableFill(context: TableContext, retries: Retries): FillSt
       await sleep(timers, 1.1 * writeViewAgeMaxMs, { signal: stopping, background: true })
     const input = lastResetOf(await catalog.read(0), own) ?? ''
     await forgetRejected(rejectedRowsOf(context, catalog, own))
-    const cursor = { feed, since: await nextVersion(context), badCount: 0 }
+    const isFirst =
+      last === undefined && (await countDocuments(catalog.shardsOf(own))) <= earlyDocumentsMax
+    const cursor = { feed, since: await nextVersion(context), badCount: 0, isFirst }
     hasBegun = true
     return { input, step: 'copy', count: 0, cursor }
   }
