@@ -67,8 +67,8 @@ describe.each(['Express', 'Hono', 'endpoint'])('%s', (kind) => {
       const credentials = [
         (name: string) => ({ 'x-api-key': name }),
         (name: string) => ({ cookie: `access_token=${jwt(name, 1)}` }),
-        // To the middleware, the same request with another token or session cookie may be a retry.
         (name: string) => ({ authorization: `Bearer ${name}` }),
+        // To the middleware, the same request with another session cookie may be a retry.
         (name: string) => ({ cookie: `theme=dark; connect.sid=${name}` }),
       ]
       for (const route of [{}, from('198.51.100.9')]) {
@@ -78,7 +78,7 @@ describe.each(['Express', 'Hono', 'endpoint'])('%s', (kind) => {
             ...(await pay(`${at}-${key}`, { ...of('ann'), ...route }, { ...of('bob'), ...route })),
           )
         expect(results).toEqual(
-          kind === 'endpoint' ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 3, 4, 5, 422, 6, 422],
+          kind === 'endpoint' ? [1, 2, 3, 4, 5, 6, 7, 8] : [1, 2, 3, 4, 5, 6, 7, 422],
         )
       }
       const cookies = [
@@ -140,8 +140,7 @@ it.each(['Express', 'Hono'])(
     const opaque = ['old', 'old', 'new'].map((token) => ({ authorization: `Bearer ${token}` }))
     expect(await pay(`d-${uuid}`, ...opaque)).toEqual([5, 5, 422])
     expect(await pay('e', from('198.51.100.1'), from('203.0.113.1'))).toEqual([6, 422])
-    expect(await pay('g', ...opaque)).toEqual([7, 7, 422])
     const keyed = { 'x-api-key': 'app' }
-    expect(await pay('f', { ...keyed, 'x-user': '7' }, keyed)).toEqual([8, 422])
+    expect(await pay('f', { ...keyed, 'x-user': '7' }, keyed)).toEqual([7, 422])
   },
 )

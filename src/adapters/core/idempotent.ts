@@ -17,7 +17,6 @@ import { optionNames } from '../../core/options/option-names.ts'
 import { anySignal } from '../../core/runtime/lifecycle/shared-signal.ts'
 import type { Codec } from '../../core/values/codec.ts'
 import { depthMax } from '../../core/values/nesting.ts'
-import { randomUuid } from '../../features/services/http/caller.ts'
 import { problem } from '../../features/services/http/problem.ts'
 import {
   type FindUnscoped,
@@ -137,17 +136,14 @@ export function idempotentStep<Request>(
     // A repeat whose session cannot be read must not run again as that of a guest.
     if (getOwner === undefined && state.session?.error !== undefined) state.session.require()
     const { id, run, user, isAnonymous, sender } = await locate(exchange, key, body)
-    // A header that names its user has no session or token whose renewal would change the scope.
-    const hasFixedScope =
-      state.session === undefined &&
-      Boolean(exchange.header('authorization')) &&
-      (randomUuid.test(key) || user?.source === 'claimed' || user?.source === 'user')
+    // A client that authenticates with a header has no session that another request could change.
+    const hasCookieLogin = state.session !== undefined || !exchange.header('authorization')
     const request = [exchange.method, exchange.target, digest(body)]
     const handled: Handled = {}
     const isUnauthorized = (): boolean => [401, 403].includes(handled.reply?.status ?? 0)
     const guardedRequest = { key, request, user, isAnonymous, isUnauthorized }
     const guarded =
-      getOwner === undefined && !hasFixedScope
+      getOwner === undefined && hasCookieLogin
         ? withKeyGuard(run, idempotency as Idempotency, guardedRequest)
         : run
     const reply = await runOnce(exchange, guarded, { id, sender, holdMaxMs, isFinal }, handled)
