@@ -11,6 +11,19 @@ import type { Mapping } from './follow-option.ts'
 
 const loosest: KeyComparison = { foldsNumbers: true, foldsText: true }
 
+const collator = new Intl.Collator('en', { sensitivity: 'base' })
+const hiragana = Array.from({ length: 0x56 }, (_, at) => String.fromCharCode(0x3041 + at))
+const baseLetters = [...'abcdefghijklmnopqrstuvwxyz', 'ae', 'oe', 'ss', ...hiragana]
+/** It has at most the few thousand letters of three scripts. */
+const baseOf = new Map<string, string>()
+
+/** The Unicode collation of MySQL and Postgres also takes `ł` for `l`, and `カ` for `か`, which no normalization does. */
+function toBaseLetter(letter: string): string {
+  if (!baseOf.has(letter))
+    baseOf.set(letter, baseLetters.find((base) => collator.compare(base, letter) === 0) ?? letter)
+  return baseOf.get(letter) as string
+}
+
 function foldNumber(_: string, whole: string, fraction = ''): string {
   let end = fraction.length
   while (fraction[end - 1] === '0') end -= 1
@@ -23,9 +36,10 @@ function fold(key: string, { foldsNumbers, foldsText }: KeyComparison): string {
   if (foldsText)
     folded = folded
       .normalize('NFKD')
-      .replace(/[\u0300-\u036f]/g, '')
+      .replace(/[\p{Mn}\p{Cf}]/gu, '')
       .toUpperCase()
       .toLowerCase()
+      .replace(/(?![a-z])[\p{sc=Latin}\p{sc=Hiragana}\p{sc=Katakana}]/gu, toBaseLetter)
       .normalize()
   return foldsNumbers ? folded.replace(/\+?(\d+)(\.\d+)?/g, foldNumber) : folded
 }
