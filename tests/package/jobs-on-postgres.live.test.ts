@@ -44,11 +44,11 @@ const redeployed = `
 
 const needed = [
   /^features\/jobs\/(all-jobs|job\/|core\/(?!outbox\/(destination|sender))|schedules\/failure-markers)/,
-  /^drivers\/postgres\/(client|connection|database|driver|jobs|positions|server)\b/,
+  /^drivers\/postgres\/(client|connection|database|driver|jobs|positions|routines|server)\b/,
   /^drivers\/shared\/(connection|jobs|names|pool-snapshot|response-timeout|stored-values|subscribe-with-retry|transactions)\b/,
   /^(api|node)\//,
   /^core\/(errors|options|ports|values|runtime(?!\/nodejs\/sqlite))\b/,
-  /^core\/(primitives\/(calls|encryption)|sql\/(database-identity|join))\b/,
+  /^core\/(primitives\/(calls|encryption|remote-branch\/pooler)|sql\/(database-identity|join|pg-pipeline))\b/,
   /^core\/observability\/(events\/|tracing\/(conventions|propagation)|[^/]+$)/,
   /^core\/resilience\/(backoff|limiter\/rate)\./,
 ]

@@ -21,7 +21,7 @@ function cases(engine: string): void {
     store = await newStore(engine)
     written = await loadDump('node-methods', store)
     const { url } = store.address
-    const driverOf = async (name) => (await import(`../../../src/drivers/${name}/index.ts`))[name]
+    const driverOf = async (name) => (await import(`../../../src/api/drivers/${name}.ts`))[name]
     drivers = url
       ? { otherwise: (await driverOf(engine))(url) }
       : (await openEngine(engine, store.address, {})).drivers

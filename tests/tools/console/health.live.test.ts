@@ -168,7 +168,7 @@ it('shows a cache with its hot keys, and removes a key and a tag', async () => {
   await remove('Remove key', page.locator('tr', { hasText: shownKey }), /key .* was removed/)
   expect(await read()).toEqual([2, 1])
   await page.getByRole('textbox', { name: 'Key or tag' }).fill('sale')
-  await remove('Remove tag', page, /tag .* was removed/)
+  await remove('Remove tag', page, /^The tag .* was removed/)
   expect(await read()).toEqual([2, 2])
   await go('actions')
   await page
