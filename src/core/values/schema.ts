@@ -58,8 +58,8 @@ export interface Versioned<Value, Input = unknown> {
   /** The version of the value's format, 1 to 1_000_000. Default 1. */
   readonly version?: number
   /**
-   * Reads values of older versions. A list is a chain: `[oneToTwo, twoToThree]`. An object reads only one older
-   * version: `{ 2: twoToThree }`.
+   * Reads values of older versions. A list is a chain: `[oneToTwo, twoToThree]`. In an object, each function gives the
+   * present version, as in `{ 1: oneToThree, 2: twoToThree }`, and several need a `schema`.
    */
   readonly upgrade?:
     | { readonly [version: number]: (old: unknown) => Value }

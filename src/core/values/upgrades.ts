@@ -8,7 +8,10 @@ import type { Versioned } from './schema.ts'
 type Upgrade = (old: unknown) => unknown
 
 /** @throws {InvalidArgumentError} */
-export function requireUpgrade(subject: string, version: number, upgrade: unknown = {}): void {
+export function requireUpgrade(
+  subject: string,
+  { version = 1, upgrade = {}, schema }: Versioned<unknown>,
+): void {
   const expected = `expected functions by versions below ${version}`
   if (typeof upgrade !== 'object' || upgrade === null) {
     throw new InvalidArgumentError(`upgrade of ${subject} is ${shownValue(upgrade)}; ${expected}`)
@@ -26,10 +29,10 @@ export function requireUpgrade(subject: string, version: number, upgrade: unknow
     if (isOlder && typeof read === 'function') continue
     throw new InvalidArgumentError(`upgrade of ${subject} has ${shownValue(older)}; ${expected}`)
   }
-  // Nothing shows whether the first function gives the next version or the present one.
-  if (Object.keys(upgrade).length <= 1) return
+  // Only a schema shows whether the first function gives the next version or the present one.
+  if (schema !== undefined || Object.keys(upgrade).length <= 1) return
   throw new InvalidArgumentError(
-    `upgrade of ${subject} is an object with several functions; expected a list in which each leads to the next version, such as [oneToTwo, twoToThree]`,
+    `upgrade of ${subject} is an object with several functions, and there is no schema; expected a list in which each leads to the next version, such as [oneToTwo, twoToThree]`,
   )
 }
 

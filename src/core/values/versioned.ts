@@ -88,7 +88,7 @@ export function requireVersioned(subject: string, options: ValueOptions<unknown,
   requireCodec(`codec of ${subject}`, codec)
   requireSchema(`schema of ${subject}`, schema)
   requireInteger(`version of ${subject}`, version, 1, versionMax)
-  requireUpgrade(subject, version, upgrade)
+  requireUpgrade(subject, options)
   requireInteger(`writeVersion of ${subject}`, writeVersion, 1, version)
   if (downgrade !== undefined) requireFunction(`downgrade of ${subject}`, downgrade)
   if (writeVersion === version || canUpgrade(upgrade, writeVersion)) return

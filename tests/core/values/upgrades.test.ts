@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { requireVersioned, versionedValues } from '../../../src/core/values/versioned.ts'
 
 const toTwo = ({ euros }) => ({ amount: euros })
@@ -17,6 +18,7 @@ it('refuses an object with several functions, which may be meant as a chain', ()
   const upgrade = { 1: toTwo, 2: toThree }
   expect(() => requireVersioned('x', { version: 3, upgrade })).toThrow('expected a list')
   requireVersioned('x', { version: 3, upgrade: { 2: toThree } })
+  requireVersioned('x', { version: 3, upgrade, schema: z.unknown() })
 })
 
 it('refuses a list that does not lead to the present version', () => {
