@@ -10,7 +10,8 @@ const hidden = '***'
 /** A person may choose an ordinary word for one of these. */
 const passwordWords =
   'pass(?:word|wd|phrase|code)(?:[-_]?(?:hash|confirmation))?|pwd|(?<![a-z])pass|(?:db|smtp|mail|user|admin|root|pg)pass'
-const secretWords = `${passwordWords}|secret(?:[-_]?key(?:[-_]?base)?)?|token|(?:api|access|private|account|signing|encryption|master|subscription)[-_]?key|authorization|credentials?|signature|cookie`
+const chineseWords = '密[码碼钥鑰]|[秘私][钥鑰]|口令|令牌'
+const secretWords = `${passwordWords}|${chineseWords}|secret(?:[-_]?key(?:[-_]?base)?)?|token|(?:api|access|private|account|signing|encryption|master|subscription)[-_]?key|authorization|credentials?|signature|cookie`
 
 const secretName = new RegExp(`(?:${secretWords})$|^(?:auth|sig)$`, 'i')
 const passwordName = new RegExp(`^(?:${passwordWords})$`, 'i')
@@ -40,6 +41,13 @@ const unquoted = new RegExp(
   String.raw`(${secretWords})(:[ \t]{1,8}|[ \t]{1,8}[:=][ \t]{1,8}|(?<=--[\w-]{1,40}) (?!-)|(?<=(?<![\w:/.-])(?:password|passwd|(?:x-)?api[-_]?key)):)([^\s,;"'\\{}[\]()<](?:[^\s,;"}]|[,;](?=\w)){0,1024})(?=( [^\s=]{1,40}(?!\S))?)`,
   'gi',
 )
+/** `密码：…`. Chinese has no spaces, so the value ends where ASCII does. `密码：不能为空` is a sentence. */
+const inChineseText = new RegExp(
+  String.raw`((?:${chineseWords})[ \t]{0,8}[:=：＝是为為]|(?:${secretWords})[：＝])([ \t]{0,8}[“‘「]?)(?!["']\*{3})[\x21-\x7e]{1,1024}`,
+  'gi',
+)
+/** `fetch` quotes a value that it refuses, such as a key with a line break, but not the name of its header. */
+const refusedHeader = /(Headers\.\w{1,20}: ")[\s\S]*?(?=" is an invalid header |$)/g
 /** `dbPass`, whose end cannot be told from that of `bypass` without its case. */
 const camelCasePass =
   /([a-z]Pass\\?["']?(?:=|: ?))(?:(\\?["'])[^"'\\]{0,1024}|[^\s&;,"'}]{4,1024})/g
@@ -64,13 +72,14 @@ const privateKey = /-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----[\w\s+/=\\:,]*/g
 
 /** Most texts have none of these, and cost one search. */
 const suspicious =
-  /@|pass|pwd|secret|token|key|auth|credential|sig|cookie|bearer |basic |identified |-u |--user |eyJ|whsec_|k_live_|k_test_|gh[pousr]_|_pat_|glpat-|xox/i
+  /@|pass|pwd|secret|token|key|auth|credential|sig|cookie|bearer |basic |identified |-u |--user |eyJ|whsec_|k_live_|k_test_|gh[pousr]_|_pat_|glpat-|xox|Headers\.|[码碼钥鑰令]/i
 
 /** Replaces passwords in URLs, named secrets, bearer tokens and private keys with `***`. */
 export function redact(text: string): string {
   if (!suspicious.test(text)) return text
   return text
     .replace(privateKey, hidden)
+    .replace(refusedHeader, `$1${hidden}`)
     .replace(urlPassword, hideUrlPassword)
     .replace(urlToken, `$1${hidden}@`)
     .replace(listHeader, `$1${hidden}`)
@@ -79,6 +88,7 @@ export function redact(text: string): string {
     .replace(numeric, hideValue)
     .replace(quoted, hideQuotedValue)
     .replace(unquoted, hideUnquotedValue)
+    .replace(inChineseText, `$1$2${hidden}`)
     .replace(camelCasePass, `$1$2${hidden}`)
     .replace(xmlElement, `$1${hidden}`)
     .replace(sqlPassword, `$1'${hidden}'`)

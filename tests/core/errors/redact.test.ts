@@ -6,6 +6,14 @@ it.each([
   ['postgres://app:s3cret@db:5432/shop', 'postgres://app:***@db:5432/shop'],
   ['redis://:s3cret@cache', 'redis://:***@cache'],
   ['got "amqp://app:p@ss/w#rd@broker/vhost" here', 'got "amqp://app:***@broker/vhost" here'],
+  [
+    'Headers.append: "s3"cret\nx" is an invalid header value.',
+    'Headers.append: "***" is an invalid header value.',
+  ],
+  ['登录失败，密码：s3cret，请重试', '登录失败，密码：***，请重试'],
+  ['{"数据库密码": "s3 cret"}', '{"数据库密码": "***"}'],
+  ['密钥=s3cret 令牌: abc123', '密钥=*** 令牌: ***'],
+  ['密码：不能为空，password：s3cret', '密码：不能为空，password：***'],
   ['mysql://app:12345@db', 'mysql://app:***@db'],
   ['nats://s3cret@broker:4222', 'nats://***@broker:4222'],
   [
