@@ -101,7 +101,7 @@ export interface CsvOptions extends InputOptions, Pick<JsonLinesOptions, 'encodi
    */
   readonly missing?: readonly string[]
   /**
-   * What to do with a last row that is labelled like `Total`.
+   * What to do with rows that are labelled like `Total` or `Subtotal`.
    * @defaultValue skipped if it is evidently a total; the job fails if that is unclear
    */
   readonly totalRow?: 'skip' | 'keep'

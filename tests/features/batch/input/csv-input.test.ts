@@ -265,6 +265,36 @@ describe('no guess drops or relabels a row', () => {
     ['skips the total of a large file', `x,y,n\n${'a,DE,4\n'.repeat(12_000)}Total,,48000\n`, 'a'],
   ])('%s', async (_name, text, last) => expect((await cellsOf(text, {})).at(-1)).toBe(last))
 
+  it.each([
+    ['above footers', 'x,y,n\na,4,9\nb,1,8\n合计：,5,17\nby A,for B,\ntoday,,\n', 'a,b,by A,today'],
+    ['of sections', 'x,n\na,40\nb,2\n小计,42\nc,1\nd,4\n小计,5\ne,7\n', 'a,b,c,d,e'],
+  ])('leaves out totals %s', async (_name, text, expected) => {
+    for (const splitBytes of [5, 1_000])
+      expect((await cellsOf(text, { splitBytes })).join()).toBe(expected)
+  })
+
+  it.each([
+    ['that is no sum', 'x,n\na,40\nb,2\n小计,7\nc,1\n'],
+    ['beside its group', 'x,y,n\nEast,a,4\nEast,b,2\nEast,Subtotal,6\nWest,c,1\n'],
+    ['with a longer label', 'x,n\na,4\nb,2\nEast total,6\nc,3\n'],
+    ['far into a large file', `x,n\n${'a,40\n'.repeat(15_000)}小计,7\nc,1\n`],
+  ])('lets totalRow decide about a subtotal %s', async (_name, text) => {
+    await expect(cellsOf(text, {})).rejects.toThrow('totalRow')
+    const kept = await cellsOf(text, { totalRow: 'keep' })
+    expect(await cellsOf(text, { totalRow: 'skip' })).toHaveLength(kept.length - 1)
+  })
+
+  it('asks about the later subtotals of a large file', async () => {
+    const text = `x,n\na,4\nb,2\nTotal,6\n${'a,40\n'.repeat(15_000)}Total,7\nc,1\n`
+    await expect(cellsOf(text, {})).rejects.toThrow(/^a:15005: .*totalRow/)
+  })
+
+  it('keeps a company among the rows, also under totalRow', async () => {
+    const text = 'x,n\nShell,5\nAral,3\nTotal,4\nEni,9\n'
+    for (const options of [{}, { totalRow: 'skip' }] as const)
+      expect(await cellsOf(text, options)).toHaveLength(4)
+  })
+
   const endingIn = (label: string, amount: number) => `x,n\na,14\nb,21\n${label},${amount}\n`
 
   it.each([

@@ -13,8 +13,8 @@ import { createRecordBuilder, type RecordBuilder } from './columns.ts'
 import { Cursor, escapeHint } from './cursor.ts'
 import { detectLayout, filledCount, type Layout } from './layout.ts'
 import { closesAfter, findRecordBoundary, positionAfter } from './split-boundaries.ts'
-import { findTotalLabel, type TotalLabel } from './total-label.ts'
-import { classifyLastRow, type Verdict } from './total-row.ts'
+import { findTotalLabel, mayHaveLabel, type TotalLabel } from './total-label.ts'
+import { createTotalClassifier, type Verdict } from './total-row.ts'
 
 const batchLines = 1_024
 const unclosed = new BadRecord(
@@ -61,10 +61,13 @@ export async function* readCsv(file: TextFile, split: Split): AsyncGenerator<Bat
     createRecordBuilder(split, layout),
     start === 0 ? layout.headerEnd : 0,
   )
-  const totals = createTotalRowFilter(({ cells, label }) => {
-    const verdict = classifyLastRow(cells, label, layout, sample.isWhole)
+  const classify = createTotalClassifier(layout, sample.isWhole)
+  const totals = createTotalRowFilter(({ cells, label }, isLast) => {
+    if (input.totalRow === 'keep') return 'keep'
+    const verdict = classify(cells, label, isLast)
     // The option is about totals, so it does not drop a company with ordinary numbers.
-    return label.mayBeName && verdict === 'keep' ? verdict : (input.totalRow ?? verdict)
+    const isOrdinary = verdict === 'keep' && (label.mayBeName || !isLast)
+    return isOrdinary ? verdict : (input.totalRow ?? verdict)
   })
 
   for await (const block of file.blocks(start, end)) {
@@ -124,27 +127,10 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
   /** That text is parsed again only after its length has doubled. */
   let parseAtLength = 0
   let isBelowLabel = false
-  /** For each entry of the current batch, where its row begins in the text, or -1. */
-  const rowStarts = new Int32Array(batchLines)
 
-  /** Only the last rows of a batch can end the file. They are parsed again, so that no other row pays for labels. */
-  function markLastRows(batch: Batch, { text, position }: Cursor): void {
-    const lastRows: { index: number; cells: string[] }[] = []
-    let end = position
-    for (let index = Math.min(batch.length, batchLines) - 1; index >= 0; index--) {
-      const start = rowStarts[index] as number
-      if (start < 0) continue
-      const cursor = new Cursor(text.slice(start, end), layout)
-      cursor.next()
-      const cells = cursor.fields.slice(0, cursor.count)
-      lastRows.push({ index, cells })
-      if (isRecord(batch[index]) && filledCount(cells) > 1) break
-      end = start
-    }
-    for (const { index, cells } of lastRows.reverse()) batch[index] = toEntry(batch[index], cells)
-  }
-
-  function toEntry(record: unknown, cells: readonly string[]): unknown {
+  function toEntry(fields: readonly string[], count: number, record: unknown): unknown {
+    if (layout.header.length < 2 || !(isBelowLabel || mayHaveLabel(fields, count))) return record
+    const cells = fields.slice(0, count)
     if (isBelowLabel && filledCount(cells) <= 1)
       return isRecord(record) ? new Footnote(record) : record
     const label = findTotalLabel(cells)
@@ -163,8 +149,7 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
       const from = cursor.position
       const status = cursor.next()
       if (status === 'record' && (cursor.lines === 1 || cursor.position - from <= lineBytesMax)) {
-        rowStarts[batch.length] = from
-        batch.push(buildRecord(fields, cursor.count))
+        batch.push(toEntry(fields, cursor.count, buildRecord(fields, cursor.count)))
         for (let line = 1; line < cursor.lines; line++) batch.push(undefined)
       } else if (status === 'record') {
         batch.push(
@@ -187,9 +172,7 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
     const cursor = new Cursor(open, layout)
     for (let state = 'more'; state === 'more' && cursor.position < open.length; ) {
       const batch: Batch = []
-      rowStarts.fill(-1)
       state = fill(cursor, batch, isLast)
-      if (layout.header.length > 1) markLastRows(batch, cursor)
       yield batch
     }
     open = open.slice(cursor.position)
@@ -210,12 +193,17 @@ function createRecordParser(layout: Layout, buildRecord: RecordBuilder, headerLi
   }
 }
 
-function createTotalRowFilter(classify: (row: LabelledRow) => Verdict) {
+function createTotalRowFilter(classify: (row: LabelledRow, isLast: boolean) => Verdict) {
   /** A labelled row, and the lines without a record after it. */
   let waiting: Batch = []
   const isWrapped = (entry: unknown) => entry instanceof LabelledRow || entry instanceof Footnote
-  const asRecords = (batch: Batch): Batch =>
-    batch.map((entry) => (isWrapped(entry) ? entry.record : entry))
+  function unwrap(entry: unknown, isLast: boolean): unknown {
+    if (!(entry instanceof LabelledRow)) return entry instanceof Footnote ? entry.record : entry
+    const verdict = classify(entry, isLast)
+    if (verdict !== 'unclear') return verdict === 'keep' ? entry.record : undefined
+    const row = isLast ? 'the last row' : 'the row'
+    return new Ambiguity(`${row} may be a row of totals; set totalRow: 'skip' or 'keep'`)
+  }
   return {
     pass(next: Batch): Batch {
       if (waiting.length === 0 && !next.some(isWrapped)) return next
@@ -223,16 +211,9 @@ function createTotalRowFilter(classify: (row: LabelledRow) => Verdict) {
       const last = batch.findLastIndex((entry) => isRecord(entry) && !(entry instanceof Footnote))
       const waits = batch[last] instanceof LabelledRow && batch.length - last < headBytes
       waiting = waits ? batch.splice(last) : []
-      return asRecords(batch)
+      return batch.map((entry) => unwrap(entry, false))
     },
     isWaiting: () => waiting.length > 0,
-    end(isLastRow: boolean): Batch {
-      const [row, ...rest] = waiting
-      if (!(row instanceof LabelledRow) || !isLastRow) return asRecords(waiting)
-      const verdict = classify(row)
-      const reason = "the last row may be a row of totals; set totalRow: 'skip' or 'keep'"
-      if (verdict === 'unclear') return [new Ambiguity(reason)]
-      return [verdict === 'keep' ? row.record : undefined, ...asRecords(rest)]
-    },
+    end: (isLastRow: boolean): Batch => waiting.map((entry) => unwrap(entry, isLastRow)),
   }
 }

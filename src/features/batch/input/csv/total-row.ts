@@ -1,11 +1,11 @@
 /**
- * The row of totals that spreadsheets put below the data. Counted as a record it doubles every sum, but `Total` is also the
+ * The rows of totals that spreadsheets put below the data. Counted as records they double every sum, but `Total` is also the
  * name of a company, so the label alone is not enough.
  */
 import { usualMissing } from '../types/column-types.ts'
-import { isNumber, normalizeNumber } from '../types/numbers.ts'
+import { type Decimal, isNumber, normalizeNumber } from '../types/numbers.ts'
 import type { Layout } from './layout.ts'
-import { findTotalLabel, type TotalLabel } from './total-label.ts'
+import { findTotalLabel, isText, type TotalLabel } from './total-label.ts'
 
 type Cells = readonly string[]
 export type Verdict = 'skip' | 'keep' | 'unclear'
@@ -17,7 +17,7 @@ const withoutUnit = (cell = ''): string =>
   cell.replace(/^[A-Z]{3} | [A-Z]{3}$|\s?[\p{Sc}%]\s?/gu, '').trim()
 
 /**
- * What a cell of the last row is to the column above it. A `rank` continues 1, 2, 3. A number is `smaller` if one cell above
+ * What a cell of a labelled row is to the column above it. A `rank` continues 1, 2, 3. A number is `smaller` if one cell above
  * exceeds it. A `suspect` is likely in a total but proves none: a formula, more than the sum, or a rank that is also the sum.
  */
 type Relation =
@@ -31,29 +31,117 @@ type Relation =
   | 'gap'
   | 'empty'
 
+/** The numbers of a column, read with one decimal separator. */
+interface Numbers {
+  readonly decimal: Decimal
+  readonly count: number
+  readonly sum: number
+  readonly min: number
+  readonly max: number
+}
+
+interface Column {
+  readonly hasGaps: boolean
+  /** The next cell, if the column counts 1, 2, 3. */
+  readonly nextRank: string | undefined
+  readonly readings: readonly Numbers[]
+}
+
+/** A summary of the rows that a total may add up, so that many labelled rows can be compared with them. */
+interface Above {
+  readonly count: number
+  readonly columns: readonly Column[]
+  readonly labelled: readonly Cells[]
+  /** Whether no row is missing. */
+  readonly isWhole: boolean
+}
+
+/** Only so many labelled rows at the end of the sample are also compared with all rows above, which takes long. */
+const grandTotalsMax = 8
+
 /**
- * Decides whether the labelled last row of a file is a total. It is skipped only if every cell agrees, and kept only if none
- * points to a total.
+ * Returns a function that decides whether a labelled row is a total: of the rows since the last label, or of all above.
  * @param isWhole whether the layout holds all rows of the file.
  */
-export function classifyLastRow(
-  cells: Cells,
-  label: TotalLabel,
-  layout: Layout,
-  isWhole: boolean,
-): Verdict {
-  const above = rowsAbove(cells, layout, isWhole)
-  if (above.length === 0) return 'keep'
-  const relations = cells.flatMap((cell, index) => {
-    const column = above.map((row) => withoutUnit(row[index]))
-    return index === label.column ? [] : [relationOf(withoutUnit(cell), column, isWhole)]
+export function createTotalClassifier(layout: Layout, isWhole: boolean) {
+  const { header } = layout
+  const byWidth = new Map<number, ReturnType<typeof classifySample>>()
+  return (cells: Cells, label: TotalLabel, isLast: boolean): Verdict => {
+    const rows = () =>
+      layout.rows.filter((row) => row.length === cells.length && row[0] !== header[0])
+    const sample = byWidth.get(cells.length) ?? classifySample(rows(), isWhole)
+    byWidth.set(cells.length, sample)
+    const known = isWhole || !isLast ? sample.verdicts.get(JSON.stringify(cells)) : undefined
+    if (known !== undefined) return known
+    const verdict = classify(cells, label, sample.all)
+    // The rows that a subtotal adds up are out of sight.
+    const mayBeSubtotal = sample.hasTotals && cells.filter(isText).length === 1
+    return verdict === 'keep' && mayBeSubtotal ? 'unclear' : verdict
+  }
+}
+
+/** A task does not know the number of a row, so equal rows get one verdict. */
+function classifySample(rows: readonly Cells[], isWhole: boolean) {
+  const labels = rows.map(findTotalLabel)
+  const places = rows.flatMap((_, index) => (labels[index] ? [index] : []))
+  const summarize = (from: number, to: number, hasAll = true): Above => {
+    const part = rows.slice(from, to)
+    const columns = (part[0] ?? []).map((_, at) =>
+      toColumn(part.map((row) => withoutUnit(row[at]))),
+    )
+    const labelled = part.filter((_, index) => labels[from + index])
+    return { count: part.length, columns, labelled, isWhole: hasAll }
+  }
+  const verdicts = new Map<string, Verdict>()
+  for (const [number, index] of places.entries()) {
+    const cells = rows[index] as Cells
+    const label = labels[index] as TotalLabel
+    const found: Verdict[] = []
+    if (number >= places.length - grandTotalsMax)
+      found.push(classify(cells, label, summarize(0, index)))
+    // Among many records with other text, one is the sum of its neighbours by chance.
+    if (label.isNeverName || cells.filter(isText).length === 1)
+      found.push(classify(cells, label, summarize((places[number - 1] ?? -1) + 1, index)))
+    const verdict = (['skip', 'unclear'] as const).find((one) => found.includes(one)) ?? 'keep'
+    const key = JSON.stringify(cells)
+    verdicts.set(key, (verdicts.get(key) ?? verdict) === verdict ? verdict : 'unclear')
+  }
+  const hasTotals = [...verdicts.values()].some((verdict) => verdict !== 'keep')
+  return { verdicts, hasTotals, all: summarize(0, rows.length, isWhole) }
+}
+
+function toColumn(cells: Cells): Column {
+  const numeric = cells.filter(isNumber)
+  const readings = (['.', ','] as const).flatMap((decimal) => {
+    const plain = numeric.map((cell) => normalizeNumber(cell, decimal))
+    if (plain.includes(undefined)) return []
+    const numbers = plain.map(Number)
+    const sum = numbers.reduce((all, number) => all + number, 0)
+    const [min, max] = [Math.min(...numbers), Math.max(...numbers)]
+    return [{ decimal, count: numbers.length, sum, min, max }]
   })
+  const isRank = cells.length > 1 && cells.every((cell, at) => cell === String(at + 1))
+  const hasGaps = cells.some((cell) => usualMissing.test(cell))
+  return { hasGaps, nextRank: isRank ? String(cells.length + 1) : undefined, readings }
+}
+
+function classify(cells: Cells, label: TotalLabel, above: Above): Verdict {
+  const verdict = above.count === 0 ? 'keep' : weigh(cells, label, above)
+  // It may add up other rows than these.
+  return verdict === 'keep' && label.isNeverName && cells.some(isNumber) ? 'unclear' : verdict
+}
+
+/** A row is skipped only if every cell agrees, and kept only if none points to a total. */
+function weigh(cells: Cells, label: TotalLabel, above: Above): Verdict {
+  const { count, columns, labelled, isWhole } = above
+  const relations = columns.flatMap((column, index) =>
+    index === label.column ? [] : [relationOf(withoutUnit(cells[index]), column, isWhole)],
+  )
   const has = (...kinds: Relation[]) => relations.some((relation) => kinds.includes(relation))
-  const labelled = above.filter(findTotalLabel)
-  const isAllLabelled = labelled.length === above.length
+  const isAllLabelled = labelled.length === count
   const isUnanimous = has('sum') && !has('rank', 'suspect', 'larger', 'smaller', 'text')
   // The sum of one row is that row, the sum of a large file is known only in part, and a record can be a sum by chance.
-  const needsGap = above.length === 1 || !isWhole || label.mayBeName || isAllLabelled
+  const needsGap = count === 1 || !isWhole || label.mayBeName || isAllLabelled
   if (isUnanimous && (has('gap') || !needsGap)) return 'skip'
   if (has('sum')) return 'unclear'
   if (has('gap')) return label.mayBeName && has('smaller') ? 'keep' : 'unclear'
@@ -65,44 +153,33 @@ export function classifyLastRow(
   return label.mayBeName && !hasSubtotals ? 'keep' : 'unclear'
 }
 
-function rowsAbove(cells: Cells, { rows, header }: Layout, isWhole: boolean): Cells[] {
-  const own = rows.findLastIndex((row) => cells.every((cell, index) => cell === row[index]))
-  const above = isWhole && own >= 0 ? rows.slice(0, own) : rows
-  return above.filter((row) => row.length === cells.length && row[0] !== header[0])
-}
-
-function relationOf(cell: string, column: Cells, isWhole: boolean): Relation {
-  if (usualMissing.test(cell)) return column.some((one) => usualMissing.test(one)) ? 'empty' : 'gap'
+function relationOf(cell: string, column: Column, isWhole: boolean): Relation {
+  if (usualMissing.test(cell)) return column.hasGaps ? 'empty' : 'gap'
   if (cell.startsWith('=')) return 'suspect'
   // `12 kg` can be a total.
   if (!isNumber(cell)) return /^\d[\d.,]* \S+$/.test(cell) ? 'larger' : 'text'
-  const isRank = column.length > 1 && [...column, cell].every((one, at) => one === String(at + 1))
-  if (isRank) return cell === '3' ? 'suspect' : 'rank'
-  const relations = (['.', ','] as const).flatMap((decimal) => {
-    const total = normalizeNumber(cell, decimal)
-    const plain = column.filter(isNumber).map((one) => normalizeNumber(one, decimal))
-    if (total === undefined || plain.includes(undefined)) return []
-    return [compare(total, plain.map(Number), isWhole)]
+  if (cell === column.nextRank) return cell === '3' ? 'suspect' : 'rank'
+  const relations = column.readings.flatMap((numbers) => {
+    const total = normalizeNumber(cell, numbers.decimal)
+    return total === undefined ? [] : [compare(total, numbers, isWhole)]
   })
   const order = ['sum', 'mean', 'suspect', 'larger', 'smaller', 'empty'] as const
   return order.find((relation) => relations.includes(relation)) ?? 'larger'
 }
 
-function compare(text: string, numbers: readonly number[], isWhole: boolean): Relation {
+function compare(text: string, { count, sum, min, max }: Numbers, isWhole: boolean): Relation {
   const total = Number(text)
-  const sum = numbers.reduce((all, number) => all + number, 0)
-  if (total === 0 && numbers.every((number) => number === 0)) return 'empty'
+  const varies = min < total || max > total
+  if (total === 0 && !varies) return 'empty'
   // A spreadsheet adds the exact values and saves the rounded ones.
   const digits = text.split('.')[1]?.length ?? 0
-  const rounding = (numbers.length + 1) / 2 / 10 ** digits
+  const rounding = (count + 1) / 2 / 10 ** digits
   const tolerance = Math.min(rounding, Math.abs(sum) * (digits === 0 ? 1e-4 : 0.02))
   if (Math.abs(sum - total) <= tolerance + 1e-9) return 'sum'
   // One record hardly exceeds all those of the sample together.
   if (!isWhole && sum !== 0 && total / sum > 1) return 'sum'
-  if (numbers.length >= outweighedRowsMin && sum > 0 && total > sum) return 'suspect'
+  if (count >= outweighedRowsMin && sum > 0 && total > sum) return 'suspect'
   // A record continues a constant column, such as a year, as well as a mean does.
-  const varies = numbers.some((number) => number !== total)
-  if (varies && Math.abs(sum / numbers.length - total) <= 1 / 10 ** digits / 2) return 'mean'
-  const isExceeded = numbers.every((one) => one >= 0) && numbers.some((one) => one > total)
-  return isExceeded ? 'smaller' : 'larger'
+  if (varies && Math.abs(sum / count - total) <= 1 / 10 ** digits / 2) return 'mean'
+  return min >= 0 && max > total ? 'smaller' : 'larger'
 }
