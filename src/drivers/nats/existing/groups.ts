@@ -69,6 +69,7 @@ export function logsWithExisting(
   const logFor = (log: string) => logs.get(log) ?? managed
   const broker: OffsetLog = {
     capabilities: managed.capabilities,
+    isExisting: (log) => existing.has(log),
     declare: (log, wanted) => logFor(log).declare(log, wanted),
     identity: (log) => logFor(log).identity(log),
     append: (log, entries) => logFor(log).append(log, entries),
@@ -155,7 +156,6 @@ export function logsWithExisting(
       closed.abort()
       return store.close()
     },
-    isExisting: (log) => existing.has(log),
     async append(log, entry) {
       // Validating here keeps an invalid entry from failing its whole batch.
       existing.get(log)?.check(entry)

@@ -105,6 +105,25 @@ engineSuiteWith(describe, { controlled: true })('nats', 'topics on existing stre
     await expect.poll(() => got[3]).toMatchObject({ id: 'o-2', key: 'k', body: bytes, headers })
   })
 
+  test('a retainMs beyond that of the stream is refused', async () => {
+    const { url } = await startedNats()
+    const other = await otherProgram(url)
+    await other.api.streams.add({ name: 'ORDERS', subjects: ['orders'], max_age: 3_600e9 })
+    const { node } = shopNodes()(nats(url, { existing: { orders: 'ORDERS' } }))
+    const orders = topic(node, 'orders', { retainMs: 7_200_000 })
+    await expect(orders.send(1)).rejects.toThrow('keeps messages for 3600000 ms')
+  })
+
+  test('a stream in the plain format takes a second payload with one id', async () => {
+    const { node } = shopNodes()(nats((await startedNats()).url, { format: 'plain' }))
+    const orders = topic<number>(node, 'orders')
+    const got: number[] = []
+    orders.group('ledger').consume((number) => void got.push(number))
+    await node.start()
+    for (const number of [1, 1, 2]) await orders.send(number, { id: 'o-1', key: 'k' })
+    await expect.poll(() => got).toEqual([1, 2])
+  })
+
   test('a consumer with a wider filter is refused, so that nothing unhandled is acknowledged', async () => {
     const { url } = await startedNats()
     const other = await otherProgram(url)
