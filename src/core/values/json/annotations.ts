@@ -18,6 +18,9 @@ export interface Members {
 
 export const isContent = (annotation: unknown): annotation is Content => Array.isArray(annotation)
 
+/** Whether the JSON of an annotation holds a part of the value, and not only names of kinds. */
+export const hasContent = (types: string): boolean => /(?:^|":)\["/.test(types)
+
 const isMembers = (annotation: unknown): annotation is Members =>
   typeof annotation === 'object' && !isContent(annotation)
 

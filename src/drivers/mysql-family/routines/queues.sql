@@ -769,8 +769,8 @@ begin
 end
 ;
 
--- Deletes the dead letters with these ids, and at most 500 up to a position. A key continues once its last dead
--- letter is gone, or the one that parked it is deleted by its id.
+-- Deletes the dead letters with these ids, and at most 500 up to a position, and frees their ids. A key continues
+-- once its last dead letter is gone, or the one that parked it is deleted by its id.
 create procedure if not exists holdfast_queue_discard(
   in_queue int,
   in_ids longtext character set utf8mb4 collate utf8mb4_0900_bin,
@@ -787,11 +787,11 @@ begin
   select id into locked from holdfast_queue where id = in_queue for update;
   begin
     declare letter_row_id, letter_position bigint;
-    declare letter_lane varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
+    declare letter_id, letter_lane varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
     declare letter_is_over boolean default false;
     -- Newest first, so that no message is restored before it is deleted.
     declare letter_cursor cursor for
-      select m.row_id, m.lane, if(m.attempts > 0, m.position, 0)
+      select m.row_id, m.id, m.lane, if(m.attempts > 0, m.position, 0)
       from json_table(
         coalesce(in_ids, '[]'), '$[*]' columns (i varchar(200) character set utf8mb4 collate utf8mb4_0900_bin path '$')
       ) as ids
@@ -802,7 +802,7 @@ begin
     letter_loop: loop
       begin
         declare continue handler for not found set letter_is_over = true;
-        fetch letter_cursor into letter_row_id, letter_lane, letter_position;
+        fetch letter_cursor into letter_row_id, letter_id, letter_lane, letter_position;
       end;
       if letter_is_over or in_bytes <= 0 then leave letter_loop; end if;
       select in_bytes
@@ -812,6 +812,7 @@ begin
         where row_id = letter_row_id;
       delete from holdfast_queue_message where row_id = letter_row_id and state = 'd';
       set gone = gone + row_count();
+      delete from holdfast_queue_seen where queue = in_queue and id = letter_id;
 
       set other = (
         select row_id
@@ -834,10 +835,10 @@ begin
 
   begin
     declare letter_row_id bigint;
-    declare letter_lane varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
+    declare letter_id, letter_lane varchar(200) character set utf8mb4 collate utf8mb4_0900_bin;
     declare letter_is_over boolean default false;
     declare letter_cursor cursor for
-      select row_id, lane
+      select row_id, id, lane
       from holdfast_queue_message
       where queue = in_queue and state = 'd' and position <= in_up_to
       order by position limit 500;
@@ -845,7 +846,7 @@ begin
     letter_loop: loop
       begin
         declare continue handler for not found set letter_is_over = true;
-        fetch letter_cursor into letter_row_id, letter_lane;
+        fetch letter_cursor into letter_row_id, letter_id, letter_lane;
       end;
       if letter_is_over then leave letter_loop; end if;
       if in_bytes > 0 then
@@ -855,6 +856,7 @@ begin
           where row_id = letter_row_id;
         delete from holdfast_queue_message where row_id = letter_row_id;
         set gone = gone + row_count();
+        delete from holdfast_queue_seen where queue = in_queue and id = letter_id;
       end if;
 
       if letter_lane is not null then

@@ -100,7 +100,9 @@ gone as (
   delete from holdfast_queue_message m where m.state = 'd' and m.row_id = any(array(
     select row_id from oldest order by position
       limit (select case when max(bytes) >= ${largeMessages.bytesMin} then ${largeMessages.countMax} end from oldest)))
-  returning m.row_id, m.key),
+  returning m.row_id, m.id, m.key),
+freed as (
+  delete from holdfast_queue_seen s where s.queue = $1::int and s.id = any(array(select id from gone))),
 released as (
   delete from holdfast_queue_key k using holdfast_queue_key seen
   where seen.queue = $1::int and seen.key in (select key from gone) and seen.parked is not null

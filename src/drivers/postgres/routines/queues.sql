@@ -702,8 +702,8 @@ begin
 end $redrive$
 ;
 
--- Deletes the dead letters with these `ids`. A key continues if the letter that parked it is among them. Returns how
--- many were deleted.
+-- Deletes the dead letters with these `ids`, and frees the ids. A key continues if the letter that parked it is among
+-- them. Returns how many were deleted.
 create or replace function holdfast_queue_discard(in_queue int, ids text[]) returns int
 language plpgsql set enable_seqscan = off set jit = off as $discard$
 declare
@@ -713,7 +713,9 @@ begin
   for gone in
     with deleted as (
       delete from holdfast_queue_message m where m.queue = in_queue and m.state = 'd' and m.id = any(ids)
-      returning m.key, m.position, m.attempts
+      returning m.id, m.key, m.position, m.attempts
+    ), freed as (
+      delete from holdfast_queue_seen s where s.queue = in_queue and s.id = any(array(select d.id from deleted d))
     )
     select d.key, count(*) as letters, coalesce(max(d.position) filter (where d.attempts > 0), 0) as position
     from deleted d group by d.key order by d.key

@@ -153,6 +153,7 @@ local count, upTo = 0, ARGV[2]
 local function discard(token)
   local id, key = parts(call('HGET', MESSAGES, token))
   call('ZREM', DEAD, token)
+  call('ZREM', SEEN, id)
   call('ZREM', LETTER_INDEX, 'i' .. id .. '\\0' .. token, 'k' .. key .. '\\0' .. token)
   for _, hash in ipairs({ LETTERS, MESSAGES, MARKS }) do call('HDEL', hash, token) end
   if key ~= '' and call('HGET', ORDER, key) ~= 'open' and #membersOf(LETTER_INDEX, 'k' .. key, 1) == 0 then

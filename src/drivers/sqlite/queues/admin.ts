@@ -91,8 +91,10 @@ const CHOOSE = `
     SELECT m.number FROM json_each(?2) e CROSS JOIN holdfast_queue_message m ON m.queue = ?1 AND m.id = e.value
     UNION ALL SELECT number FROM (${oldestDead} LIMIT ${limitBySize(`${oldestDead} LIMIT 1000`, '1000')}))`
 
-/** The last statement changes one row for each marked letter. */
+/** Also frees their ids. The last statement changes one row for each marked letter. */
 const DELETE_MARKED: readonly string[] = [
+  `DELETE FROM holdfast_queue_seen WHERE queue = ?1 AND id IN (
+     SELECT m.id FROM ${deadMessages} WHERE d.queue = ?1 AND d.returns = 1)`,
   `DELETE FROM holdfast_queue_message WHERE number IN (
      SELECT number FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1)`,
   'DELETE FROM holdfast_queue_dead WHERE queue = ?1 AND returns = 1',

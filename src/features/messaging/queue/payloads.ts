@@ -18,6 +18,7 @@ import { processWide } from '../../../core/runtime/modules/process-wide.ts'
 import { type ByteCodec, isByteCodec } from '../../../core/values/byte-codec.ts'
 import { checkedEncoder } from '../../../core/values/checked-encoder.ts'
 import type { OnlyIfStoringChanges } from '../../../core/values/codec.ts'
+import { hasContent } from '../../../core/values/json/annotations.ts'
 import { jsonForOthers } from '../../../core/values/json/encode.ts'
 import { joinTypes, parseValue, splitTypes } from '../../../core/values/json/text.ts'
 import { parseMaybeAsync } from '../../../core/values/schema.ts'
@@ -108,11 +109,14 @@ const needsCodec = (message: EncodedMessage): boolean => formOf(message).endsWit
 const versionOf = (message: EncodedMessage): string =>
   needsCodec(message) ? formOf(message).slice(0, -codecMark.length) : formOf(message)
 
-/** Covers the key and the payload. Headers and delays may differ between the attempts of one `send`. */
+/**
+ * Covers the key and the payload. Headers and delays may differ between the attempts of one `send`. So may annotations that
+ * only name a type: release 0.6 sends the same `Date` without one.
+ */
 export function digestOf(message: EncodedMessage & Pick<QueueMessage, 'key'>): number {
   const { text, types } = splitTypes(message.body)
   const texts = [JSON.stringify(message.key ?? null), text]
-  return messageDigest(versionOf(message), types === undefined ? texts : [...texts, types])
+  return messageDigest(versionOf(message), types && hasContent(types) ? [...texts, types] : texts)
 }
 
 /** @param owner for messages, such as `queue "orders"`. */

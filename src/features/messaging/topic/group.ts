@@ -66,7 +66,7 @@ export interface Group<Payload> {
    */
   redrive(selector: Redriven, options?: RedriveOptions): Promise<number>
   /**
-   * Deletes the dead letters with up to 1_000 ids. The messages that wait behind them continue in order.
+   * Deletes the dead letters with up to 1_000 ids, which can then be sent again. The messages that wait behind them continue in order.
    * @returns how many were deleted.
    */
   discard(ids: readonly string[]): Promise<number>

@@ -5,7 +5,7 @@
  * A repeat is a message that was stored within ten minutes of the first with its id, key and payload. Both times are the log's, so neither
  * the volume nor the time of reading changes the result.
  */
-import type { LogStore, StoredEntry } from '../../../core/ports/log-store.ts'
+import type { LogEntry, LogStore, StoredEntry } from '../../../core/ports/log-store.ts'
 import { createIdTimes } from '../dispatch/id-times.ts'
 import { digestOf } from '../queue/payloads.ts'
 
@@ -28,13 +28,14 @@ export interface ReadBackOptions {
   readonly signal: AbortSignal
 }
 
-const windowMs = 600_000
+export const windowMs = 600_000
 const pageMax = 500
 
 /** Marks a message that was sent with `throttle`, which repeats another whatever their payloads. */
 export const throttleHeader = 'holdfast-throttle'
 
-function identityOf(entry: StoredEntry): string {
+/** Equal for a message and its repeats. */
+export function identityOf(entry: LogEntry): string {
   const { id, key = '', headers } = entry
   if (headers?.[throttleHeader] === undefined) return `${digestOf(entry)} ${id}`
   return `throttled ${id.length} ${id}${key}`

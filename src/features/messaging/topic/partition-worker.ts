@@ -120,7 +120,11 @@ export function createPartitionWorker<Payload>(
     /** @returns `false` if the partition must be released. */
     async function processEntry(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
       if (handledIds?.isRepeat(entry) === 'unsure' && !(await loadIds(entry, 2))) return false
-      if (handledIds?.isRepeat(entry)) observer.count('topicRepeated', { group: label })
+      const isNew =
+        !handledIds?.isRepeat(entry) ||
+        (await withRetries(() => config.dead.freedIds.admit(entry, number)))
+      if (isNew === undefined) return false
+      if (!isNew) observer.count('topicRepeated', { group: label })
       else if (payloads.canDecode(entry)) {
         if (!(await handle(entry, isFirst))) return false
         handledIds?.add(entry)

@@ -8,6 +8,7 @@ import type { ConsumeOptions, ResolvedConsumerOptions } from '../queue/consume-o
 import type { DeadLetter, Redriven, RedriveOptions } from '../queue/dead-letters.ts'
 import type { Handler } from '../queue/handler.ts'
 import type { Payloads } from '../queue/payloads.ts'
+import type { FreedIds } from './dead-letters/freed-ids.ts'
 import type { HeldKeys } from './dead-letters/held-keys.ts'
 import type { LazyLog } from './lazy-log.ts'
 import type { LocalSemaphore } from './local-semaphore.ts'
@@ -50,6 +51,7 @@ export interface EntryFailure {
 
 export interface DeadQueue<Payload> {
   readonly keys: HeldKeys
+  readonly freedIds: FreedIds
   /** Dead-letters an entry that holds no key. A repeat within ten minutes is stored once. */
   add(entry: StoredEntry, partition: number, failure: EntryFailure): Promise<void>
   /**

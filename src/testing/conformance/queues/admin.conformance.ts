@@ -199,6 +199,23 @@ const writeCases: readonly QueueCase[] = [
     }),
   },
   {
+    name: 'discard frees the id of a dead letter, and no other',
+    shows: [],
+    skip,
+    run: onQueue(async ({ queue, store, consume }) => {
+      const publish = (id: string) => store.publish(queue, message(id, { once: 'remembered' }))
+      for (const id of ['a', 'b']) await publish(id)
+      const consumer = consume({ respond: () => dead() })
+      await consumer.wait(2)
+      await consumer.messageSource.stop()
+      await publish('waits')
+      await adminOf(store).discard(queue, ['a', 'waits'])
+      checkEqual([await publish('a'), await publish('b')], ['stored', 'duplicate'], 'by id')
+      await adminOf(store).discard(queue, 'all')
+      checkEqual([await publish('b'), await publish('waits')], ['stored', 'duplicate'], 'all')
+    }),
+  },
+  {
     name: 'a parked key continues when the letter that parked it is discarded or redriven, and older letters stay',
     shows: [],
     skip,

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { sleep } from '../../../../src/api/runtime.ts'
+import { refuse } from '../../../../src/core/errors/errors.ts'
 import { isOtherMessage, messageDigest } from '../../../../src/core/ports/data/message-digest.ts'
 import { queue } from '../../../../src/features/messaging/queue/queue.ts'
 import { topic } from '../../../../src/features/messaging/topic/topic.ts'
@@ -76,6 +77,42 @@ describe('an id that is sent again', () => {
       }
       expect(got).toEqual(['a', 'b', 'c'])
     }),
+  )
+
+  it(
+    'a group takes a date for the text that release 0.6 sends for it',
+    withNode(async ({ node }) => {
+      const sales = topic(node, 'sales')
+      const at = new Date(0)
+      const got = []
+      for (const payload of [{ at: at.toJSON() }, { at }]) await sales.send(payload, { id: '1' })
+      sales.group('books').consume((payload) => void got.push(payload))
+      await node.start()
+      await sleep(node.runtime.timers, 1_000)
+      expect(got).toHaveLength(1)
+    }),
+  )
+
+  it.for([
+    ['queue', { key: 'k' }],
+    ['topic', { key: 'k' }],
+    ['topic', {}],
+    ['topic', { throttle: true }],
+  ] as const)('is delivered once after each discard: %o', ([kind, options]) =>
+    withNode(async ({ node }) => {
+      const bills = queue(node, 'bills')
+      const sales = topic(node, 'sales')
+      const [sender, reader] = kind === 'queue' ? [bills, bills] : [sales, sales.group('books')]
+      let calls = 0
+      reader.consume(() => (++calls < 3 ? refuse('not yet') : undefined))
+      await node.start()
+      for (const round of [1, 2, 3]) {
+        for (const _ of [1, 2]) await sender.send({ at: new Date(0) }, { id: '1', ...options })
+        await sleep(node.runtime.timers, 5_000)
+        expect(calls).toBe(round)
+        expect(await reader.discard(['1'])).toBe(round < 3 ? 1 : 0)
+      }
+    })(),
   )
 })
 

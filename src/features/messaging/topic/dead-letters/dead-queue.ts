@@ -8,6 +8,7 @@
 
 import {
   CapabilityMissingError,
+  CorruptDataError,
   FormatTooNewError,
   isRefusal,
   type Refusal,
@@ -28,6 +29,7 @@ import type { Delivery, Handler } from '../../queue/handler.ts'
 import { createPayloads, versionHeader } from '../../queue/payloads.ts'
 import { type GroupQueue, queue } from '../../queue/queue.ts'
 import type { DeadQueue, EntryFailure, GroupDefinition } from '../types.ts'
+import { FreedIds } from './freed-ids.ts'
 import { HeldKeys } from './held-keys.ts'
 import {
   chainedVersion,
@@ -89,6 +91,7 @@ export function createDeadQueue<Payload>({
   const inner: GroupQueue = queue<unknown>(node, name)
   const originalStore = createOriginalStore(node, label)
   const keys = new HeldKeys(node, label)
+  const freedIds = new FreedIds(node, label)
   const sender = new LetterSender({ node, label, queue: inner, keys, originals: originalStore })
   const letterPayloads = createPayloads<unknown>(`queue "${name}"`, {
     version: chainedVersion,
@@ -181,6 +184,19 @@ export function createDeadQueue<Payload>({
     if (reference !== undefined) await originalStore.expire(messageIdOf(letter), reference)
   }
 
+  /** Call it before the letters are deleted: after a failure in between, no call would find them. */
+  async function freeIds(letters: readonly DeadLetter[]): Promise<void> {
+    for (const letter of letters) {
+      try {
+        const { key, ...message } = await restore(letter)
+        await freedIds.add({ ...message, ...(key !== undefined && { key }) })
+      } catch (error) {
+        // A letter that has lost its body must still be discarded.
+        if (!(error instanceof CorruptDataError)) throw error
+      }
+    }
+  }
+
   /** A broker deletes no dead letter, so its consumer drops one that is redriven after its turn. */
   async function discardOnBroker(letters: readonly DeadLetter[]): Promise<number> {
     const turns = letters.flatMap(({ headers }) => parseTurn(headers) ?? [])
@@ -190,12 +206,14 @@ export function createDeadQueue<Payload>({
         { details: { queue: name, capability: 'admin' } },
       )
     }
+    await freeIds(letters)
     for (const turn of turns) await sender.finish(turn, discardedRetainMs)
     return inner.redrive(letters.map(({ id }) => id))
   }
 
   return {
     keys,
+    freedIds,
     async add(entry, partition, failure) {
       await sender.send(await toOutgoing(entry, failure), `${partition}/${entry.position}`)
     },
@@ -260,6 +278,7 @@ export function createDeadQueue<Payload>({
         else keysWithLetters.add(parseTurn(letter.headers)?.key)
       }
       if (!(await sender.hasKeys())) return discardOnBroker(letters)
+      await freeIds(letters)
       const count = await inner.discard([...new Set(letters.map(({ id }) => id))])
       for (const letter of letters) {
         const turn = parseTurn(letter.headers)
