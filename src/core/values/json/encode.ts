@@ -4,6 +4,7 @@
  */
 import { errorMessage } from '../../errors/describe-error.ts'
 import { InvalidArgumentError, isHoldfastError } from '../../errors/errors.ts'
+import { hasToJson, hidesContent, isBoxedPrimitive, type WithToJson } from '../instances.ts'
 import { depthMax, isStackOverflow, nestingError } from '../nesting.ts'
 import { type Annotation, type Members, withWildcard } from './annotations.ts'
 import {
@@ -98,13 +99,6 @@ export function isPlainJson(value: unknown, levels: number = plainDepthMax): boo
   return true
 }
 
-interface WithToJson {
-  toJSON(key: string): unknown
-}
-
-const hasToJson = (value: object | bigint): value is WithToJson =>
-  typeof (value as Partial<WithToJson>).toJSON === 'function'
-
 /** Copies a value as JSON, and calls each `toJSON` once. */
 class Encoder {
   /** That of the value which was encoded last. */
@@ -194,7 +188,7 @@ class Encoder {
   }
 
   #fields(name: string, value: object): unknown {
-    if (/^(Number|String|Boolean|BigInt)$/.test(name)) return this.encode(value.valueOf(), '')
+    if (isBoxedPrimitive(name)) return this.encode(value.valueOf(), '')
     if (Array.isArray(value) || !hidesContent(name, value)) return this.#members(value)
     const advice = name === 'Promise' ? 'await it' : 'pass plain data, or give its class a toJSON()'
     const what = withArticle((name === 'Object' && value.constructor?.name) || name)
@@ -274,17 +268,6 @@ class Encoder {
       details: { path },
     })
   }
-}
-
-/** Whether the fields of an instance are not its content: an error, or an object that has only methods to reach its state. */
-function hidesContent(name: string, value: object): boolean {
-  if (name === 'Error' || name === 'Promise') return true
-  if (Object.keys(value).length > 0 || isPlainObject(value)) return false
-  let prototype: object = Object.getPrototypeOf(value)
-  for (; Object.getPrototypeOf(prototype) !== null; prototype = Object.getPrototypeOf(prototype)) {
-    if (Reflect.ownKeys(prototype).some((key) => key !== 'constructor')) return true
-  }
-  return false
 }
 
 const withArticle = (name: string): string => `${/^[AEIO]/.test(name) ? 'an' : 'a'} ${name}`

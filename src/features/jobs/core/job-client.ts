@@ -34,7 +34,7 @@ import { createListMethods } from './search/one-name.ts'
 import { createPageSize, type PageSize } from './store/page-size.ts'
 import { createNameClient } from './store/store-client.ts'
 import type { Begun, JobStats } from './types.ts'
-import { createJobValues, encodeValue, encodeWithToJson } from './values.ts'
+import { createJobValues } from './values.ts'
 import { createStatusPoller } from './waiting/status-poller.ts'
 import { changes, run, type WaitContext, wait, watch } from './waiting/wait.ts'
 import { listLiveWorkers } from './worker/presence.ts'
@@ -52,9 +52,7 @@ export function createJobClient(options: JobClientOptions): JobClient {
   const { node, name, kind } = options
   const { runtime, observer } = node
   const subject = `${kind} "${name}"`
-  // A workflow continues with the stored copy of a value, so `toJSON` would silently change its type.
-  const encode = kind === 'job' ? encodeWithToJson : encodeValue
-  const values = createJobValues(node.encryption, name, subject, encode)
+  const values = createJobValues(node.encryption, name, subject)
   const closed = sharedAbortController()
   const openStore = openOnce(() => openWithMetrics(options, closed.signal))
   const open = (): Promise<JobStore> =>

@@ -17,12 +17,11 @@ import type { TraceHeaders } from '../../../core/observability/tracing/propagati
 import type { Encryption } from '../../../core/ports/data/encryption.ts'
 import type { JournalEntry, StoredJob } from '../../../core/ports/jobs/stored-job.ts'
 import { lossless } from '../../../core/values/codecs/lossless.ts'
+import { withoutInstances } from '../../../core/values/instances.ts'
 import {
-  depthMax,
   isNestingError,
   isStackOverflow,
   nestingError,
-  requireDepth,
   requireEncodedDepth,
 } from '../../../core/values/nesting.ts'
 import type { AttemptOptions, JobEnd, JobError } from './types.ts'
@@ -120,16 +119,8 @@ export interface JobValues {
 /** An entry holds a result of the greatest length, and a few names. */
 const entryLengthMax = valueLengthMax + 4_096
 
-/**
- * @param owner names the definition in errors, for example `job "export"`.
- * @param encode serializes inputs and results.
- */
-export function createJobValues(
-  encryption: Encryption,
-  name: string,
-  owner: string,
-  encode: (subject: string, value: unknown) => string = encodeValue,
-): JobValues {
+/** @param owner names the definition in errors, for example `job "export"`. */
+export function createJobValues(encryption: Encryption, name: string, owner: string): JobValues {
   const encrypt = (id: string, field: string, text: string): string =>
     encryption.encrypt(text, ['job', name, id, field])
   const decode = (id: string, field: string, stored: string): unknown =>
@@ -137,7 +128,7 @@ export function createJobValues(
   const decodeInput: JobValues['decodeInput'] = ({ id, input, meta }) =>
     decode(parseMeta(meta).isDebounced ? '' : id, 'input', input)
   return {
-    encodeInput: (id, input) => encrypt(id ?? '', 'input', encode(`input of ${owner}`, input)),
+    encodeInput: (id, input) => encrypt(id ?? '', 'input', encodeValue(`input of ${owner}`, input)),
     decodeInput,
     requireSecret(job) {
       try {
@@ -151,7 +142,7 @@ export function createJobValues(
       const value = end.status === 'completed' ? end.result : end.error
       return {
         status: end.status,
-        result: encrypt(id, 'result', encode(`result of ${owner}`, value)),
+        result: encrypt(id, 'result', encodeValue(`result of ${owner}`, value)),
       }
     },
     decodeEnd({ id, status, result = '' }) {
@@ -170,7 +161,7 @@ export function createJobValues(
   }
 }
 
-/** @throws {InvalidArgumentError} it holds a function, a promise or an instance of a class, or is too long or too deep. */
+/** @throws {InvalidArgumentError} a part would be lost, such as a function or a promise, or it is too long or too deep. */
 export function encodeValue(
   subject: string,
   value: unknown,
@@ -190,9 +181,9 @@ export function encodeAccepted(
 ): string {
   let text: string
   try {
-    text = JSON.stringify(lossless.encode(value))
+    text = JSON.stringify(toLossless(subject, value))
   } catch (cause) {
-    if (isStackOverflow(cause)) throw nestingError(subject)
+    if (isStackOverflow(cause) || isNestingError(cause)) throw nestingError(subject)
     const advice = value instanceof Promise ? 'await it' : 'pass plain data'
     const message = `${subject} cannot be stored: ${errorMessage(cause)}; ${advice}`
     throw new InvalidArgumentError(message, { cause })
@@ -204,37 +195,24 @@ export function encodeAccepted(
   )
 }
 
-/** As `encodeValue`, but an instance of a class that has `toJSON`, such as an ORM's model, is stored as the result of that method. */
-export function encodeWithToJson(subject: string, value: unknown): string {
+/** Most values hold no instance of a class, and are not copied. */
+function toLossless(subject: string, value: unknown): unknown {
   try {
-    return encodeValue(subject, value)
+    return lossless.encode(value)
   } catch (error) {
-    if (isNestingError(error)) throw error
-    let plain: unknown
-    try {
-      plain = applyToJson(value, 0)
-    } catch (cause) {
-      requireDepth(subject, value)
-      const message = `${subject} cannot be stored: ${errorMessage(cause)}; pass plain data`
-      throw new InvalidArgumentError(message, { cause })
-    }
-    return encodeValue(subject, plain)
+    if (isStackOverflow(error)) throw error
+    return lossless.encode(withoutInstances(subject, value))
   }
 }
 
-/** Types that have `toJSON` but are encoded losslessly. They are matched by tag, because prototypes differ between realms. */
-const losslessTags = /^\[object (Date|URL|Uint8Array|Temporal\.\w+)\]$/
-
-function applyToJson(value: unknown, depth: number): unknown {
-  if (typeof value !== 'object' || value === null) return value
-  if (depth > depthMax)
-    throw new TypeError(`it is circular, or nested more than ${depthMax} levels deep`)
-  const next = (member: unknown): unknown => applyToJson(member, depth + 1)
-  if (Array.isArray(value)) return value.map(next)
-  if (losslessTags.test(Object.prototype.toString.call(value))) return value
-  if ('toJSON' in value && typeof value.toJSON === 'function') return next(value.toJSON())
-  if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null) return value
-  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, next(member)]))
+/** For a value that can be stored. */
+export function holdsInstance(value: unknown): boolean {
+  try {
+    lossless.encode(value)
+    return false
+  } catch {
+    return true
+  }
 }
 
 export const decodeValue = (text: string): unknown => lossless.decode(JSON.parse(text))

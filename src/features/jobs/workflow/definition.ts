@@ -17,7 +17,7 @@ import {
 import type { Flow } from './flow-types.ts'
 import type { Difference } from './replay/difference.ts'
 import { type EffectSink, Effects } from './replay/effects.ts'
-import { callKey } from './replay/entries.ts'
+import { inputKey } from './replay/entries.ts'
 import { createFlow, type FlowOptions } from './replay/flow.ts'
 import type { History } from './replay/history.ts'
 import { Replay, type ReplayOptions } from './replay/replay.ts'
@@ -51,8 +51,6 @@ export interface ReplayedRun extends Pick<FlowOptions, 'onCall'> {
 }
 
 export type ReplayHost = EffectSink & Required<Pick<ReplayOptions, 'onStray'>>
-
-export const inputKey: string = callKey('input', '', 1)
 
 export const lastExecutedTurn = ({ wasInterrupted }: ReplayedRun, history: History): number =>
   wasInterrupted ? history.length - 1 : history.lastExecutedTurn

@@ -5,13 +5,14 @@ import type { Refusal } from '../../../core/errors/errors.ts'
 import type { JobTags } from '../../../core/ports/jobs/stored-job.ts'
 import type { Database, Isolation } from '../../../core/ports/transaction.ts'
 import type { Backoff } from '../../../core/runtime/backoff.ts'
+import type { AsStored } from '../../../core/values/codec.ts'
 import type { JobEnd } from '../core/types.ts'
 
 /** Payloads by the name of their signal. */
 export type AnySignals = Readonly<Record<string, unknown>>
 
-/** A refusal that work returns is thrown to the workflow function, so it is no part of the result. */
-export type StepResult<Returned> = Exclude<Awaited<Returned>, Refusal>
+/** A refusal that work returns is thrown to the workflow function, so it is no part of the result. An instance of a class arrives as its `toJSON()` or its fields. */
+export type StepResult<Returned> = AsStored<Exclude<Awaited<Returned>, Refusal>>
 
 export interface WorkflowStepContext {
   /**

@@ -2,6 +2,7 @@
  * The public types of `workflow()`.
  */
 import type { Waiting } from '../../../core/ports/node.ts'
+import type { AsStored } from '../../../core/values/codec.ts'
 import type { Schema, SchemaInput, SchemaOutput } from '../../../core/values/schema.ts'
 import type { HistoryOptions, HistoryPoint } from '../core/history/types.ts'
 import type { Beginning } from '../core/producer.ts'
@@ -29,7 +30,7 @@ export type WorkflowStatus = JobStatus | 'compensating' | 'parked'
 export type SignalSchemas = Readonly<Record<string, Schema<unknown>>>
 export type SentSignals<Schemas> = { readonly [Name in keyof Schemas]: SchemaInput<Schemas[Name]> }
 export type ReceivedSignals<Schemas> = {
-  readonly [Name in keyof Schemas]: SchemaOutput<Schemas[Name]>
+  readonly [Name in keyof Schemas]: AsStored<SchemaOutput<Schemas[Name]>>
 }
 
 /** All versions of a workflow must have the same options, apart from `version`, `schema`, `signals`, `requests` and `timeoutMs`. */

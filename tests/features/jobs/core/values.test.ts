@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import { job } from '../../../../src/features/jobs/job/job.ts'
-import { workflow } from '../../../../src/features/jobs/workflow/workflow.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
 class Model {
@@ -26,18 +25,12 @@ it(
 )
 
 it(
-  'refuses a model whose toJSON throws or never ends, and a model as the input of a run',
+  'refuses a model whose toJSON throws or never ends',
   withNode(async ({ node }) => {
-    const loop = {}
-    loop.model = new Model(loop)
-    const broken = Object.assign(new Model(), { toJSON: () => loop.missing.field })
-    const run = workflow(node, 'run', { concurrency: 0 }, () => {})
-    for (const [to, input] of [
-      [job(node, 'echo'), loop],
-      [job(node, 'echo'), broken],
-      [run, new Model({})],
-    ]) {
-      await expect(to.begin(input)).rejects.toMatchObject({ outcome: 'invalid' })
+    const endless = () => Object.assign(new Model(), { toJSON: () => ({ next: endless() }) })
+    const broken = Object.assign(new Model(), { toJSON: () => JSON.parse('{') })
+    for (const input of [endless(), broken]) {
+      await expect(job(node, 'echo').begin(input)).rejects.toMatchObject({ outcome: 'invalid' })
     }
   }),
 )

@@ -39,7 +39,7 @@ describe.each(Object.entries(kinds))('a %s:', (_, define) => {
   option('permits', integers(1, 1_000_000))
   option('groups.permits', integers(1, 1_000_000), (permits) => ({ groups: { permits } }))
   bounded('input', encoded(valueMax), (node, input, name) => define(node, name, {}).begin(input))
-  const plainData = { good: [{}], bad: [() => {}, new (class File {})(), { deep: [() => {}] }] }
+  const plainData = { good: [{}], bad: [() => {}, new WeakMap(), { deep: [() => {}] }] }
   bounded('plain data', plainData, (node, input, name) => define(node, name, {}).begin(input))
 })
 

@@ -5,7 +5,7 @@ import { withNode } from '../../../../src/testing/with-node.ts'
 
 const unstorable = {
   large: 'x'.repeat(16_383),
-  instance: new (class Progress {})(),
+  instance: new WeakMap(),
   function: { onDone() {} },
   promise: Promise.resolve(),
   getter: {

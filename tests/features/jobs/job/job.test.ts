@@ -69,7 +69,7 @@ describe('results', () => {
 
   test('fails a job whose result cannot be stored, without running it again', async ({ node }) => {
     let runs = 0
-    job(node, 'export').consume(() => ({ runs: ++runs, file: new (class File {})() }))
+    job(node, 'export').consume(() => ({ runs: ++runs, file: new WeakMap() }))
     await node.start()
     expect(await job(node, 'export').run(1)).toMatchObject({
       status: 'failed',

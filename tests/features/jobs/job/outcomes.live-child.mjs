@@ -19,6 +19,11 @@ class Money {
 }
 
 export const cases = {
+  queryResult: () =>
+    new (class Result {
+      rows = [{ id: 1 }]
+      parsers = [Number]
+    })(),
   toJson: () => ({ total: new Money() }),
   fields: fail(() => Object.assign(new Error('slow down'), { status: 429, isFinal: false })),
   aggregate: fail(() => new AggregateError([new TypeError('a'), 'b'], 'both', { cause: 7 })),

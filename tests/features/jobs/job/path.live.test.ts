@@ -31,7 +31,7 @@ for (const [engine, limits] of Object.entries(filesMax)) {
       const { stdout } = await promisify(execFile)(process.execPath, [program, engine, server.url])
       const paths = JSON.parse(stdout)
 
-      const jobFiles = Object.keys(paths.plain).filter((file) => file.startsWith('jobs/'))
+      const jobFiles = Object.keys(paths.plain).filter((file) => file.startsWith('features/jobs/'))
       expect(jobFiles, jobFiles.join('\n')).toHaveLength(jobFileCount)
       for (const [variant, limit] of Object.entries(limits)) {
         const files = Object.keys(paths[variant])

@@ -12,6 +12,7 @@ import {
   type PackedError,
   type PackedValue,
   packError,
+  packResult,
   packValue,
   unpackError,
   unpackValue,
@@ -117,7 +118,7 @@ async function handle(
       runLater: (delayMs: number) => new RunLater(delayMs, limits.delayMaxMs),
     })
     if (throwIfRefusal(value) instanceof RunLater) throw value
-    post({ call, answer: { result: packValue(checkResponse(value), { callsToJson: true }) } })
+    post({ call, answer: { result: packResult(checkResponse(value)) } })
   } catch (thrown) {
     const error = isRefusal(thrown) && !isOwnRefusal(thrown) ? withUnknownOutcome(thrown) : thrown
     const result =

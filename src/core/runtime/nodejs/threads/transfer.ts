@@ -17,6 +17,8 @@ import {
   LeaseLostError,
   type Outcome,
 } from '../../../errors/errors.ts'
+import { withoutInstances } from '../../../values/instances.ts'
+import { isPlainObject } from '../../../values/json/kinds.ts'
 
 type Placeholder =
   | { readonly type: 'Buffer'; readonly bytes: Uint8Array }
@@ -31,20 +33,24 @@ export interface PackedValue {
 
 export function packValue(
   value: unknown,
-  { callsToJson = false }: { readonly callsToJson?: boolean } = {},
+  placeholderOf: (member: unknown) => Placeholder | undefined = toPlaceholder,
 ): PackedValue {
   const specials = new Set<Placeholder>()
-  const packed = deepCopy(
-    value,
-    (member) => {
-      const special = toPlaceholder(member)
-      if (special !== undefined) specials.add(special)
-      return special
-    },
-    callsToJson,
-  )
+  const packed = deepCopy(value, (member) => {
+    const special = placeholderOf(member)
+    if (special !== undefined) specials.add(special)
+    return special
+  })
   return { value: packed, specials }
 }
+
+/** The methods of an instance do not cross threads, so it gets its stored form here. One that remains cannot be stored. */
+export const packResult = (result: unknown): PackedValue =>
+  packValue(withoutInstances('the result', result), (member) =>
+    tagOf(member) === 'Object' && !isPlainObject(member as object)
+      ? { type: 'function' }
+      : toPlaceholder(member),
+  )
 
 /** A value that cannot cross threads arrives as a stand-in of its type, so that storing it fails as it does in the main thread. */
 export function unpackValue({ value, specials }: PackedValue): unknown {
@@ -85,16 +91,8 @@ function toPlaceholder(value: unknown): Placeholder | undefined {
 
 const clonedTags = new Set(['Object', 'Array', 'Map', 'Set', 'Date', 'RegExp', 'ArrayBuffer'])
 
-/** The methods of an instance do not cross threads, so the receiver could not call this one. */
-const toJson = (value: { toJSON?: unknown }): unknown =>
-  typeof value.toJSON === 'function' ? value.toJSON() : value
-
 /** Copies objects, arrays, maps and sets, with their cycles. @param replace gives `undefined` to keep a member. */
-function deepCopy(
-  root: unknown,
-  replace: (member: unknown) => unknown,
-  callsToJson = false,
-): unknown {
+function deepCopy(root: unknown, replace: (member: unknown) => unknown): unknown {
   const copies = new Map<unknown, unknown>()
   const remember = <Copy>(value: unknown, target: Copy): Copy => {
     copies.set(value, target)
@@ -125,8 +123,6 @@ function deepCopy(
       return list
     }
     if (tagOf(value) !== 'Object') return value
-    const json = callsToJson ? toJson(value as object) : value
-    if (json !== value) return remember(value, copy(json))
     // Without a prototype, `__proto__` is an ordinary key.
     const fields: Record<string, unknown> = remember(value, Object.create(null))
     for (const [key, member] of Object.entries(value as object)) fields[key] = copy(member)

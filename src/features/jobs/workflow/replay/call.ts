@@ -104,3 +104,14 @@ export type FunctionEnd =
   | { readonly kind: 'returned'; readonly result: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'continued'; readonly input: unknown; readonly options?: ContinueOptions }
+
+/** The remedy for a call whose name repeats while its earlier call is pending. */
+export function adviceForRepeat(kind: CallKind): string {
+  if (kind === 'signal' || kind === 'request')
+    return 'await the earlier wait, or abort it with its option "signal"'
+  const rename = 'give concurrent calls different names'
+  const abort = 'if the earlier one has lost a race, abort it with its option "signal"'
+  return kind === 'sleep'
+    ? `${abort}, or replace the race by waitForSignal() or waitForAny() with "timeoutMs"; otherwise ${rename}`
+    : `${abort}; otherwise ${rename}`
+}

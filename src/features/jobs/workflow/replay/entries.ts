@@ -370,3 +370,5 @@ export interface StreamRecord {
   readonly number?: number
   readonly attempt?: number
 }
+
+export const inputKey: string = callKey('input', '', 1)

@@ -16,7 +16,7 @@ import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { isolations } from '../../../../core/ports/transaction.ts'
 import { captureContinuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import { checkBeginOptions } from '../../core/options.ts'
-import { decodeValue, encodeAccepted, encodeValue } from '../../core/values.ts'
+import { decodeValue, encodeAccepted, encodeValue, holdsInstance } from '../../core/values.ts'
 import type {
   ChildOptions,
   ContinueOptions,
@@ -45,7 +45,7 @@ import type { CallRecord } from './call-record.ts'
 import { createChildHandle } from './child-handle.ts'
 import { describeCall, mismatchedCall, programmingError } from './difference.ts'
 import type { Effects } from './effects.ts'
-import type { CallKind } from './entries.ts'
+import { type CallKind, inputKey } from './entries.ts'
 import { inboxOf, type StoredMessage } from './history.ts'
 import type { Replay } from './replay.ts'
 
@@ -231,6 +231,12 @@ export function createFlow(replay: Replay, options: FlowOptions): Flow {
         if (matcher.isCleanup)
           throw new InvalidArgumentError('flow.continueAsNew() was called in an onCancel handler')
         const copy = decodeValue(encodeValue('input of continueAsNew', input))
+        const isParsedEachTime = history.values.get(inputKey)?.value === null
+        if (isParsedEachTime && callOptions?.parse !== true && holdsInstance(input)) {
+          throw new InvalidArgumentError(
+            "input of continueAsNew holds an instance of a class, which the schema's output cannot keep; pass what begin() takes, with parse: true",
+          )
+        }
         replay.finish({ kind: 'continued', input: copy, options: checkContinue(node, callOptions) })
       } catch (error) {
         replay.halt(programmingError(error))

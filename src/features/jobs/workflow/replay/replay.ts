@@ -22,7 +22,7 @@ import type { NextInput } from '../continuation/next-input.ts'
 import type { ContinueOptions } from '../flow-types.ts'
 import { Subscribers } from '../races/subscribers.ts'
 import type { RunRules } from '../rule-types.ts'
-import { type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
+import { adviceForRepeat, type Call, type CallPlan, type FunctionEnd, resolveCall } from './call.ts'
 import { callsMax } from './call-plans.ts'
 import { CallRecord, type ValueRecord } from './call-record.ts'
 import { Completions } from './completions.ts'
@@ -236,12 +236,8 @@ export class Replay {
   call(kind: CallKind, name: string, buildPlan: (key: string) => CallPlan): Promise<unknown> {
     const last = this.calls.get(this.matcher.lastKey(kind, name) ?? '')
     if (last?.state === 'pending' && !last.plan.hasHandle && !this.subscribers.supersede(last)) {
-      const advice =
-        kind === 'signal' || kind === 'request'
-          ? 'await the earlier wait, or abort it with its option "signal"'
-          : 'give concurrent calls different names'
       throw new InvalidArgumentError(
-        `${kind} "${name}" is still pending and was called again; ${advice}`,
+        `${kind} "${name}" is still pending and was called again; ${adviceForRepeat(kind)}`,
       )
     }
     const key = this.#match(kind, name)

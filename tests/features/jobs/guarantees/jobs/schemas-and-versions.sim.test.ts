@@ -1,6 +1,6 @@
 /** The input and result of a job are converted, checked and upgraded, or the job fails with the reason. */
 
-import { job, workflow } from 'holdfast/jobs'
+import { job } from 'holdfast/jobs'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
 import { InvalidArgumentError, UnavailableError } from '../../../../../src/core/errors/errors.ts'
@@ -19,7 +19,6 @@ function listen(mail) {
     mail.on(name, (event) => void heard.push([name, event]))
   return heard
 }
-const idle = (node, options = {}) => workflow(node, 'w', { concurrency: 0, ...options }, () => {})
 const mapOf = (keys: string) => new Map([...keys].map((key) => [key, 1]))
 
 describe('a schema', () => {
@@ -121,7 +120,7 @@ describe('an input', () => {
   })
 })
 
-test('a job applies toJSON at any depth, and a workflow refuses it', async ({ node }) => {
+test('a job applies toJSON at any depth', async ({ node }) => {
   class Model {
     toJSON = () => ({ at: new Date(1) })
   }
@@ -137,7 +136,6 @@ test('a job applies toJSON at any depth, and a workflow refuses it', async ({ no
   await mail.begin({ list: [new Model()], bare, ...kept }, { id: 'a' })
   const plain = { at: new Date(1) }
   expect((await mail.find('a')).input).toEqual({ list: [plain], bare: { model: plain }, ...kept })
-  await expect(idle(node).begin(new Model())).rejects.toThrow('cannot be stored')
   const nested = (depth) => range(depth).reduce((inner) => [inner], new Model())
   await mail.begin(nested(900))
   expect((await errorOf(mail.begin(nested(1_001)))).message).toContain(
