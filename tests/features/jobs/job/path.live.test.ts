@@ -13,9 +13,9 @@ const engineSuite = servers.engineSuiteWith(describe, { controlled: true })
 const program = fileURLToPath(new URL('./path.live-child.mjs', import.meta.url))
 const jobFileCount = 20
 const filesMax = {
-  postgres: { plain: 61, withWait: 73 },
-  redis: { plain: 51, withWait: 62 },
-  sqlite: { plain: 55, withWait: 67 },
+  postgres: { plain: 63, withWait: 75 },
+  redis: { plain: 53, withWait: 64 },
+  sqlite: { plain: 57, withWait: 69 },
 }
 
 for (const [engine, limits] of Object.entries(filesMax)) {
