@@ -25,6 +25,7 @@ export function acknowledger(
   { timers }: Runtime,
   durable: Durable,
   open: () => ReturnType<Destination['open']>,
+  isStreamNew: () => Promise<boolean>,
 ): Acknowledger {
   const outage = client.outages(
     `acknowledging to consumer ${durable.name} of the NATS stream ${durable.stream.name}`,
@@ -34,6 +35,8 @@ export function acknowledger(
   const pulled = new Map<number, string>()
   let handled = 0
   let isStopping = false
+  /** When the consumer was created, as last seen on the stream that `handled` refers to. */
+  let created: string | undefined
 
   async function acknowledge(): Promise<void> {
     const due = [...pulled].filter(([sequence]) => sequence <= handled)
@@ -44,6 +47,9 @@ export function acknowledger(
   async function catchUp(): Promise<void> {
     await acknowledge()
     const info = await open()
+    // A new stream has a new consumer, and other messages under the same sequences.
+    if (info.created !== created && (await isStreamNew())) return
+    created = info.created
     const source = toPullSource(durable, info)
     let delivered = info.delivered.stream_seq
     let orphaned = info.ack_floor.stream_seq < handled ? info.num_ack_pending - pulled.size : 0

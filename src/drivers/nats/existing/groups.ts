@@ -19,7 +19,7 @@ import {
   offsetOf,
   positionOf,
 } from '../../shared/logs/offset-log.ts'
-import { recordGroups } from '../../shared/logs/record-groups.ts'
+import { beginsAfter, recordGroups, seenAfter } from '../../shared/logs/record-groups.ts'
 import type { NatsClient } from '../client.ts'
 import { findDurable } from '../durables.ts'
 import type { NatsStreams } from '../streams.ts'
@@ -32,6 +32,12 @@ export interface ExistingLogsOptions {
   readonly streams: NatsStreams
   readonly context: DriverContext
   readonly existing: Destinations
+}
+
+interface Start {
+  readonly after: string
+  readonly isNew: boolean
+  readonly seenMs: number | undefined
 }
 
 /** This only determines how soon an unacknowledged message is redelivered. */
@@ -72,6 +78,7 @@ export function logsWithExisting(
     isExisting: (log) => existing.has(log),
     declare: (log, wanted) => logFor(log).declare(log, wanted),
     identity: (log) => logFor(log).identity(log),
+    lastSpan: (log) => logFor(log).lastSpan?.(log),
     append: (log, entries) => logFor(log).append(log, entries),
     read: (log, requests) => logFor(log).read(log, requests),
     bounds: (log, partitions) => logFor(log).bounds(log, partitions),
@@ -101,17 +108,19 @@ export function logsWithExisting(
     )
     const open = () => openDurable(external, group, join.begin)
 
-    async function findStart(part: Partition): Promise<{ after: string; isNew: boolean }> {
+    async function findStart(part: Partition): Promise<Start> {
+      const seenMs = (await broker.identity(log)).span?.endMs
       const floor = positionOf(0, ackFloor(await open()))
       const [checkpoint] = (await progress(log, group)).checkpoints
       if (checkpoint === undefined) await part.commit(floor)
-      return { after: checkpoint ?? floor, isNew: checkpoint === undefined }
+      return { after: checkpoint ?? floor, isNew: checkpoint === undefined, seenMs }
     }
 
     async function runPartition(part: Partition): Promise<void> {
       // A failure releases the partition, which is reassigned after a delay.
-      let { after, isNew } = await outage.track(findStart(part))
-      const acks = acknowledger(client, runtime, durable, open)
+      let { after, isNew, seenMs } = await outage.track(findStart(part))
+      const isStreamNew = async () => beginsAfter({ seenMs }, (await broker.identity(log)).span)
+      const acks = acknowledger(client, runtime, durable, open, isStreamNew)
       acks.advance(offsetOf(after))
       try {
         await work({
@@ -126,6 +135,7 @@ export function logsWithExisting(
           },
           async commit(position) {
             const isOwner = await part.commit(position)
+            seenMs = seenAfter({ seenMs }, broker.lastSpan?.(log))
             if (isOwner) acks.advance(offsetOf(position))
             return isOwner
           },

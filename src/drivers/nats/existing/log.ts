@@ -12,6 +12,7 @@ import {
   type OffsetRequest,
   requireWithinLog,
 } from '../../shared/logs/offset-log.ts'
+import type { LogSpan } from '../../shared/logs/record-groups.ts'
 import { decodeWithSubject } from '../envelope.ts'
 import { ifPermitted } from '../errors.ts'
 import { offsetAt, toBounds } from '../logs.ts'
@@ -25,12 +26,21 @@ const pageBytes = 1024 * 1024
 /** Other programs do not announce their messages. */
 const pollMs = 250
 
+function spanOf({ created, state }: StreamInfo): LogSpan {
+  const createdMs = Date.parse(created)
+  return {
+    startMs: state.messages > 0 ? Math.min(createdMs, Date.parse(state.first_ts)) : createdMs,
+    endMs: Math.max(createdMs, Date.parse(state.last_ts)),
+  }
+}
+
 export function existingLog(
   streams: NatsStreams,
   timers: Timers,
   external: Destination,
 ): Omit<OffsetLog, 'capabilities'> {
   const { stream } = external
+  let lastSpan: LogSpan | undefined
 
   /** Only then is a removed message known to be one that the reader wanted. */
   const readsWholeStream = ({ config: { retention, subjects = [] } }: StreamInfo): boolean =>
@@ -42,6 +52,7 @@ export function existingLog(
     const { offset, limit } = request
     const info = await external.info()
     const bounds = toBounds(info)
+    lastSpan = spanOf(info)
     requireWithinLog(log, request, bounds)
     const page: StreamMessage[] = []
     let next = Math.max(offset, bounds.first)
@@ -85,10 +96,10 @@ export function existingLog(
       }
     },
     async identity() {
-      await external.info()
-      // Not the time of creation: some servers change it in a restart, and every group would begin again.
-      return { partitions: 1, id: `stream ${stream.name}` }
+      // The time of creation is no id: some servers change it in a restart, and every group would begin again.
+      return { partitions: 1, id: `stream ${stream.name}`, span: spanOf(await external.info()) }
     },
+    lastSpan: () => lastSpan,
     async append(_, entries) {
       const acks = await awaitAppends(entries.map(({ entry }) => external.send(entry)))
       return acks.map(({ seq }) => seq - 1)

@@ -17,6 +17,29 @@ const numbers = (from: number, to: number): number[] =>
   Array.from({ length: to - from }, (_, index) => from + index)
 
 engineSuiteWith(describe, { controlled: true })('nats', 'topics on existing streams', () => {
+  test.each(['limits', 'workqueue'] as const)(
+    'with %s retention, a running group reads a recreated stream from its start',
+    async (retention) => {
+      const { url } = await startedNats()
+      const other = await otherProgram(url)
+      async function fill(from: number, to: number): Promise<void> {
+        await other.api.streams.add({ name: 'ORDERS', subjects: ['orders'], retention })
+        for (const number of numbers(from, to)) await other.publish('orders', String(number))
+      }
+      await fill(0, 10)
+      const existing = { orders: { stream: 'ORDERS', subject: 'orders' } }
+      const { node } = shopNodes()(nats(url, { existing }))
+      const got = new Set<number>()
+      const group = topic<number>(node, 'orders').group('ledger')
+      group.consume((number) => void got.add(number), quickly)
+      await node.start()
+      await expect.poll(async () => (await group.stats()).waiting, { timeout: 30_000 }).toBe(0)
+      await other.api.streams.delete('ORDERS')
+      await fill(10, 25)
+      await expect.poll(() => got, { timeout: 30_000 }).toEqual(new Set(numbers(0, 25)))
+    },
+  )
+
   test.each(['limits', 'interest', 'workqueue'] as const)(
     'with %s retention, a group continues a durable consumer in order, across a handover',
     async (retention) => {

@@ -8,7 +8,10 @@ import type { Runtime } from '../../../../src/core/runtime/runtime.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import type { LogEngine, PartitionClaim } from '../../../../src/drivers/shared/logs/log-engine.ts'
 import { logStore } from '../../../../src/drivers/shared/logs/log-store.ts'
-import { recordGroups } from '../../../../src/drivers/shared/logs/record-groups.ts'
+import {
+  type LogIdentity,
+  recordGroups,
+} from '../../../../src/drivers/shared/logs/record-groups.ts'
 import { sqliteLogEngine } from '../../../../src/drivers/sqlite/logs/logs.ts'
 import { migrations } from '../../../../src/drivers/sqlite/migrations.ts'
 import { sqliteRecords } from '../../../../src/drivers/sqlite/records/records.ts'
@@ -55,6 +58,7 @@ function memberOn(records: RecordStore, member: string, identity = { partitions:
     records: async () => records,
     identity: async () => identity,
     ends: async () => [],
+    lastSpan: () => (identity as LogIdentity).span,
   })
   return {
     attend: (keeps: readonly PartitionClaim[] = []) =>
@@ -75,6 +79,23 @@ test(
     identity.id = 'second'
     expect(await member.attend(taken)).toMatchObject({ kept: [] })
     expect((await member.attend()).taken).toEqual([{ number: 0, epoch: 2, position: undefined }])
+  }),
+)
+
+test(
+  'a log that keeps its id is read from its beginning only if it begins after all that was read',
+  withNode(async ({ node }) => {
+    const identity = { partitions: 1, id: 'first', span: { startMs: 10, endMs: 10 } }
+    const member = memberOn(await node.port('records'), 'a', identity)
+    const { taken } = await member.attend()
+    identity.span = { startMs: 10, endMs: 30 }
+    await member.commit(taken[0] as PartitionClaim, '7')
+    identity.span = { startMs: 20, endMs: 40 }
+    expect(await member.attend(taken)).toMatchObject({ kept: [0] })
+    identity.span = { startMs: 50, endMs: 60 }
+    await member.commit(taken[0] as PartitionClaim, '9')
+    expect(await member.attend(taken)).toMatchObject({ kept: [] })
+    expect((await member.attend()).taken).toEqual([{ number: 0, epoch: 2, position: '0' }])
   }),
 )
 
