@@ -16,9 +16,20 @@ import { isReplay } from '../../core/runtime/lifecycle/calls/replay.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
 import { ensureSchema } from '../../core/runtime/migrations/sql-target.ts'
 import { notifier } from '../../core/runtime/notifier.ts'
-import { loadStoredId, type StoredId } from '../../core/sql/database-identity/stored-id.ts'
+import { locationSql } from '../../core/runtime/text/database-location.ts'
+import {
+  createDatabaseIdentity,
+  type LocatedWrite,
+  readLocation,
+} from '../../core/sql/database-identity/database-identity.ts'
+import {
+  loadStoredId,
+  otherDatabaseError,
+  type StoredId,
+} from '../../core/sql/database-identity/stored-id.ts'
 import { commitWakes } from '../../core/sql/join/commit-wakes.ts'
 import { join } from '../../core/sql/join/join.ts'
+import { textOf } from '../../core/sql/join/runner.ts'
 import {
   deleteRows,
   outboxSchema,
@@ -49,21 +60,25 @@ const pendingMs = 500
 /** Most calls are relayed sooner, and their transaction need not be looked up. */
 const lookUpAfterMs = 20
 
-/** Inserts nothing in a database with another identity. */
+/** Inserts nothing in a database with another id, or where `condition` does not hold. */
 function insertKeys(
   dialect: SqlDialect,
   outbox: string,
   [at, count]: Timestamp,
   keys: readonly string[],
-  identity: string,
+  databaseId: string,
+  condition?: PartStatement,
 ): PartStatement {
   const list = keys.map(() => 'SELECT ? AS message').join(' UNION ALL ')
   const returning =
-    dialect === 'postgres' ? ' RETURNING CAST(txid_current() AS text) AS transaction' : ''
+    dialect === 'postgres'
+      ? ` RETURNING CAST(txid_current() AS text) AS transaction, ${locationSql(dialect, 'holdfast_outbox')} AS location`
+      : ''
+  const where = `one = 1 AND id = ?${condition ? ` AND ${condition.text}` : ''}`
   return {
     text: `INSERT INTO holdfast_outbox (outbox, target, id, message, at)
-      SELECT ?, 'cache', ?, message, ? FROM holdfast_database, (${list}) AS listed WHERE one = 1 AND id = ?${returning}`,
-    values: [outbox, String(count), at, ...keys, identity],
+      SELECT ?, 'cache', ?, message, ? FROM holdfast_database, (${list}) AS listed WHERE ${where}${returning}`,
+    values: [outbox, String(count), at, ...keys, databaseId, ...(condition?.values ?? [])],
   }
 }
 
@@ -78,7 +93,13 @@ export function createInvalidations(
   const wakes = notifier(timers)
   const commits = commitWakes(timers, wakes.notify)
   const subject = `invalidate() of the cache "${name}"`
-  let opened: { readonly database: DatabaseStore; readonly identity: StoredId } | undefined
+  const consequence = `so ${subject} would have no effect`
+  const identity = createDatabaseIdentity(node, {
+    subject,
+    table: 'holdfast_outbox',
+    open: () => node.port('database'),
+  })
+  let opened: { readonly database: DatabaseStore; readonly stored: StoredId } | undefined
   let startError: unknown
   let hasWritten = false
   const relaying = trackOutage(node, {
@@ -125,51 +146,82 @@ export function createInvalidations(
     commits.stop()
   }
 
+  /** @returns the write, unless it is known to be in the node's database. */
+  function* insert(
+    tx: Transaction,
+    dialect: SqlDialect,
+    keys: readonly string[],
+  ): TransactionPart<LocatedWrite | undefined> {
+    if (isReplay(tx)) return undefined
+    if (!opened) {
+      throw (
+        startError ??
+        new ConfigurationError(
+          `${subject} needs its outbox: await node.start() after the cache is defined, without outbox: false`,
+        )
+      )
+    }
+    const { stored } = opened
+    const calls: string[] = []
+    let condition = dialect === 'mysql' ? identity.mysqlCondition() : undefined
+    let location: string | undefined
+    for (let from = 0; from < keys.length; from += batchMax) {
+      const [now, some] = [timestamp(), keys.slice(from, from + batchMax)]
+      let answer = yield insertKeys(dialect, path, now, some, stored.id, condition)
+      if (answer.changed === 0 && condition !== undefined) {
+        condition = undefined
+        answer = yield insertKeys(dialect, path, now, some, stored.id)
+      }
+      if (answer.changed === 0) throw stored.mismatch(consequence)
+      const [row] = answer.rows
+      if (condition === undefined)
+        location ??= dialect === 'postgres' ? textOf(row?.location) : yield* readLocation(dialect)
+      calls.push(callId(now))
+      pending.add({
+        id: callId(now),
+        keys: new Set(some),
+        calledMs: clock.monotonicMs(),
+        transaction: dialect === 'sqlite' ? tx : row?.transaction,
+      })
+    }
+    hasWritten = true
+    commits.onWrite()
+    if (location === undefined) return undefined
+    return {
+      dialect,
+      location,
+      refusal() {
+        // The rows can stay in the copy, because an invalidation does no harm.
+        for (const id of calls) pending.settle(id)
+        return otherDatabaseError(dialect, consequence)
+      },
+    }
+  }
+
   return {
     async start() {
       if (opened) return
       try {
         const database = await node.port('database')
         await ensureSchema(node, database, outboxSchema)
-        opened = { database, identity: await loadStoredId(node, database, stopped) }
+        const stored = await loadStoredId(node, database, stopped)
+        await identity.locate()
+        opened = { database, stored }
         void runRelay(database)
       } catch (error) {
         if (outcomeOf(error) !== 'invalid') throw error
         startError = error
       }
     },
-    write: (tx, keys) =>
-      join(
-        tx,
-        function* (dialect): TransactionPart<void> {
-          if (isReplay(tx)) return
-          if (!opened) {
-            throw (
-              startError ??
-              new ConfigurationError(
-                `${subject} needs its outbox: await node.start() after the cache is defined, without outbox: false`,
-              )
-            )
-          }
-          for (let from = 0; from < keys.length; from += batchMax) {
-            const [now, some] = [timestamp(), keys.slice(from, from + batchMax)]
-            const { rows, changed } = yield insertKeys(dialect, path, now, some, opened.identity.id)
-            if (changed === 0) {
-              throw opened.identity.mismatch(`so ${subject} would have no effect`)
-            }
-            const transaction = dialect === 'sqlite' ? tx : rows[0]?.transaction
-            pending.add({
-              id: callId(now),
-              keys: new Set(some),
-              calledMs: clock.monotonicMs(),
-              transaction,
-            })
-          }
-          hasWritten = true
-          commits.onWrite()
-        },
+    write<Tx extends Transaction>(tx: Tx, keys: readonly string[]) {
+      const check = (write: LocatedWrite | undefined) => write && identity.require(tx, write)
+      const written: LocatedWrite | undefined | Promise<LocatedWrite | undefined> = join(
+        tx as Transaction,
+        (dialect) => insert(tx, dialect, keys),
         node.databaseSchema,
-      ),
+      )
+      return (written instanceof Promise ? written.then(check) : check(written)) as Joined<Tx, void>
+    },
     async catchUp() {
       while (opened && (await relayBatch(opened.database)) === batchMax);
     },

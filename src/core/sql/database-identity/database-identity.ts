@@ -44,11 +44,12 @@ export interface DatabaseIdentityOptions {
 export interface LocatedWrite {
   readonly dialect: SqlDialect
   readonly location: string
-  /** Whether a process reads this write, although it is not in the node's database at `own`. */
-  isServed(own: string): TransactionPart<boolean>
+  /** Whether a process reads this write, although it is not in the node's database at `own`. Default: none does. */
+  isServed?(own: string): TransactionPart<boolean>
   /** Whether the database looks like the node's, if the locations prove nothing. Default: it does. */
   isPlausible?(): TransactionPart<boolean>
-  undo(): TransactionPart<void>
+  /** Absent if the write does no harm. */
+  undo?(): TransactionPart<void>
   refusal(): ConfigurationError
 }
 
@@ -57,6 +58,8 @@ export interface DatabaseIdentity {
   location(): string | undefined
   /** Reads the node's own location. Never rejects. */
   locate(): Promise<void>
+  /** Whether `require` would accept a write at this location without a check. */
+  accepts(location: string): boolean
   /** MySQL has no `RETURNING`. A write under this condition needs no `require`, if it has changed a row. */
   mysqlCondition(): PartStatement | undefined
   /**
@@ -175,8 +178,8 @@ export function createDatabaseIdentity(
     if (moved === undefined && isAccepted(found)) return
     const isOther =
       (isCurrent || others.has(found)) && own !== undefined && !mayBeReplicaOf(own, found)
-    const evidence = isOther && own ? write.isServed(own.location) : write.isPlausible?.()
-    let refusal = moved
+    const evidence = isOther && own ? write.isServed?.(own.location) : write.isPlausible?.()
+    let refusal = moved ?? (isOther && evidence === undefined ? write.refusal() : undefined)
     function accept(): void {
       if (accepted.size >= locationsMax) accepted.clear()
       accepted.set(found, clock.monotonicMs() + rememberMs)
@@ -186,7 +189,7 @@ export function createDatabaseIdentity(
     function* check(): TransactionPart<void> {
       if (refusal === undefined && evidence !== undefined && (yield* evidence)) return accept()
       refusal ??= write.refusal()
-      yield* write.undo()
+      if (write.undo) yield* write.undo()
       throw refusal
     }
     function fail(error: unknown): void | Promise<void> {
@@ -213,6 +216,7 @@ export function createDatabaseIdentity(
   return {
     location: () => own?.location,
     locate: async () => void (await readAgain()),
+    accepts: (found) => isAccepted(found) && !mayHaveMoved(),
     mysqlCondition() {
       if (own === undefined || mayHaveMoved()) return undefined
       const [found, expected] = own.sharesWrites

@@ -22,11 +22,25 @@ import {
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode, Page, Waiting } from '../../../core/ports/node.ts'
-import type { Joined, Transaction, TransactionPart } from '../../../core/ports/transaction.ts'
+import type {
+  Joined,
+  SqlDialect,
+  Transaction,
+  TransactionPart,
+} from '../../../core/ports/transaction.ts'
 import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { isReplay } from '../../../core/runtime/lifecycle/calls/replay.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
-import { loadStoredId, type StoredId } from '../../../core/sql/database-identity/stored-id.ts'
+import {
+  createDatabaseIdentity,
+  type DatabaseIdentity,
+  type LocatedWrite,
+} from '../../../core/sql/database-identity/database-identity.ts'
+import {
+  loadStoredId,
+  otherDatabaseError,
+  type StoredId,
+} from '../../../core/sql/database-identity/stored-id.ts'
 import { join } from '../../../core/sql/join/join.ts'
 import { createToolPart } from '../../coordination/ids/tool-part.ts'
 import {
@@ -93,19 +107,25 @@ export function auditLog(node: HoldfastNode, name: string): AuditLog {
   requireNode(node)
   requireText('name of the audit log', name, 100)
   const path = `${node.namespace}/${name}`
-  let identity: StoredId | undefined
+  const identity = createDatabaseIdentity(node, {
+    subject: `append() of audit log "${name}"`,
+    table: 'holdfast_audit_head',
+    open: () => node.port('database'),
+  })
+  let stored: StoredId | undefined
   async function start(): Promise<void> {
     const database = await node.port('database')
     await ensureSchema(node, database, auditLogSchema)
     // In MariaDB, writers that wait for a first insertion deadlock when it rolls back.
     const { head } = await readEnds(database, path)
     if (head.number === 0) await database.run(upsertHead(database.dialect, path))
-    identity = await loadStoredId(node, database, node.signal, ensureIdentity)
+    await identity.locate()
+    stored = await loadStoredId(node, database, node.signal, ensureIdentity)
   }
   return node.part('audit-log', name, {}, () =>
     createToolPart(
       `audit log "${name}"`,
-      (requireOpen) => createAuditLog(node, name, path, requireOpen, () => identity),
+      (requireOpen) => createAuditLog(node, name, path, requireOpen, identity, () => stored),
       start,
     ),
   )
@@ -116,7 +136,8 @@ function createAuditLog(
   name: string,
   path: string,
   requireOpen: () => void,
-  getIdentity: () => StoredId | undefined,
+  identity: DatabaseIdentity,
+  getStoredId: () => StoredId | undefined,
 ): AuditLog {
   const chain = createHashChain(node.encryption, path)
   /** The lock on the head does not order the appends of one transaction. */
@@ -130,29 +151,43 @@ function createAuditLog(
     await node.nameClaims?.claim('audit-log', name)
     return node.port('database')
   }
+  const consequence = `so verify() of audit log "${name}" would not see the entry`
+
+  /** An entry cannot be deleted, so an unknown location is checked before it is inserted. */
+  function write(tx: Transaction, text: string, isChecked = false): void | Promise<void> {
+    function* insert(dialect: SqlDialect): TransactionPart<LocatedWrite | undefined> {
+      const { location, ...head } = yield* lockHead(dialect, path)
+      const stored = getStoredId()
+      if (stored && !isChecked && !identity.accepts(location))
+        return { dialect, location, refusal: () => otherDatabaseError(dialect, consequence) }
+      const { row, link } = chain.extend(head, Math.round(node.runtime.clock.wallMs()), text)
+      const isInserted = yield* insertRow(path, row, link, stored?.id)
+      if (stored && !isInserted) throw stored.mismatch(consequence)
+      return undefined
+    }
+    function check(unknown: LocatedWrite | undefined): void | Promise<void> {
+      if (unknown === undefined) return
+      const again = () => write(tx, text, true)
+      const checked = identity.require(tx, unknown)
+      return checked instanceof Promise ? checked.then(again) : again()
+    }
+    const found: LocatedWrite | undefined | Promise<LocatedWrite | undefined> = join(
+      tx,
+      insert,
+      node.databaseSchema,
+    )
+    return found instanceof Promise ? found.then(check) : check(found)
+  }
+
   return {
     append<Tx extends Transaction>(tx: Tx, entry: Readonly<Record<string, string>>) {
       requireOpen()
       node.nameClaims?.assert('audit-log', name)
       const text = encodeEntry(entry)
       const isRepeated = isReplay(tx)
-      const write = () =>
-        join(
-          tx,
-          function* (dialect): TransactionPart<void> {
-            if (isRepeated) return
-            const head = yield* lockHead(dialect, path)
-            const { row, link } = chain.extend(head, Math.round(node.runtime.clock.wallMs()), text)
-            const identity = getIdentity()
-            const isInserted = yield* insertRow(path, row, link, identity?.id)
-            if (identity && !isInserted) {
-              throw identity.mismatch(`so verify() of audit log "${name}" would not see the entry`)
-            }
-          },
-          node.databaseSchema,
-        )
+      const run = () => (isRepeated ? join(tx, function* () {}) : write(tx, text))
       // After a failure the caller rolls back, so queued appends must not run outside the transaction.
-      const written: unknown = appending.get(tx)?.then(write) ?? write()
+      const written: unknown = appending.get(tx)?.then(run) ?? run()
       if (written instanceof Promise) {
         const forget = () => appending.get(tx) === written && appending.delete(tx)
         appending.set(tx, written)

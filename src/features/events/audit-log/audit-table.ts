@@ -10,6 +10,8 @@ import type {
   TransactionPart,
 } from '../../../core/ports/transaction.ts'
 import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
+import { locationSql } from '../../../core/runtime/text/database-location.ts'
+import { textOf } from '../../../core/sql/join/runner.ts'
 import { statements as mysqlBaseline } from './migrations/001-baseline.mysql.sql'
 import { statements as postgresBaseline } from './migrations/001-baseline.postgres.sql'
 import { statements as sqliteBaseline } from './migrations/001-baseline.sqlite.sql'
@@ -47,23 +49,32 @@ const parseHead = (row: Readonly<Record<string, unknown>> | undefined): Head => 
   link: String(row?.link ?? ''),
 })
 
+const headColumns = (dialect: SqlDialect): string =>
+  `number, link, ${locationSql(dialect, 'holdfast_audit_head')} AS location`
+
 /** Creates the head row if it is missing, and locks it. */
 export function upsertHead(dialect: SqlDialect, path: string): PartStatement {
   const conflict =
     dialect === 'mysql'
       ? 'ON DUPLICATE KEY UPDATE number = number'
-      : 'ON CONFLICT (name) DO UPDATE SET number = holdfast_audit_head.number RETURNING number, link'
+      : `ON CONFLICT (name) DO UPDATE SET number = holdfast_audit_head.number RETURNING ${headColumns(dialect)}`
   // With `EMPTY_STRING_IS_NULL`, MariaDB reads the empty literal as null.
   const empty = dialect === 'mysql' ? 'space(0)' : "''"
   const text = `INSERT INTO holdfast_audit_head (name, number, link) VALUES (?, 0, ${empty}) ${conflict}`
   return { text, values: [path] }
 }
 
-export function* lockHead(dialect: SqlDialect, path: string): TransactionPart<Head> {
-  const { rows } = yield upsertHead(dialect, path)
-  if (dialect !== 'mysql') return parseHead(rows[0])
-  const text = 'SELECT number, link FROM holdfast_audit_head WHERE name = ? FOR UPDATE'
-  return parseHead((yield { text, values: [path] }).rows[0])
+/** @returns the head, and the location of its database. */
+export function* lockHead(
+  dialect: SqlDialect,
+  path: string,
+): TransactionPart<Head & { readonly location: string }> {
+  let { rows } = yield upsertHead(dialect, path)
+  if (dialect === 'mysql') {
+    const text = `SELECT ${headColumns(dialect)} FROM holdfast_audit_head WHERE name = ? FOR UPDATE`
+    rows = (yield { text, values: [path] }).rows
+  }
+  return { ...parseHead(rows[0]), location: textOf(rows[0]?.location) }
 }
 
 /** The name of the row whose link is a random id of the database. It cannot clash with a log, whose name has a slash. */
