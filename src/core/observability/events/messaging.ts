@@ -52,7 +52,7 @@ export const messages: Section = {
     '{topic}: this is the Kafka topic {escaped}, not {plain}, which also exists; to use that one, name it in the option existing of kafka()',
   ),
   groupBehind: warn(
-    '{group}: a message has been unread for {oldestMs} ms, and the topic grows until its size limit; run the group, or remove it with deleteGroup()',
+    '{group}: a message has been unread for {oldestMs}, and the topic grows until its size limit; run the group, or remove it with deleteGroup()',
   ),
   entriesMissed: error(
     '{group}: messages of partition {partition} were removed before the group had read them, at the size limit or by a retention that ignores the group; add consumers, or raise retainMs',

@@ -42,7 +42,7 @@ export const kinds: Readonly<Record<string, ValueKind>> = {
     until: 'they are consumed or discarded',
   },
   reason: {
-    ...rewritten('reasons of dead letters', ...messages, 'features/messaging/outbox/relay.ts'),
+    ...rewritten('reasons of dead letters', ...messages, 'features/messaging/outbox/dead-rows.ts'),
     until: 'the dead letters are redriven or discarded',
   },
   log: { ...rewritten('entries of topics', ...messages), until: "the topic's retainMs is over" },

@@ -1,5 +1,6 @@
 /** History, revisions, erasure, publishing and deploys of aggregates. */
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import type { SyncSqlite } from '../../../../src/core/runtime/sqlite/sqlite.ts'
@@ -175,7 +176,7 @@ test('CQ-5: publish sends the form of writeVersion, and gives map the present on
     1_000, 2_000, 3_000,
   ])
   const direct = { 1: (n: number) => n * 1_000, 2: upgrade[1] }
-  expect(await published('unknown-form', { upgrade: direct })).toEqual([])
+  expect(await published('unknown-form', { upgrade: direct, schema: z.number() })).toEqual([])
 })
 
 test('CQ-5: no snapshot of 0.5 or of another version of the events is used', async ({

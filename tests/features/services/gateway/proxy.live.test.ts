@@ -113,8 +113,8 @@ describe('DS-2: forwarding', () => {
 
   it('speaks HTTP/2 on the same port, and both versions over TLS', async () => {
     const address = await backend(echo)
-    const tls = certificateAuthority().issue(['shop.example'])
-    const trust = { ca: tls.ca, servername: 'shop.example' }
+    const { ca, ...tls } = certificateAuthority().issue(['shop.example'])
+    const trust = { ca, servername: 'shop.example' }
     const secure = (await front([address], {}, { tls })).url.replace('http', 'https')
     const body = 'x'.repeat(200_000)
     for (const url of [(await front([address], {}, { hosts: ['shop.example'] })).url, secure]) {
