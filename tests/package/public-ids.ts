@@ -22,6 +22,10 @@ export function ofIds(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     snowflake: row(snowflake, () => [only(node), name()]),
     gaplessSequence: row(gaplessSequence, () => [only(node), name()]),
     'gaplessSequence().next': row(invoices.next, () => [only(undefined)]),
+    'gaplessSequence().continueAfter': row(invoices.continueAfter, () => [
+      only(undefined),
+      only(0),
+    ]),
     counter: row(counter, () => [only(node), name(), options({ retainMs: optional(only(5_000)) })]),
     'counter().add': row(stock.add, () => [
       text(),

@@ -139,4 +139,24 @@ export interface Recovery {
   onUnlogged?(tables: readonly string[]): void
   /** A restore calls it with the configuration files that the backup lacked, and that it replaced with minimal ones. */
   onConfigMissing?(files: readonly string[]): void
+  /** A restore calls it before the copy appears, for each set of Holdfast's tables. Without it the copy is exact. */
+  readonly finish?: ((tables: RestoredTables) => Promise<void>) | undefined
+}
+
+/** The tables of Holdfast in one schema of a restored copy, which nothing else uses yet. */
+export interface RestoredTables {
+  readonly dialect: 'sqlite' | 'postgres'
+  has(table: string): Promise<boolean>
+  run(sql: string): Promise<void>
+  skipCounters(skip: CounterSkip): Promise<void>
+}
+
+/** An addition to every record of a space, in every namespace. */
+export interface CounterSkip {
+  readonly space: string
+  /** This record is created where it is missing. */
+  readonly key: string
+  readonly by: number
+  /** It is included even if it has no records. */
+  readonly namespace: string
 }

@@ -44,6 +44,7 @@ import {
   startProgram,
 } from './programs.ts'
 import { createClients, type RecoveredServer, recover } from './recovery.ts'
+import { finishRestore } from './restored-tables.ts'
 import { openWalReader, serverMs } from './wal-reader.ts'
 
 const majorVersion = `(current_setting('server_version_num')::int / 10000)::text`
@@ -128,9 +129,10 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       throw new InvalidArgumentError(`"${path}" exists; expected a new folder to restore into`)
     }
     await inScratchFolder(dirname(path), async (folder) => {
-      await recover(recovery, { folder, isKept: true }, (server) =>
-        reportUnlogged(recovery, server),
-      )
+      await recover(recovery, { folder, isKept: true }, async (server) => {
+        await reportUnlogged(recovery, server)
+        await finishRestore(recovery, server)
+      })
       const data = join(folder, 'data')
       await writeDataFile(data, restoreIdFile, runtime.random.id('backup'))
       await rename(data, path)
@@ -150,6 +152,7 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       await recover(recovery, { folder, isKept: false }, async (server) => {
         await reportUnlogged(recovery, server)
         await requirePortable(server.queryColumn, queryColumn)
+        await finishRestore(recovery, server, facts.database)
         await server.runClient(
           'pg_dump',
           '--format=custom',

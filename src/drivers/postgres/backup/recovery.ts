@@ -31,6 +31,8 @@ export interface RecoveredServer {
   readonly queryColumn: QueryColumn
   /** Like `queryColumn`, but with settings under which a row has the same text on every server. */
   readonly queryCanonical: QueryColumn
+  /** The same server, with other variables of libpq. */
+  with(env: ProgramOptions['env']): RecoveredServer
   /** Runs one of Postgres's client programs on the recovered database. */
   runClient(name: string, ...args: string[]): Promise<string>
 }
@@ -177,6 +179,7 @@ export function createClients(programs: string, options: ProgramOptions): Recove
       return JSON.parse(await runProgram(join(programs, 'psql'), ['-wXAtc', asJson], runOptions))
     }
   return {
+    with: (env) => createClients(programs, { ...options, env: { ...options.env, ...env } }),
     runClient: (name, ...args) => runProgram(join(programs, name), args, options),
     queryColumn: createQuery({}),
     queryCanonical: createQuery({ PGOPTIONS: comparisonOptions }),

@@ -26,6 +26,7 @@ import { fileError, inScratchFolder } from '../../shared/backup/file-system.ts'
 import { compareFile } from './comparison.ts'
 import { type ReaderProcess, startReaderProcess, withReader } from './reader-process.ts'
 import { restoreFile } from './restore.ts'
+import { finishRestore } from './restored-tables.ts'
 
 /** @param mayCreate if `false`, no table is created, and a file without an id is identified by its path. */
 export function sqliteBackup(
@@ -83,7 +84,10 @@ export function sqliteBackup(
       const target = path ?? source
       if (typeof target === 'string')
         return restoreFile(recovery, target, (staged) =>
-          withReader(staged, recovery.signal, (call) => call('markRestored')),
+          withReader(staged, recovery.signal, async (call) => {
+            await finishRestore(recovery, call, context.runtime.clock.wallMs())
+            await call('markRestored')
+          }),
         )
       throw new InvalidArgumentError('into is an open connection; expected the path of a new file')
     },

@@ -41,7 +41,11 @@ export interface ReaderCalls extends FollowerCalls {
   checkIntegrity(): void
   /** Returns the id stored in the file. With `mayCreate`, it stores one if there is none. */
   identify(mayCreate: boolean): string | undefined
-  /** Marks the file as restored. The marker contains the inode, so it is not valid in a copy. */
+  /** It is empty if the schema is damaged. */
+  listTables(): readonly string[]
+  /** Runs a statement on a restored file. @returns the first column. */
+  query(sql: string): readonly string[]
+  /** Marks the file as restored, and empties its log. The marker contains the inode, so it is not valid in a copy. */
   markRestored(): void
   isRestored(): boolean
   /**
@@ -59,10 +63,13 @@ const [, , path = ''] = process.argv
 /** These references keep the garbage collector from closing any connection. */
 const connections: SyncDatabase[] = []
 let snapshotConnection: SyncDatabase | undefined
+let restoredConnection: SyncDatabase | undefined
 const calls: Partial<ReaderCalls> = {
   follow,
   checkIntegrity,
   identify,
+  listTables,
+  query,
   markRestored,
   isRestored,
   snapshot,
@@ -123,16 +130,35 @@ function identify(mayCreate: boolean): string | undefined {
   return id ? String(id) : undefined
 }
 
+function query(sql: string): readonly string[] {
+  restoredConnection ??= connect()
+  const { rows } = restoredConnection.prepare(sql).run([])
+  return rows.map((row) => String(Object.values(row)[0]))
+}
+
+const isDamage = (error: unknown): boolean =>
+  /malformed|not a database/.test((error as Error).message)
+
+function listTables(): readonly string[] {
+  try {
+    return query("SELECT name FROM sqlite_master WHERE type = 'table'")
+  } catch (error) {
+    if (isDamage(error)) return []
+    throw error
+  }
+}
+
 const restoreMarker = (): string => `restored/${statSync(path, { bigint: true }).ino}`
 
 function markRestored(): void {
   try {
-    connect().exec(`PRAGMA synchronous = FULL;
-      REPLACE INTO holdfast_backup_source VALUES (2, '${restoreMarker()}');
-      PRAGMA wal_checkpoint(TRUNCATE)`)
+    // A file without an id needs no marker.
+    if (listTables().includes('holdfast_backup_source'))
+      query(`REPLACE INTO holdfast_backup_source VALUES (2, '${restoreMarker()}')`)
+    connect().exec('PRAGMA synchronous = FULL; PRAGMA wal_checkpoint(TRUNCATE)')
   } catch (error) {
-    // A file without an id needs no marker, and a damaged database must still be restorable.
-    if (!/no such table|malformed|not a database/.test((error as Error).message)) throw error
+    // A damaged database must still be restorable.
+    if (!isDamage(error)) throw error
   }
 }
 

@@ -4,11 +4,13 @@
  * The sequence's row stays locked from `next` until the transaction ends, so take the number last.
  */
 
-import { requireNode, requireText } from '../../../core/options/arguments.ts'
+import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { requireInteger, requireNode, requireText } from '../../../core/options/arguments.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import type {
   Joined,
   PartTables,
+  SqlDialect,
   Transaction,
   TransactionPart,
 } from '../../../core/ports/transaction.ts'
@@ -22,8 +24,16 @@ import { statements as sqliteBaseline } from './migrations/001-baseline-gapless-
 import { createToolPart } from './tool-part.ts'
 
 export interface GaplessSequence {
-  /** Takes the next number, starting at 1. If `tx` rolls back, the next caller gets the same number. */
+  /**
+   * Takes the next number, starting at 1. If `tx` rolls back, the next caller gets the same number.
+   * @throws {ConfigurationError} the database was restored, and `continueAfter` has not been called since.
+   */
   next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint>
+  /**
+   * Sets the last number that was issued, after a restore or an import. 0 means none.
+   * @throws {InvalidArgumentError} the sequence has issued a higher number.
+   */
+  continueAfter<Tx extends Transaction>(tx: Tx, last: bigint | number): Joined<Tx, void>
 }
 
 /** Names are compared exactly, so they are bytes in MariaDB. */
@@ -37,6 +47,26 @@ export const gaplessSequenceSchema: SqlSchema = {
   name: 'gapless-sequence',
   baseline: gaplessSequenceTables,
   migrations: [],
+}
+
+/**
+ * Stored format: a restore adds a row for each sequence, and one that stands for those that it has lost altogether. Their names
+ * have no slash, so they cannot clash with a sequence.
+ */
+const restoredMark = 'restored'
+const markOf = (path: string): string =>
+  `${restoredMark}:${path.replaceAll('%', '%25').replaceAll('/', '%2F')}`
+/** A restore takes longer. A check in every transaction would make serializable ones conflict across sequences. */
+const checkEveryMs = 1_000
+
+/** Makes every sequence of the database refuse `next`. */
+export function markRestoredSql(dialect: SqlDialect): string {
+  const escaped = "replace(replace(name, '%', '%25'), '/', '%2F')"
+  const prefix = `'${restoredMark}:'`
+  const mark = dialect === 'mysql' ? `concat(${prefix}, ${escaped})` : `${prefix} || ${escaped}`
+  const into = `INTO holdfast_sequence (name, number)
+    SELECT '${restoredMark}', 0 UNION ALL SELECT ${mark}, 0 FROM holdfast_sequence WHERE name LIKE '%/%'`
+  return dialect === 'mysql' ? `INSERT IGNORE ${into}` : `INSERT ${into} ON CONFLICT DO NOTHING`
 }
 
 /**
@@ -68,29 +98,75 @@ export function gaplessSequence(node: HoldfastNode, name: string): GaplessSequen
       values,
     })
   }
+  const title = `gapless sequence "${name}"`
+  const marks = [restoredMark, markOf(path)]
+  let checksFromMs = Number.NEGATIVE_INFINITY
+
+  function* next(dialect: SqlDialect): TransactionPart<bigint> {
+    const number = yield* increment(dialect, path)
+    const nowMs = node.runtime.clock.monotonicMs()
+    if (nowMs < checksFromMs) return number
+    const text = 'SELECT 1 AS found FROM holdfast_sequence WHERE name IN (?, ?)'
+    if ((yield { text, values: marks }).rows.length > 0) {
+      yield setStatement(path, number - 1n) // the caller may still commit
+      throw new ConfigurationError(
+        `the ${title} was restored at number ${number - 1n}, and may have issued later ones; call continueAfter(tx, last) with the last number that was issued`,
+      )
+    }
+    checksFromMs = nowMs + checkEveryMs
+    return number
+  }
+
+  function* continueAfter(dialect: SqlDialect, last: bigint): TransactionPart<void> {
+    const stored = (yield* increment(dialect, path)) - 1n
+    yield setStatement(path, last < stored ? stored : last)
+    if (last < stored)
+      throw new InvalidArgumentError(
+        `last is ${last}; expected at least ${stored}, which the ${title} has issued`,
+      )
+    yield { text: 'DELETE FROM holdfast_sequence WHERE name IN (?, ?)', values: marks }
+  }
+
   const create = (): GaplessSequence & Part =>
     createToolPart(
-      `gapless sequence "${name}"`,
-      (requireOpen) => ({
-        next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint> {
+      title,
+      (requireOpen) => {
+        function admit(tx: Transaction, method: string): void {
           requireOpen()
           node.nameClaims?.assert('gapless-sequence', name)
-          requireNoReplay(tx, `next() of the gapless sequence "${name}"`)
-          return join(
-            tx,
-            function* (dialect): TransactionPart<bigint> {
-              const { rows } =
-                dialect === 'mysql' ? yield* nextInMysql(path) : yield incrementStatement(path)
-              return BigInt(String(rows[0]?.number))
-            },
-            node.databaseSchema,
-          )
-        },
-      }),
+          requireNoReplay(tx, `${method}() of the ${title}`)
+        }
+        return {
+          next<Tx extends Transaction>(tx: Tx): Joined<Tx, bigint> {
+            admit(tx, 'next')
+            return join(tx, next, node.databaseSchema)
+          },
+          continueAfter<Tx extends Transaction>(tx: Tx, last: bigint | number): Joined<Tx, void> {
+            admit(tx, 'continueAfter')
+            requireInteger(
+              'last',
+              typeof last === 'bigint' ? Number(last) : last,
+              0,
+              Number.MAX_SAFE_INTEGER,
+            )
+            return join(tx, (dialect) => continueAfter(dialect, BigInt(last)), node.databaseSchema)
+          },
+        }
+      },
       prepareTable,
     )
   return node.part('gapless-sequence', name, {}, create)
 }
+
+function* increment(dialect: SqlDialect, path: string): TransactionPart<bigint> {
+  const { rows } = dialect === 'mysql' ? yield* nextInMysql(path) : yield incrementStatement(path)
+  return BigInt(String(rows[0]?.number))
+}
+
+const setStatement = (path: string, number: bigint) => ({
+  text: `UPDATE holdfast_sequence SET number = ${number} WHERE name = ?`,
+  values: [path],
+})
 
 const incrementStatement = (path: string) => ({
   text: `INSERT INTO holdfast_sequence AS held (name, number) VALUES (?, 1)

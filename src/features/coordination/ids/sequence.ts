@@ -38,6 +38,12 @@ const triesMax = 5
 /** No sequence has this key. Its number is the sum of all skips, and new sequences begin above it. */
 const floorKey = 'floor'
 
+/** What `skipSequences` changes, for a restore that has no record store. */
+export const sequenceRecords: { readonly space: string; readonly key: string } = {
+  space,
+  key: floorKey,
+}
+
 /** After a restore: moves every sequence on, including those that the restored store has never seen. */
 export async function skipSequences(records: RecordStore, skip: number): Promise<void> {
   await records.add(space, floorKey, { by: skip })

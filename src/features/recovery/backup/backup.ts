@@ -9,6 +9,7 @@
 
 import { CancelledError, InvalidArgumentError, outcomeOf } from '../../../core/errors/errors.ts'
 import {
+  requireBoolean,
   requireNode,
   requireObject,
   requireOptions,
@@ -17,13 +18,14 @@ import {
 } from '../../../core/options/arguments.ts'
 import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkSignalOption } from '../../../core/options/signal-option.ts'
-import type { BackupSource } from '../../../core/ports/data/backup-engine.ts'
+import type { BackupSource, RestoredTables } from '../../../core/ports/data/backup-engine.ts'
 import type { HoldfastNode, Part, Running, Waiting } from '../../../core/ports/node.ts'
 import { createLifecycle } from '../../../core/runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import { backgroundLock } from '../../coordination/lock/lock.ts'
+import { type AfterRestoreOptions, finishRestore, resolveSkip } from './after-restore.ts'
 import type { OpenBackup, RecoveryWindow, Verified } from './open-backup.ts'
 import {
   type BackupOptions,
@@ -34,7 +36,7 @@ import {
 } from './options.ts'
 import { createBackupStatus } from './status.ts'
 
-export interface RestoreOptions extends Waiting {
+export interface RestoreOptions extends Waiting, AfterRestoreOptions {
   /** The path of a new SQLite file or Postgres data folder, or `postgres(pool)` of an empty database. */
   readonly into: BackupSource | string
   /**
@@ -42,9 +44,14 @@ export interface RestoreOptions extends Waiting {
    * @defaultValue the latest time in the archive
    */
   readonly at?: Date
+  /**
+   * Leaves the copy as it was at that moment, for inspection. Call `afterRestore` before an application uses it.
+   * @defaultValue false
+   */
+  readonly exact?: boolean
 }
 
-export interface VerifyOptions extends Omit<RestoreOptions, 'into'> {
+export interface VerifyOptions extends Pick<RestoreOptions, 'at' | 'signal'> {
   /**
    * Whether to compare the restored rows with those of the live database. `true` fails if no process is archiving.
    * @defaultValue compares if `at` is absent and a process is archiving
@@ -70,7 +77,7 @@ export interface Restored {
 export interface Backup extends Running {
   /**
    * Restores the database to a point in time. It only reads the archive, and needs neither `node.start()` nor the
-   * database of `from`.
+   * database of `from`. It does to the copy what `afterRestore` does.
    * @throws {CorruptDataError} the archive has a gap; `details` has `after`, `before` and `object`.
    */
   restore(options: RestoreOptions): Promise<Restored>
@@ -108,7 +115,7 @@ const backupNames = optionNames<BackupOptions>(
 )
 
 const restoreNames = optionNames<RestoreOptions>(
-  { into: true, at: true, signal: true },
+  { into: true, at: true, skip: true, exact: true, signal: true },
   { to: 'into', timestamp: 'at' },
 )
 
@@ -253,8 +260,14 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
         )
       }
       const atMs = parseTargetTime(options.at)
+      const { exact = false } = options
+      requireBoolean('exact', exact)
+      const skip = resolveSkip(options)
+      const finish = exact
+        ? undefined
+        : (tables: RestoredTables) => finishRestore(node, tables, skip)
       const restored = await observer.span('backup.restore', { attributes: { name } }, () =>
-        call(options, (open, signal) => open.restore(into, atMs, signal)),
+        call(options, (open, signal) => open.restore(into, atMs, signal, finish)),
       )
       epochMs = Math.max(epochMs + 1, Math.floor(clock.wallMs()))
       return { ...restored, epoch: BigInt(epochMs) }

@@ -11,6 +11,7 @@ import type {
   BackupEngine,
   BackupSource,
   Comparison,
+  Recovery,
 } from '../../../core/ports/data/backup-engine.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { keyring } from '../../../core/primitives/encryption/keyring.ts'
@@ -67,6 +68,7 @@ export interface OpenBackup {
     into: BackupSource | string,
     atMs: number | undefined,
     signal: AbortSignal,
+    finish: Recovery['finish'],
   ): Promise<{ readonly reached: Date; readonly unloggedTables: readonly string[] }>
   /** @param before leaves out the generations from this number on. */
   drill(atMs: number | undefined, signal: AbortSignal, before?: number): Promise<Verified>
@@ -206,7 +208,7 @@ export async function openBackup(
       })
     },
     refuseFormerPrimary: (signal) => read(signal, () => refuseFormerPrimary(open)),
-    async restore(into, atMs, signal) {
+    async restore(into, atMs, signal, finish) {
       const isPath = typeof into === 'string'
       const target = isPath ? engine : await into.backupEngine(context)
       const plan = await read(signal, () => planRecovery(archive, atMs, signal))
@@ -214,6 +216,7 @@ export async function openBackup(
       const reachedMs = await requireSameEngine(plan, target).restore(
         {
           ...plan,
+          finish,
           onUnlogged: (tables) => emptied.push(...tables),
           onConfigMissing: (files) =>
             observer.event('backupConfigMissing', { name, files: files.join(', ') }),

@@ -4,6 +4,7 @@
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterRestore } from '../../../../src/api/data.ts'
 import { mariadb } from '../../../../src/api/drivers/mariadb.ts'
 import { postgres } from '../../../../src/api/drivers/postgres.ts'
 import {
@@ -45,6 +46,27 @@ async function without(database: Driver<'database'>, connect: Connect): Promise<
   await Promise.all(Array.from({ length: 150 }, (_, index) => issue(index)))
   const numbers = taken.toSorted((a, b) => Number(a - b))
   expect(numbers).toEqual(Array.from({ length: 100 }, (_, index) => BigInt(index + 1)))
+
+  await afterRestore(node)
+  await using restarted = holdfast({ namespace: 'shop', database, observe: [] })
+  const [restored, lost] = ['invoice', 'credit/note'].map((name) =>
+    gaplessSequence(restarted, name),
+  )
+  const tx = await connect()
+  try {
+    await tx.query('BEGIN')
+    for (const sequence of [restored, lost])
+      await expect(sequence.next(tx)).rejects.toThrow('continueAfter')
+    await lost.continueAfter(tx, 0)
+    expect(await lost.next(tx)).toBe(1n)
+    await expect(restored.next(tx)).rejects.toThrow('restored at number 100')
+    await expect(restored.continueAfter(tx, 99)).rejects.toThrow('at least 100')
+    await restored.continueAfter(tx, 120n)
+    expect(await restored.next(tx)).toBe(121n)
+  } finally {
+    await tx.query('COMMIT')
+    tx.release()
+  }
 }
 
 engineSuite('postgres', 'gapless numbers on Postgres', () => {
@@ -59,7 +81,7 @@ engineSuite('postgres', 'gapless numbers on Postgres', () => {
     await pool.end()
     await server.stop()
   })
-  test('SQ-1: 100 invoices have the numbers 1 to 100', () =>
+  test('SQ-1: 100 invoices have the numbers 1 to 100, and a restore repeats none', () =>
     without(postgres(pool), () => pool.connect()))
 })
 
@@ -75,6 +97,6 @@ engineSuite('mariadb', 'gapless numbers on MariaDB', () => {
     await pool.end()
     await server.stop()
   })
-  test('SQ-1: 100 invoices have the numbers 1 to 100', () =>
+  test('SQ-1: 100 invoices have the numbers 1 to 100, and a restore repeats none', () =>
     without(mariadb(pool), () => pool.getConnection()))
 })
