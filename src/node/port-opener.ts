@@ -165,6 +165,7 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
       // The default file counts only if the registry is in it.
       const isShared = configured !== undefined && configured.name !== 'sqlite'
       if (!isShared && configured !== configuredDriver('registry')) return undefined
+      if (configured === undefined && signOfOtherMachines(options, 'registry')) return undefined
       const driver = configured ?? (await resolveDriver('registry'))
       return Object.hasOwn(driver.offers, name) ? openStore(name, driver) : undefined
     },
