@@ -5,15 +5,16 @@ export const productsTable = 'CREATE TABLE products (sku VARCHAR(20) PRIMARY KEY
 
 export function defineShop(node, { hasIndex = true } = {}) {
   const changes = tableChanges(node, 'products', { table: 'products', key: 'sku', everyMs: 10 })
-  async function readNames() {
+  async function readNames(skus: readonly string[]) {
     const database = await node.port('database')
     const { rows } = await database.run({ text: 'SELECT sku, name FROM products', values: [] })
-    return new Map(rows.map(({ sku, name }) => [sku, { name }]))
+    const wanted = rows.filter(({ sku }) => skus.includes(sku))
+    return new Map(wanted.map(({ sku, name }) => [sku, { name }]))
   }
   const names = cache(node, 'names', {
     freshMs: 3_600_000,
     follows: [changes],
-    load: async (sku) => (await readNames()).get(sku)?.name,
+    load: async (sku) => (await readNames([sku])).get(sku)?.name,
   })
   const index =
     hasIndex &&
