@@ -146,8 +146,11 @@ export interface Recovery {
 /** The tables of Holdfast in one schema of a restored copy, which nothing else uses yet. */
 export interface RestoredTables {
   readonly dialect: 'sqlite' | 'postgres'
+  /** Whether this table is among them. */
   has(table: string): Promise<boolean>
+  /** Runs and commits one statement. */
   run(sql: string): Promise<void>
+  /** Does nothing if the table of records is not among them. */
   skipCounters(skip: CounterSkip): Promise<void>
 }
 
