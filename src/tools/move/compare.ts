@@ -10,7 +10,7 @@ import type { Stores } from './checks.ts'
 import { getCollection, isAdditionSpace, listNames, readPages, type Store } from './store.ts'
 
 export interface KindSummary {
-  readonly kind: CollectionKind | 'rates'
+  readonly kind: CollectionKind | 'rates' | 'events' | 'audit' | 'search'
   readonly names: number
   /** By the type of item. */
   readonly counts: Readonly<Record<string, number>>

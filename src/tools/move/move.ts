@@ -8,6 +8,7 @@ import {
   markerLeftovers,
   ratesLeftover,
   stepRecordsLeftover,
+  tableLeftovers,
 } from '../../core/ports/transfer/transfer.ts'
 import {
   foreignLeftovers,
@@ -21,18 +22,14 @@ import {
 } from './checks.ts'
 import { createClaim, waitForIdleMark } from './claim.ts'
 import type { KindSummary } from './compare.ts'
-import { planMove } from './plan.ts'
+import type { Move, MoveOptions } from './context.ts'
+import { planMove, portsIn } from './plan.ts'
 import { hasRates } from './rates.ts'
 import { listIndexes, readModelLeftovers } from './read-models.ts'
-import {
-  type Move,
-  type MoveOptions,
-  markSource,
-  revivesTarget,
-  run,
-  sameStoreError,
-} from './run.ts'
+import { markSource, revivesTarget, run, sameStoreError } from './run.ts'
+import { listMovedIndexes, planSearch } from './search-indexes.ts'
 import { kindsOf, openStore, type Store, type TargetMark } from './store.ts'
+import { databasesOf, hasHistories, leftInTables, requireFreeHistories } from './tables/tables.ts'
 import { requireNothingUnsent } from './transactional-work.ts'
 
 export interface MoveReport {
@@ -42,7 +39,7 @@ export interface MoveReport {
   /** What the target had, and `replace` has deleted in this call. */
   readonly replaced: readonly string[]
   readonly leftovers: readonly Leftover[]
-  /** The search indexes that the target has. They lack what was written to another engine. */
+  /** The search indexes that the target has, and that were not copied. They lack what was written to another engine. */
   readonly oldIndexes: readonly string[]
   /** The ports that only the source offers. */
   readonly missingPorts: readonly string[]
@@ -91,6 +88,7 @@ async function moveBetween(
   }
   let summaries: MoveReport['summaries']
   let replaced: MoveReport['replaced'] = []
+  let kept = marks.targetMark.run?.checkpoint?.keptIndexes ?? []
   if (plan.step === 'finish') {
     await source.prepare([])
     await markSource(move, 'left')
@@ -98,11 +96,26 @@ async function moveBetween(
     const hasBegun = plan.step === 'continue' && marks.targetMark.run?.checkpoint !== undefined
     if (!hasBegun) replaced = await checkData(move, marks.targetMark)
     const checkSourceAgain = await checkProcesses(move, hasBegun)
+    if (!hasBegun) {
+      const search = await planSearch(move, portsIn(marks.targetMark, 'left').length > 0)
+      const indexes = search.replaced.map((name) => `the search index "${name}"`)
+      replaced = [...replaced, ...(await requireFreeHistories(move)), ...indexes]
+      kept = search.kept
+    }
     const claim = createClaim(runtime, target, targetText)
-    summaries = await run(move, plan, claim, sourceText, checkSourceAgain).finally(claim.release)
+    summaries = await run(move, plan, claim, sourceText, checkSourceAgain, kept).finally(
+      claim.release,
+    )
   }
   const { offers } = target.driver
-  const copied = [...Object.values(markerLeftovers), ports.includes('jobs') && stepRecordsLeftover]
+  const copied = [
+    ...Object.values(markerLeftovers),
+    ...(databasesOf(move) ? Object.values(tableLeftovers) : []),
+    ports.includes('jobs') && stepRecordsLeftover,
+  ]
+  if (plan.step === 'none' && databasesOf(move)) await source.prepare([])
+  const moved = [...(await listMovedIndexes(move)).keys()]
+  const oldIndexes = summaries && revivesTarget(options) ? await listIndexes(target, namespace) : []
   const leftovers = (await source.leftovers()).filter(({ what }) =>
     what === ratesLeftover.what
       ? !ports.includes('rates') && marks.sourceMark.ports.rates?.state !== 'left'
@@ -114,10 +127,11 @@ async function moveBetween(
     replaced,
     leftovers: [
       ...leftovers,
-      ...(await readModelLeftovers(move)),
+      ...(summaries ? await leftInTables(move, kept) : []),
+      ...(await readModelLeftovers(move, moved)),
       ...(await foreignLeftovers(move)),
     ],
-    oldIndexes: summaries && revivesTarget(options) ? await listIndexes(target, namespace) : [],
+    oldIndexes: oldIndexes.filter((name) => !moved.includes(name)),
     unsupported: await unsupportedFeatures(move),
     missingPorts: Object.keys(source.driver.offers).filter((port) => !Object.hasOwn(offers, port)),
     skewMs: await Promise.all([target.nowMs(), source.nowMs()]).then(([one, other]) => one - other),
@@ -128,8 +142,13 @@ async function moveBetween(
 async function checkData(move: Move, targetMark: MoveMark): Promise<readonly string[]> {
   const { replace = false, ports } = move.options
   move.progress('checking both sides')
-  if (!(move.ports.includes('rates') && (await hasRates(move.source))))
-    await requireSourceData(move)
+  const hasOtherData =
+    (move.ports.includes('rates') && (await hasRates(move.source))) ||
+    (await hasHistories(move)) ||
+    (ports === undefined &&
+      move.target.search &&
+      (await listIndexes(move.source, move.namespace)).length > 0)
+  if (!hasOtherData) await requireSourceData(move)
   const replaced = await requireEmptyTarget(move, replace)
   await requireUnambiguousNames(move)
   if (replace && ports === undefined) await requireOnlyOldCopy(move, targetMark)

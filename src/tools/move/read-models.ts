@@ -1,5 +1,5 @@
 /**
- * Search indexes and followed tables. A move copies neither: it names them, and lets old indexes in the target catch up.
+ * Followed tables, and the search indexes that a move does not copy. It names them, and lets old indexes in the target catch up.
  */
 
 import type { Leftover } from '../../core/ports/transfer/transfer.ts'
@@ -28,11 +28,19 @@ async function listFeeds({ database }: Store, namespace: string): Promise<readon
     .filter((feed) => feed.namespace === namespace)
 }
 
-export async function readModelLeftovers({ namespace, source }: Stores): Promise<Leftover[]> {
-  const leftover = (kind: string, names: readonly string[], consequence: string): Leftover[] =>
-    names.length === 0
-      ? []
-      : [{ what: `${kind} (${formatList(names)})`, count: names.length, consequence }]
+export const leftover = (
+  kind: string,
+  names: readonly string[],
+  consequence: string,
+): Leftover[] =>
+  names.length === 0
+    ? []
+    : [{ what: `${kind} (${formatList(names)})`, count: names.length, consequence }]
+
+export async function readModelLeftovers(
+  { namespace, source }: Stores,
+  moved: readonly string[],
+): Promise<Leftover[]> {
   return [
     ...leftover(
       'followed tables',
@@ -41,7 +49,7 @@ export async function readModelLeftovers({ namespace, source }: Stores): Promise
     ),
     ...leftover(
       'search indexes',
-      await listIndexes(source, namespace),
+      (await listIndexes(source, namespace)).filter((name) => !moved.includes(name)),
       'one with `source` fills itself again. Write the documents of any other again, or keep this store as the engine of the port `search`',
     ),
   ]

@@ -17,44 +17,26 @@ import {
   parseMark,
 } from '../../core/ports/transfer/move-mark.ts'
 import { type CollectionKind, numbersPerMs } from '../../core/ports/transfer/transfer.ts'
-import type { Runtime } from '../../core/runtime/runtime.ts'
 import { sleep } from '../../core/runtime/sleep.ts'
-import { type Stores, waitUntilMarkIsSeen } from './checks.ts'
+import { waitUntilMarkIsSeen } from './checks.ts'
 import type { Claim } from './claim.ts'
 import { compareAll, type KindSummary } from './compare.ts'
+import type { Move, MoveOptions } from './context.ts'
 import { copyAdditions, copyAll } from './copy.ts'
 import { copyMarkers } from './markers.ts'
 import type { Plan } from './plan.ts'
 import { copyRates, hasOldRates, hasRates } from './rates.ts'
 import { refillOldIndexes } from './read-models.ts'
-import type { Checkpoint, StoreAddress, TargetMark } from './store.ts'
+import { compareIndexes, copyIndexes, listCopiedIndexes } from './search-indexes.ts'
+import type { Checkpoint, TargetMark } from './store.ts'
+import {
+  clearHistories,
+  compareTables,
+  copyTables,
+  databasesOf,
+  listHistories,
+} from './tables/tables.ts'
 import { copyStepRecords } from './transactional-work.ts'
-
-export interface MoveOptions {
-  readonly runtime: Runtime
-  readonly namespace: string
-  readonly from: StoreAddress
-  readonly to: StoreAddress
-  /** Default: all that both engines offer. */
-  readonly ports?: readonly MovablePort[] | undefined
-  /** Deletes the data that the target has in these ports. */
-  readonly replace?: boolean | undefined
-  /** Gets a description of the current step, after each page. */
-  readonly progress?: ((text: string) => void) | undefined
-  /** How long the leases of a process that may have crashed are watched. Default: 15_000. */
-  readonly watchMs?: number | undefined
-  /** How long nodes rely on a reading of the mark. Default: as the source says. */
-  readonly markValidMs?: number | undefined
-  /** Another move counts as crashed after this long without a heartbeat. Default: 3_000. */
-  readonly silenceMs?: number | undefined
-}
-
-export interface Move extends Stores {
-  readonly options: MoveOptions
-  readonly ports: readonly MovablePort[]
-  readonly id: string
-  progress(text: string): void
-}
 
 /** If the target's clock is behind by at most this, the move waits for it, so that versions and fencing tokens need no offset. */
 const waitMsMax = 2_000n
@@ -72,6 +54,7 @@ export async function run(
   claim: Claim,
   sourceText: string | undefined,
   checkSourceAgain: () => Promise<unknown>,
+  keptIndexes: readonly string[],
 ): Promise<readonly KindSummary[]> {
   const { id, ports, source } = move
   const before = claim.mark().run
@@ -100,7 +83,7 @@ export async function run(
     if (claim.mark().run?.checkpoint === undefined) {
       const { runtime, markValidMs: validMs = source.markValidMs ?? 0 } = move.options
       await waitUntilMarkIsSeen(runtime, source, { validMs, waiting: move.progress })
-      await markTarget(move, claim)
+      await markTarget(move, claim, keptIndexes)
     }
     return await transfer(move, claim)
   } catch (cause) {
@@ -140,7 +123,7 @@ export async function markSource(move: Move, state: 'leaving' | 'left'): Promise
 }
 
 /** No node can start on the source any more, so its versions and fencing tokens are final. */
-async function markTarget(move: Move, claim: Claim): Promise<void> {
+async function markTarget(move: Move, claim: Claim, keptIndexes: readonly string[]): Promise<void> {
   const { source, target, options } = move
   const sourceMark = parseMark(await source.readMark())
   const larger = (one: bigint, other: bigint): bigint => (one > other ? one : other)
@@ -153,11 +136,17 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
   const checkpoint = {
     highest: String(highest),
     gap: String(gap),
+    keptIndexes,
     mustClear: options.replace ?? false,
     mustClearRates: hasOldRates(claim.mark().ports.rates, options.replace ?? false),
   }
   const keepsRates =
     move.ports.includes('rates') && !checkpoint.mustClearRates && !(await hasRates(source))
+  const arriving: PortMark = { state: 'arriving', id: move.id, peer: source.place }
+  const incomplete = {
+    ...((await listHistories(move)).length > 0 && { database: arriving }),
+    ...((await listCopiedIndexes(move, keptIndexes)).length > 0 && { search: arriving }),
+  }
   await claim.update((mark) => {
     const marked = withPorts(mark, move, 'arriving', source.place, (port) => {
       const {
@@ -174,7 +163,11 @@ async function markTarget(move: Move, claim: Claim): Promise<void> {
         earlierEngines: [...new Set([...earlierEngines, source.driver.name])],
       }
     })
-    return { ...marked, run: { id: move.id, ports: move.ports, checkpoint } }
+    return {
+      ...marked,
+      ports: { ...marked.ports, ...incomplete },
+      run: { id: move.id, ports: move.ports, checkpoint },
+    }
   })
 }
 
@@ -197,6 +190,7 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
   if (checkpoint.mustClear) {
     progress('deleting the old data of the target')
     for (const kind of kinds) await claim.confirm().then(() => target.clear(kind))
+    await clearHistories(move, claim.confirm)
     await save({ mustClear: false })
   }
   const gap = BigInt(checkpoint.gap)
@@ -217,6 +211,13 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     progress(`copying ${table}`)
     return claim.confirm()
   })
+  await copyTables(move, claim.confirm)
+  const { keptIndexes: kept = [], searchPosition } = checkpoint
+  await copyIndexes(
+    move,
+    { kept, position: searchPosition },
+    { confirm: claim.confirm, save: (searchPosition) => save({ searchPosition }) },
+  )
   const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
   let rates = 0
   if (move.ports.includes('rates')) {
@@ -228,9 +229,15 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     await refillOldIndexes(move)
   }
 
-  const { summaries, difference } = await compareAll(move, createCounter('compared'))
+  const comparisons = [
+    await compareAll(move, createCounter('compared')),
+    await compareTables(move),
+    await compareIndexes(move, kept),
+  ]
+  const summaries = comparisons.flatMap((one) => one.summaries)
+  const { difference } = comparisons.find((one) => one.difference !== undefined) ?? {}
   if (difference !== undefined) {
-    await save({ mustClear: true, position: undefined })
+    await save({ mustClear: true, position: undefined, searchPosition: undefined })
     throw new CorruptDataError(
       `the two sides differ: ${difference}. A process may still be using one of them; the next attempt copies everything again`,
     )
@@ -242,11 +249,18 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     await sleep(options.runtime.timers, behindMs)
   }
   await markSource(move, 'leaving')
+  const complete = databasesOf(move) && { database: undefined, search: undefined }
   await claim.update((mark) => ({
-    ...withPorts(mark, move, 'arrived', source.place, (port) => {
-      const untilMs = Math.max(additionsUntilMs, mark.ports.records?.additionsUntilMs ?? 0)
-      return port === 'records' && untilMs > 0 ? { additionsUntilMs: untilMs } : {}
-    }),
+    ...withPorts(
+      { ...mark, ports: { ...mark.ports, ...complete } },
+      move,
+      'arrived',
+      source.place,
+      (port) => {
+        const untilMs = Math.max(additionsUntilMs, mark.ports.records?.additionsUntilMs ?? 0)
+        return port === 'records' && untilMs > 0 ? { additionsUntilMs: untilMs } : {}
+      },
+    ),
     run: undefined,
   }))
   await markSource(move, 'left')

@@ -49,6 +49,15 @@ export interface Checkpoint {
   readonly mustClearRates?: boolean
   /** Everything before this name is copied. */
   readonly position?: Position | undefined
+  /** The search indexes in which the target is ahead. */
+  readonly keptIndexes?: readonly string[]
+  readonly searchPosition?: SearchPosition | undefined
+}
+
+export interface SearchPosition {
+  /** Counts the shards of all indexes. */
+  readonly shard: number
+  readonly after: number
 }
 
 export interface Position {

@@ -97,7 +97,7 @@ export async function readPage(
     large,
     from,
     values,
-  }: Record<'columns' | 'large' | 'from', string> & { values: string[] },
+  }: Record<'columns' | 'large' | 'from', string> & { values: (string | number)[] },
 ): Promise<readonly Row[]> {
   const select = async (list: string, limit: number) =>
     (await database.run({ text: `SELECT ${list} ${from} LIMIT ${limit}`, values })).rows

@@ -3,8 +3,8 @@
  */
 import { ConfigurationError, StoreBusyError } from '../../core/errors/errors.ts'
 import { type MovablePort, type PortMark, parseMark } from '../../core/ports/transfer/move-mark.ts'
+import type { MoveOptions } from './context.ts'
 import { portsIn } from './plan.ts'
-import type { MoveOptions } from './run.ts'
 import { openStore } from './store.ts'
 
 /** Lets nodes work on the source of a move again. @returns the ports that were locked, and where they went. */

@@ -47,10 +47,8 @@ suiteOn(['postgres', 'mysql', 'redis'], 'holdfast move', () => {
       }
       const { leftovers } = await move(from, to)
       expect(leftovers.map(({ what, count }) => `${what}: ${count}`)).toEqual([
-        'commits of event stores: 1',
-        'checkpoints of event publishers: 1',
         'followed tables (products): 1',
-        ...(hasIndex ? ['search indexes (notes@shop, products): 2'] : []),
+        ...(hasIndex ? ['search indexes (products): 1'] : []),
       ])
     })
   }

@@ -10,8 +10,8 @@ import { nodeRuntime } from '../../../src/api/runtime/nodejs.ts'
 import * as kit from '../../../src/api/testing/engines.ts'
 import { silentObserver } from '../../../src/core/observability/observer.ts'
 import { resolveAddress } from '../../../src/tools/cli/move/address.ts'
+import type { MoveOptions } from '../../../src/tools/move/context.ts'
 import { moveNamespace } from '../../../src/tools/move/move.ts'
-import type { MoveOptions } from '../../../src/tools/move/run.ts'
 import { runSql } from '../../golden/stores.mjs'
 
 export const kinds = ['sqlite', 'postgres', 'mariadb', 'mysql', 'redis', 'redis-cluster'] as const

@@ -16,7 +16,8 @@ export const movablePorts = [
 export type MovablePort = (typeof movablePorts)[number]
 
 export interface MoveMark {
-  readonly ports: { readonly [Name in MovablePort]?: PortMark }
+  /** `database` and `search` have a mark only in a target, and only while their copy is incomplete. */
+  readonly ports: { readonly [Name in MovablePort | 'database' | 'search']?: PortMark | undefined }
 }
 
 export interface PortMark {

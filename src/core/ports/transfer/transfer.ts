@@ -3,6 +3,7 @@
  * writes of collections change the store. The other calls also work on a store without tables.
  */
 import type { DatabaseStore } from '../database-store.ts'
+import type { SearchStore } from '../search/search-store.ts'
 import type { Collection, TransferItem, TransferPage } from './collection.ts'
 
 /** Named after their ports. */
@@ -15,6 +16,8 @@ export interface Transfer {
   readonly collections: Collections
   /** On SQL engines, for the tables that commit with the user's own. It needs `prepare`. */
   readonly database?: DatabaseStore
+  /** Its indexes are in `database`. It needs `prepare`. */
+  readonly search?: SearchStore
   readonly rates?: RateTransfer
   /** Equal for two addresses of one store. */
   readonly identity: string
@@ -90,6 +93,14 @@ export const markerLeftovers = {
   answer: 'transactional answers of idempotency keys',
   effects: 'effects of participants',
   sequence: 'gapless sequences',
+} as const
+
+/** A move of all ports copies these between SQL engines. */
+export const tableLeftovers = {
+  event: 'commits of event stores',
+  publisher: 'checkpoints of event publishers',
+  projection: 'checkpoints of projections',
+  audit: 'audit log entries',
 } as const
 
 export const historyLeftover: Omit<Leftover, 'count'> = {

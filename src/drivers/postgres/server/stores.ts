@@ -181,7 +181,7 @@ async function requireSameDatabase(connection: PostgresConnection): Promise<void
   )
 }
 
-function searchOnDemand(
+export function searchOnDemand(
   connection: PostgresConnection,
   context: Pick<DriverContext, 'runtime' | 'namespace'>,
   ensure: (schema: SqlSchema) => Promise<unknown>,

@@ -23,6 +23,7 @@ import { presenceKey, schemaOf } from '../server/move-guard.ts'
 import type { PostgresSettings } from '../server/options.ts'
 import { findServerError, readServerFacts } from '../server/preflight.ts'
 import { postgresStoreSchema } from '../server/schema.ts'
+import { searchOnDemand } from '../server/stores.ts'
 import { postgresActivity } from './activity.ts'
 import { postgresCollections } from './index.ts'
 import { postgresRecordItems, toEpochMs } from './records.ts'
@@ -90,6 +91,9 @@ export async function postgresTransfer(
       records: postgresRecordItems(store, nowMs),
     },
     database,
+    search: searchOnDemand(connection, context, (tables) =>
+      ensureSchema(context, database, tables),
+    ),
     identity,
     nowMs,
     close,

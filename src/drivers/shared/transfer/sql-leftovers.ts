@@ -9,6 +9,7 @@ import {
   markerLeftovers,
   ratesLeftover,
   stepRecordsLeftover,
+  tableLeftovers,
 } from '../../../core/ports/transfer/transfer.ts'
 import { scopeOf } from '../names.ts'
 import { prefixRange, type SqlStore } from './sql-store.ts'
@@ -16,9 +17,7 @@ import { prefixRange, type SqlStore } from './sql-store.ts'
 const keep = 'keep this store as the engine of the port `database`'
 const repeats = `they stop a repeated effect only while you ${keep}`
 const needed = `${keep}, or copy the table`
-/** Each kind of engine stores the positions of events differently. */
-const neededTogether = (prefix: string): string =>
-  `${keep}, or copy the tables holdfast_${prefix}* to an engine of the same kind`
+const empty = `${keep}: on any other, they start empty`
 
 /** These rows commit with the user's own, so they belong where those are. Their names begin with the namespace and a slash. */
 const transactionalTables: readonly (readonly [
@@ -43,10 +42,10 @@ const transactionalTables: readonly (readonly [
   ['workflow_step', 'scope', stepRecordsLeftover, repeats],
   ['answer', 'id', markerLeftovers.answer, repeats],
   ['effects', 'scope', markerLeftovers.effects, repeats],
-  ['event', 'aggregate', 'commits of event stores', neededTogether('event')],
-  ['event_publisher', 'aggregate', 'checkpoints of event publishers', neededTogether('event')],
-  ['projection', 'projection', 'checkpoints of projections', neededTogether('projection')],
-  ['audit', 'name', 'audit log entries', needed],
+  ['event', 'aggregate', tableLeftovers.event, empty],
+  ['event_publisher', 'aggregate', tableLeftovers.publisher, empty],
+  ['projection', 'projection', tableLeftovers.projection, empty],
+  ['audit', 'name', tableLeftovers.audit, empty],
   ['sequence', 'name', markerLeftovers.sequence, `they start at 1 again unless you ${keep}`],
 ]
 

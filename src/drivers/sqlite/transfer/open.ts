@@ -14,6 +14,7 @@ import { highestOf, type SqlStore } from '../../shared/transfer/sql-store.ts'
 import { databaseFromFile } from '../database.ts'
 import { sqliteJobSchema } from '../jobs/schema.ts'
 import { sqliteStoreSchema } from '../schema.ts'
+import { sqliteSearch } from '../search/search.ts'
 import { openGuardedFile } from './guarded-file.ts'
 import { sqliteCollections } from './index.ts'
 import { sqliteRecordItems, sqliteStore } from './records.ts'
@@ -45,6 +46,7 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
       records: { ...records, names: async () => (isOld() ? ['(release 0.1)'] : records.names()) },
     },
     database,
+    search: sqliteSearch(file, { runtime, namespace, durability: 'full' }),
     identity: `sqlite ${(await runtime.disk.stat(path))?.id ?? path}`,
     valueBytesMax: { records: 1_000_000 },
     namespaces: async () => [...file.oldNamespaces(), ...(await listNamespaces(store))],

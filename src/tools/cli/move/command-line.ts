@@ -9,7 +9,7 @@ import { storeForms } from '../store/store-options.ts'
 
 export const move: Command = command({
   name: 'move',
-  about: 'Moves the jobs, runs, queues, topics and records of a namespace to another engine.',
+  about: 'Moves the data of a namespace to another engine.',
   notes:
     `A STORE is ${storeForms}. Stop all processes of the namespace first. After an interruption, the same command continues. ` +
     'The source keeps its data, but nodes refuse to work on it. ' +

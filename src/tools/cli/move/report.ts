@@ -5,7 +5,16 @@
 import { type Leftover, leftoversCountedMax } from '../../../core/ports/transfer/transfer.ts'
 import type { MoveReport } from '../../move/move.ts'
 
-const nameLabels = { jobs: 'name', queues: 'queue', logs: 'topic', records: 'space', rates: 'key' }
+const nameLabels = {
+  jobs: 'name',
+  queues: 'queue',
+  logs: 'topic',
+  records: 'space',
+  rates: 'key',
+  events: 'aggregate',
+  audit: 'log',
+  search: 'name',
+}
 /** The types of items that a user would count. The others are settings and bookkeeping. */
 const itemLabels: Readonly<Record<string, readonly [one: string, many: string]>> = {
   'jobs job': ['job or run', 'jobs and runs'],
@@ -13,6 +22,9 @@ const itemLabels: Readonly<Record<string, readonly [one: string, many: string]>>
   'logs entry': ['entry', 'entries'],
   'logs checkpoint': ['position of a group', 'positions of groups'],
   'records record': ['record', 'records'],
+  'events entry': ['command', 'commands'],
+  'audit entry': ['entry', 'entries'],
+  'search document': ['document', 'documents'],
 }
 /** A smaller skew could be just the delay between reading the two clocks. */
 const skewMsMax = 2_000
@@ -82,8 +94,14 @@ export function formatReport(
     )
   }
   const option = schema === undefined ? '' : `, with the option schema: ${JSON.stringify(schema)},`
+  const kinds = summaries?.map(({ kind }) => kind) ?? []
+  const named = [
+    ...ports,
+    ...(kinds.includes('events') || kinds.includes('audit') ? ['database'] : []),
+    ...(kinds.includes('search') ? ['search'] : []),
+  ]
   lines.push(
-    `Name the target${option} as the engine of ${ports.join(', ')}, and start your services.`,
+    `Name the target${option} as the engine of ${named.join(', ')}, and start your services.`,
   )
   return lines.join('\n')
 }

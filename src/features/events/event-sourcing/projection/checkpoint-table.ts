@@ -92,6 +92,9 @@ export const selectCheckpoints = `SELECT p.*, s.aggregate, s.position AS reached
   FROM holdfast_projection p LEFT JOIN holdfast_projection_source s
     ON s.projection = p.projection AND s.generation = p.generation WHERE p.projection = ?`
 
+/** The version of a live copy whose checkpoint `holdfast move` has copied without its tables. Every version rebuilds it. */
+export const unbuilt = 0
+
 export const origin: Cursor = { position: 0, id: '' }
 
 export const sql = (text: string, ...values: PartValue[]): PartStatement => ({ text, values })

@@ -16,7 +16,7 @@ import { notifier, subscribers } from '../../../../core/runtime/notifier.ts'
 import { textOf } from '../../../../core/sql/join/runner.ts'
 import type { Projector } from './applier.ts'
 import type { Source } from './batches.ts'
-import type { Checkpoint } from './checkpoint-table.ts'
+import { type Checkpoint, unbuilt } from './checkpoint-table.ts'
 import { cannotEraseError } from './erasures.ts'
 import type { ParkedRow } from './parked-keys.ts'
 
@@ -34,8 +34,8 @@ interface Reached {
   readonly parked: readonly ParkedRow[]
 }
 
-const hasPassed = ({ cursors }: Checkpoint, { source, position }: Target): boolean =>
-  (cursors.get(source.name)?.position ?? 0) >= position
+const hasPassed = ({ version, cursors }: Checkpoint, { source, position }: Target): boolean =>
+  version !== unbuilt && (cursors.get(source.name)?.position ?? 0) >= position
 
 /** Aggregates in different databases can have the same `seq`, and then all count. @returns `undefined` while it is pending. */
 async function locate(sources: readonly Source[], seq: string): Promise<Target[] | undefined> {
