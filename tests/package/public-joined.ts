@@ -109,6 +109,7 @@ export function ofJoined(node: HoldfastNode, db: Connection): Pick<Made, 'calls'
       () => [only([{ sql: 'SELECT 1' }]), only(parcels), any('a'), options(message)],
     ),
     'outbox().deadLetters': row(mail.deadLetters, () => [letters]),
+    'outbox().discard': row(mail.discard, () => [{ good: ['a'], legal: [], either: ['a list'] }]),
     'outbox().redrive': row(mail.redrive, () => [{ good: 'all', legal: ['a list'] }]),
     inbox: row(inbox, () => [only(node), name(), options({ retainMs: optional(only(60_000)) })]),
     'inbox().first': row(inTransaction(billed.first), () => [only(db), text()]),

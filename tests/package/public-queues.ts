@@ -10,11 +10,13 @@ export function ofQueues(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
   const orders = queue(node, 'orders')
   const capacityOptions = { signal, waitMs: optional(only(5)) }
   const message = {
-    id: optional(text()),
+    // Without an id by default, because the calls have different keys.
+    id: { ...optional(text()), good: undefined },
     key: optional(text()),
     delayMs: optional(only(0)),
     urgent: optional(only(false)),
     coalesce: optional(only(false)),
+    throttle: optional(only(false)),
     headers: { good: {}, legal: ['undefined', 'an object'] },
   }
   const consuming = {
@@ -59,6 +61,7 @@ export function ofQueues(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
     ),
     'queue().cancel': row(orders.cancel, () => [text()]),
     'queue().deadLetters': row(orders.deadLetters, () => [letters]),
+    'queue().discard': row(orders.discard, () => [{ good: ['a'], legal: [], either: ['a list'] }]),
     'queue().redrive': row(orders.redrive, () => [
       { good: 'all', legal: ['a list'] },
       { ...options({ count: only(5), everyMs: only(5) }), legal: ['undefined'] },

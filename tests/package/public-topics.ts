@@ -33,6 +33,8 @@ export function ofTopics(node: HoldfastNode): Pick<Made, 'calls' | 'objects'> {
       () => [only(work), options({ concurrency: optional(only(1)), ttlMs: optional(only(1_000)) })],
     ),
     'group().deadLetters': row(group.deadLetters, () => [letters]),
+    'topic().deleteGroup': row(events.deleteGroup, () => [text('retired')]),
+    'group().discard': row(group.discard, () => [{ good: ['a'], legal: [], either: ['a list'] }]),
     'group().redrive': row(group.redrive, () => [
       { good: 'all', legal: ['a list'] },
       { ...options({ count: only(5), everyMs: only(5) }), legal: ['undefined'] },

@@ -100,7 +100,7 @@ engineSuite(['postgres', 'pgbouncer'], 'in a schema behind PgBouncer', () => {
     const { node } = opened()
     await query('create table till as select 100 as cents; create table safe as select 0 as cents')
     const move = (table: string, sign: string) => ({
-      database: postgres(profile.url, { schema: table }),
+      database: postgres(profile.url, { schema: table, direct: profile.ownerUrl }),
       run: async (cents, { tx }) =>
         void (await tx.query(`update ${table} set cents = cents ${sign} $1`, [cents])),
     })

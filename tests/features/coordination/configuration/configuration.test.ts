@@ -36,6 +36,7 @@ describe('configuration', () => {
     'is initial until it is changed, and outlives all processes',
     withNode(async ({ node, another }) => {
       const first = another()
+      await configuration(first, name, { initial }).ready()
       expect(configuration(first, name, { initial }).current()).toEqual(initial)
       const raise = (present: Pricing): Pricing => ({ vatPercent: present.vatPercent + 1 })
       expect(await configuration(first, name, { initial }).update(raise)).toEqual({
@@ -44,7 +45,7 @@ describe('configuration', () => {
       expect(configuration(first, name, { initial }).current().vatPercent).toBe(20)
       await first.stop()
       const later = configuration(node, name, { initial })
-      expect(later.current().vatPercent).toBe(19)
+      expect(() => later.current()).toThrow('has not been read yet')
       await node.start()
       expect(later.current().vatPercent).toBe(20)
     }),
@@ -94,6 +95,7 @@ describe('configuration', () => {
     'a change that does not match the schema is refused, and a mutated copy changes nothing',
     withNode(async ({ node }) => {
       const pricing = configuration(node, name, { initial, schema })
+      await pricing.ready()
       const wrong = pricing.update(() => ({ vatPercent: 19.5 }))
       await expect(wrong).rejects.toMatchObject({ code: 'schema-mismatch', outcome: 'invalid' })
       const failing = pricing.update((present) => {
@@ -106,7 +108,7 @@ describe('configuration', () => {
       await expect(late).rejects.toMatchObject({ code: 'invalid-argument' })
       const bad = configuration(node, 'bad', { initial: { vatPercent: 0.5 }, schema })
       await expect(node.start()).rejects.toMatchObject({ code: 'schema-mismatch' })
-      expect(bad.current()).toEqual({ vatPercent: 0.5 })
+      expect(() => bad.current()).toThrow('has not been read yet')
     }),
   )
 

@@ -129,7 +129,8 @@ function compensated({ name, driver, cents }) {
 const kind = variant.startsWith('saga') ? 'saga' : variant
 const define = { saga, tcc, 'three-phase': threePhaseCommit }[kind] ?? twoPhaseCommit
 const step = { saga: compensated, tcc: reserving }[kind] ?? branch
-const transfer = define(node, 'transfer', { version: 1, ttlMs: 400, network: 'never-splits' })
+const network = kind === 'three-phase' && { network: 'never-splits' }
+const transfer = define(node, 'transfer', { version: 1, ttlMs: 400, ...network })
   .step('source', step(source))
   .step('target', step(target))
 if (kind === 'saga')

@@ -41,7 +41,7 @@ it(
   'a bulk retry keeps the order of a key across batches, and ends although letters die again',
   withNode(
     async ({ node }) => {
-      const labels = queue<number>(node, 'labels')
+      const labels = queue<number>(node, 'labels', { followers: 'continue' })
       const seen: number[] = []
       labels.consume((number) => void (seen.push(number) && fail()), {
         concurrency: 50,
