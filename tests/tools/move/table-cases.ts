@@ -15,14 +15,17 @@ import { addressIn, move, type TestStore, withNode } from './stores.ts'
 const secrets = ['0123456789abcdef'.repeat(4)]
 export const hasSearch = ({ engine }: TestStore) => engine === 'sqlite' || engine === 'postgres'
 
-function connect({ engine, store }: TestStore) {
+function connect({ engine, store, schema }: TestStore) {
   if (engine === 'sqlite') {
     const file = new DatabaseSync(store, { timeout: 10_000 })
     return { into: sqlite(file), close: () => file.close() }
   }
   const pool =
     engine === 'postgres' ? new pg.Pool({ connectionString: store }) : mysql2.createPool(store)
-  return { into: { postgres, mysql, mariadb }[engine](pool), close: () => pool.end() }
+  return {
+    into: { postgres, mysql, mariadb }[engine](pool, schema && { schema }),
+    close: () => pool.end(),
+  }
 }
 
 const execute = (tx, text) => (tx.query ? tx.query(text) : tx.exec(text))

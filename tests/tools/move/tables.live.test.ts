@@ -58,6 +58,25 @@ suiteOn(['postgres'], 'holdfast move', () => {
     })
   }
 
+  test('keeps a key parked while the read model is rebuilt', async ({ expect }) => {
+    const [from, to] = [await newStore('sqlite'), await newStore('postgres-schema')]
+    await withBank(from, async ({ accounts, follow }) => {
+      const { lines } = await follow()
+      await lines.wait((await accounts.run('ann', () => [1])).position)
+      await lines.park('ann', { aggregate: 'account' })
+      await accounts.run('ann', () => [2])
+      await lines.wait((await accounts.run('bob', () => [4])).position)
+    })
+    await move(from, to)
+    await withBank(to, async ({ accounts, follow }) => {
+      const { lines, fresh } = await follow()
+      await lines.wait((await accounts.run('bob', () => [8])).position)
+      expect(await lines.parked()).toMatchObject([{ key: 'ann' }])
+      await lines.resume('ann', { aggregate: 'account' })
+      expect(fresh.lines).toEqual([8, 2])
+    })
+  })
+
   test('refuses another history in the target, unless told to replace it', async ({ expect }) => {
     const [from, to] = [await newStore('sqlite'), await newStore('sqlite')]
     await deposit(from, 1)
