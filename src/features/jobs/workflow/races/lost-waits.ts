@@ -16,7 +16,6 @@ import type { EndedEntry, SignalEntry } from '../replay/entries.ts'
 import { History } from '../replay/history.ts'
 import type { Replay } from '../replay/replay.ts'
 import { rulesOf } from '../rules.ts'
-import { rulesUntil05 } from '../stored-rules/rules-until-0.5.ts'
 import { isPendingLoser, type Tracked } from './subscribers.ts'
 
 /** A loser can stay pending for the whole run, so only this many waits that are younger than its race cost a replay in vain. */
@@ -27,15 +26,6 @@ interface Verdict {
   /** The loser to which the message would go. */
   readonly wrapper: Tracked | undefined
 }
-
-/** Whether release 0.5 would have run a callback of this promise. It guesses from source text, so it is asked only for runs of earlier releases. */
-const hasFormerListener = (promise: Tracked | undefined): boolean =>
-  (promise?.derived ?? []).some(
-    (one) =>
-      (typeof one.handler === 'function' &&
-        rulesUntil05.classifyCallback(one.handler) === 'changes') ||
-      hasFormerListener(one),
-  )
 
 export class LostWaits {
   readonly #run: ReplayedRun
@@ -64,7 +54,7 @@ export class LostWaits {
     const kinds = [...pending].map(({ kind }) => kind)
     // Another process stores the end of a child, so nothing can be put before it.
     const mustRunNow = kinds.includes('child') || this.#replay.hasRival(call)
-    if (mustRunNow && !this.#isDeferred(call)) return false
+    if (mustRunNow && !this.#isDeferred) return false
     // The function may since depend on the wait in a way that cannot be seen, so the verdict expires before the run is suspended.
     return this.#verdicts.get(call)?.turn === matcher.turn || kinds.includes('step')
   }
@@ -78,7 +68,7 @@ export class LostWaits {
   /** Whether it must get its message before the function gets another result. */
   isHeldBack(call: Call): boolean {
     const { subscribers } = this.#replay
-    return this.isBehindLoser(call) && !subscribers.isLost(call) && !this.#isDeferred(call)
+    return this.isBehindLoser(call) && !subscribers.isLost(call) && !this.#isDeferred
   }
 
   /** Those of the waits that the function does not make again when it gets these results. */
@@ -92,9 +82,8 @@ export class LostWaits {
     return waits.filter((wait) => !probe.subscribers.isLost(wait))
   }
 
-  #isDeferred(call: Call): boolean {
-    const promise = this.#replay.subscribers.promiseOf(call)
-    return rulesOf(this.#run.meta).defersConverters && !hasFormerListener(promise)
+  get #isDeferred(): boolean {
+    return rulesOf(this.#run.meta).defersConverters
   }
 
   /** Whether the wait would have this message by now, had it not lost a race. It then goes before older messages of other waits. */

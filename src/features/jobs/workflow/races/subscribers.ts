@@ -23,7 +23,6 @@ export class Tracked {
   isCatch = false
   /** What the callback does that has derived it from its parent. */
   callback: CallbackKind = 'converts'
-  handler: unknown
   /** As an entry of a race, it has resolved with `undefined`, so it has run for its effects. */
   isVoid = false
   /** How many waits had been made when it last lost a race. */
@@ -310,7 +309,6 @@ export class Subscribers {
       const child = this.#track(promise, isOpaque)
       child.isCatch = isCatch
       child.callback = callback
-      child.handler = handler
       child.mayBeConstant = mayBeConstant
       parent.isUsed ||= !isCatch
       parent.derived.push(child)

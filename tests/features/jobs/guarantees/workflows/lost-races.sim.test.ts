@@ -315,5 +315,5 @@ test('a run of 0.6 leaves the signal of a converter to any later wait', async (f
     return [isSet, await flow.waitForSignal('a')]
   })
   for (const name of 'ab') await runs.signal('r', name, name)
-  expect((await runs.wait('r')).result).toEqual([true, 'a'])
+  expect((await runs.wait('r')).result).toEqual([false, 'a'])
 })
