@@ -2,17 +2,17 @@
  * Answers kept in transactions of real databases: attempts at once, of which one commits.
  */
 
-import { idempotency } from '../../../../src/api/transactions.ts'
-import { postgres } from '../../../../src/api/drivers/postgres.ts'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { postgres } from '../../../../src/api/drivers/postgres.ts'
 import {
   type EngineServer,
   engineSuiteWith,
   mariadbServer,
   postgresServer,
 } from '../../../../src/api/testing/engines.ts'
+import { idempotency } from '../../../../src/api/transactions.ts'
 import type { AsyncTransaction } from '../../../../src/core/ports/transaction.ts'
 import { createSerializer } from '../../../../src/core/values/serializer.ts'
 import {
@@ -52,7 +52,11 @@ async function contend({ connect, effects }: Database, begin: string): Promise<v
             first = response
           }
           const place = { id, request: 'x', forgetAtMs: 1, onEarlierResponse, values }
-          const reply = await keepResponse(connection, { ...place, encryption, identity }, { number })
+          const reply = await keepResponse(
+            connection,
+            { ...place, encryption, identity },
+            { number },
+          )
           await connection.query('COMMIT')
           results.get(id)?.add(JSON.stringify(reply))
           return
@@ -109,7 +113,9 @@ engineSuite('postgres', 'answers kept on Postgres', () => {
     const keep = ({ keep }) => postgres(pool).transaction(async (tx) => keep(tx, 1).catch(String))
     const { response } = Object(await charges.run('a', 1, keep))
     expect(response).toContain('as its option database')
-    expect((await pool.query("SELECT FROM holdfast_answer WHERE id LIKE 'shop/%'")).rowCount).toBe(0)
+    expect((await pool.query("SELECT FROM holdfast_answer WHERE id LIKE 'shop/%'")).rowCount).toBe(
+      0,
+    )
   })
 })
 
