@@ -142,6 +142,7 @@ export const metricSections = {
     events: 'Warnings and errors that were logged.',
     eventLoopDelayMs: 'How late the event loop ran a timer.',
     gcPauseMs: 'Pauses for garbage collection.',
+    callsShed: 'Waiting calls that an overloaded queue refused, or whose deadline passed in it.',
     metricReadsFailed: 'Sources of gauges that failed or timed out during a scrape.',
     metricValuesDropped:
       'Values that were negative or not finite, or whose name could not be registered.',

@@ -9,6 +9,9 @@ export const node: Section = {
   drainExpired: warn(
     '{subject} still has work running[ ({running})] at the end of drainMs, and stops without it; finish or release it before stop(), or raise drainMs',
   ),
+  overloadStarted: warn(
+    '{queue} is overloaded and refuses calls[ of {key}], because {cause}; {running} run and {waiting} wait',
+  ),
   nodeNotStarted: warn('node.start() was not called: [{waiting} ]will not run until it is'),
   nodeDuplicated: warn(
     'another node of {namespace} in this process already runs {part}, perhaps with older code. If a framework evaluates the module again, pass singleton: true to holdfast(); if you want two nodes, pass singleton: false',

@@ -41,6 +41,17 @@ export const gaugeSections: Readonly<Record<string, GaugeSection>> = {
       gauge('pool_waiting', 'Callers that wait for a connection.', (pool) => pool.waiting),
     ],
   },
+  waiting: {
+    label: 'queue',
+    aggregator: 'sum',
+    gauges: [
+      gauge('queued_calls', 'Calls in a queue for slots, from its first waiter on.', [
+        'running',
+        'waiting',
+      ]),
+      gauge('queued_call_bytes', 'The size of the waiting calls.', (queue) => queue.waitingBytes),
+    ],
+  },
   queues: {
     label: 'queue',
     aggregator: 'max',

@@ -1,0 +1,113 @@
+/** The calls of one key in a `FairQueue`: those that wait, in the order of their arrival, and how long recent ones took. */
+
+export interface CallRequest {
+  /** Calls compete by key: a procedure, a host or a tenant. */
+  readonly key?: string | undefined
+  /** When the caller needs the result, on the monotonic clock. */
+  readonly deadlineMs?: number | undefined
+  /** The memory that it holds while it waits. */
+  readonly bytes?: number | undefined
+  /** It goes before all ordinary calls, and displaces one in a full queue. */
+  readonly isUrgent?: boolean | undefined
+}
+
+/** A call's place in the queue, and then its slot. Only the queue writes to it. */
+export class Ticket<Item> {
+  readonly item: Item
+  readonly lane: Lane<Item>
+  readonly deadlineMs: number
+  readonly bytes: number
+  state: 'waiting' | 'running' | 'ended' = 'ended'
+  /** When it entered its state. */
+  sinceMs: number
+  /** Its key was slow when it started. */
+  isSlow = false
+  older: Ticket<Item> | undefined
+  newer: Ticket<Item> | undefined
+
+  constructor(item: Item, lane: Lane<Item>, request: CallRequest, nowMs: number) {
+    this.item = item
+    this.lane = lane
+    this.deadlineMs = request.deadlineMs ?? Number.POSITIVE_INFINITY
+    this.bytes = request.bytes ?? 0
+    this.sinceMs = nowMs
+  }
+}
+
+/** Fewer samples, such as the first calls on a new connection, would refuse a burst that can be served. */
+const samplesMin = 8
+/** For the same reason, only a backlog of this age is judged by its length. */
+const standingAfterMs = 100
+
+export class Lane<Item> {
+  readonly key: string
+  readonly isUrgent: boolean
+  running = 0
+  waiting = 0
+  waitingBytes = 0
+  oldest: Ticket<Item> | undefined
+  newest: Ticket<Item> | undefined
+  /** Not all waiters can be served in time. It lasts until none waits. */
+  isNewestFirst = false
+  lastTookMs = 0
+  meanMs = 0
+  #deviationMs = 0
+  #samples = 0
+  #backlogSinceMs = 0
+
+  constructor(key: string, isUrgent: boolean) {
+    this.key = key
+    this.isUrgent = isUrgent
+  }
+
+  add(ticket: Ticket<Item>): void {
+    ticket.older = this.newest
+    if (this.newest === undefined) {
+      this.oldest = ticket
+      this.#backlogSinceMs = ticket.sinceMs
+    } else this.newest.newer = ticket
+    this.newest = ticket
+    this.waiting += 1
+    this.waitingBytes += ticket.bytes
+  }
+
+  remove(ticket: Ticket<Item>): void {
+    const { older, newer } = ticket
+    if (older === undefined) this.oldest = newer
+    else older.newer = newer
+    if (newer === undefined) this.newest = older
+    else newer.older = older
+    ticket.older = undefined
+    ticket.newer = undefined
+    this.waiting -= 1
+    this.waitingBytes -= ticket.bytes
+    if (this.waiting === 0) this.isNewestFirst = false
+  }
+
+  /** Keeps a moving mean and deviation, as TCP does for round trips. */
+  record(tookMs: number): void {
+    this.lastTookMs = tookMs
+    this.#samples += 1
+    const weight = 1 / Math.min(this.#samples, samplesMin)
+    if (this.#samples > 1) {
+      this.#deviationMs += (Math.abs(tookMs - this.meanMs) - this.#deviationMs) * weight
+    }
+    this.meanMs += (tookMs - this.meanMs) * weight
+  }
+
+  /** The time that a call should have left when it starts. The margin is for the way of its reply. */
+  get neededMs(): number {
+    return this.#samples < samplesMin ? 0 : 1.1 * this.meanMs + 2 * this.#deviationMs
+  }
+
+  /** How long the present backlog takes to start, at the present rate. */
+  get backlogMs(): number {
+    return (this.waiting * this.meanMs) / Math.max(1, this.running)
+  }
+
+  /** Whether this waiter would miss its deadline if all others of the key went first. */
+  isTooLateAsLast(ticket: Ticket<Item>, nowMs: number): boolean {
+    if (this.#samples < samplesMin || nowMs - this.#backlogSinceMs < standingAfterMs) return false
+    return nowMs + this.backlogMs + this.neededMs > ticket.deadlineMs
+  }
+}
