@@ -17,7 +17,8 @@ it('shows the rows of each bucket, findings in the schema and the data, and a re
   const files = ['a', 'b'].map((name) => new DatabaseSync(join(folder, name)))
   for (const file of files)
     file.exec(`CREATE TABLE orders (user_id INT, line INT, PRIMARY KEY (user_id, line));
-      CREATE TABLE visits (user_id INT, code INT UNIQUE)`)
+      CREATE TABLE visits (user_id INT, code INT);
+      CREATE UNIQUE INDEX visit_codes ON visits (code)`)
   files[0].exec(`WITH RECURSIVE n(i) AS (VALUES (0) UNION SELECT i + 1 FROM n WHERE i < 2199)
     INSERT INTO orders SELECT i / 2, i FROM n`)
   const [a, target] = files.map((file) => sqlite(file))
@@ -49,7 +50,7 @@ it('shows the rows of each bucket, findings in the schema and the data, and a re
   expect(await page.getByTitle(/^bucket \d+, [1-9]\d* rows$/).count()).toBe(16)
 
   await see('The data has not been verified.')
-  await see(/^Warning in visits/)
+  await see(/^Error in visits/)
   for (const file of files) file.exec('INSERT INTO visits VALUES (4711, 1)')
   await page.getByRole('button', { name: 'Verify data' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Verify data' }).click()
@@ -64,6 +65,7 @@ it('shows the rows of each bucket, findings in the schema and the data, and a re
   expect(await viewer.getByText(/4711|Verify data/).count()).toBe(0)
   await viewer.close()
   files[1].exec('DELETE FROM visits')
+  for (const file of files) file.exec('DROP INDEX visit_codes')
 
   isDown = true
   await resharding.begin({ databases: ['a', 'b'] }, { id: 'grow' })
