@@ -16,7 +16,7 @@ import { decisionSpace, withStoreRetries, writeDocument } from './conditional-wr
 import { retainMsDefault, toDecision } from './decision.ts'
 import { type DecisionDocument, decodeDocument, pauseEndMs } from './decision-document.ts'
 import { DecisionOwnership, type ManagedOwnership } from './decision-ownership.ts'
-import { createPoller, type Lane } from './poller.ts'
+import { type ClaimResult, createPoller, type Lane } from './poller.ts'
 import { createIndexWriter, type IndexedKind } from './status-index/writer.ts'
 import type { Decision, Ownership } from './types.ts'
 import { notifyUnclaimable, type UnclaimableListener } from './unclaimable.ts'
@@ -103,6 +103,11 @@ export interface DecisionRunner {
     dueInMs?: number,
     isAwaited?: boolean,
   ): Promise<Begun<State, Outcome>>
+  /**
+   * Claims a decision before it is due, if nobody has owned it since this process released it in this epoch.
+   * @returns whether its work has begun. It never rejects, and a decision that it could not claim keeps its due time.
+   */
+  resume(key: string, epoch: number): Promise<boolean>
   /** From now on, `beginFollowUp` frees the slot of a decision of this kind, because its callers no longer wait for it. */
   detachFollowUps(prefix: string): void
   /** Moves detached work to a recovery slot. Returns `false` if none is free, and the owner must then release it. */
@@ -224,6 +229,17 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     notifyIfIdle()
   }
 
+  async function claim({ key, value, version }: StoredRecord): Promise<ClaimResult> {
+    const document = decodeDocument(key, value)
+    const entry = kinds.get(kindPrefix(key))
+    if (inFlight.has(key) || !windDown.allows(entry?.kind, key)) return 'gone'
+    if (entry === undefined || !entry.kind.accepts(document.state, document, key)) return 'foreign'
+    const lane = laneOf(entry, document)
+    if (!hasFreeSlot(entry, lane)) return lane
+    const next = { ...document, epoch: document.epoch + 1, owner, stamp: stamp() }
+    return (await acquire(entry, lane, key, next, version)) ? 'claimed' : 'gone'
+  }
+
   const poller = createPoller({
     runtime,
     observer,
@@ -241,17 +257,8 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       if (inFlight.size === 0) heartbeats.recovered()
       return taken
     },
-    async claim({ key, value, version }: StoredRecord) {
-      const document = decodeDocument(key, value)
-      const entry = kinds.get(kindPrefix(key))
-      if (inFlight.has(key) || !windDown.allows(entry?.kind, key)) return 'gone'
-      if (entry === undefined || !entry.kind.accepts(document.state, document, key))
-        return 'foreign'
-      const lane = laneOf(entry, document)
-      if (!hasFreeSlot(entry, lane)) return lane
-      const next = { ...document, epoch: document.epoch + 1, owner, stamp: stamp() }
-      return (await acquire(entry, lane, key, next, version)) ? 'claimed' : 'gone'
-    },
+    claim,
+    findReleased: (key, epoch) => findReleased(records, key, epoch),
     onUnclaimable: (due) => notifyUnclaimable(unclaimableListeners, due),
     watch: (wake) => records.watch(decisionSpace, wake),
   })
@@ -325,6 +332,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         return { status: 'found', decision }
       }
     },
+    resume: poller.resume,
     detachFollowUps: (prefix) => void detached.add(prefix),
     beginFollowUp(key) {
       const slot = inFlight.get(key)
@@ -348,6 +356,17 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
       await index.close()
     },
   }
+}
+
+async function findReleased(
+  records: RecordStore,
+  key: string,
+  epoch: number,
+): Promise<StoredRecord | undefined> {
+  const record = await records.get(decisionSpace, key)
+  if (record === undefined) return undefined
+  const document = decodeDocument(key, record.value)
+  return document.epoch === epoch && document.status === 'open' ? record : undefined
 }
 
 /** Returns a function that gives each write of this process a unique stamp. */

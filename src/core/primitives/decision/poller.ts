@@ -47,6 +47,8 @@ export interface PollerOptions {
   take(limit: number, holdMs: number): Promise<Taken>
   /** @throws an `invalid` error: the record cannot be read. */
   claim(record: StoredRecord): Promise<ClaimResult>
+  /** Reads a record, unless it has been claimed or decided since this epoch. */
+  findReleased(key: string, epoch: number): Promise<StoredRecord | undefined>
   /** Reports records that were due in several polls and that this process cannot run. */
   onUnclaimable(records: readonly StoredRecord[]): void
   watch(wake: () => void): () => void
@@ -64,6 +66,8 @@ export interface Poller {
   /** Polls when a released decision becomes due. */
   wakeIn(delayMs: number, lane: Lane): void
   onSlotFreed(): void
+  /** Claims one record that is not due yet, and resolves with whether it could. */
+  resume(key: string, epoch: number): Promise<boolean>
   stop(): void
 }
 
@@ -276,6 +280,15 @@ export function createPoller(options: PollerOptions): Poller {
     },
     onSlotFreed() {
       if (isBehind()) pollAt(clock.monotonicMs())
+    },
+    async resume(key, epoch) {
+      try {
+        const record = isStopped ? undefined : await options.findReleased(key, epoch)
+        return record !== undefined && (await claimAll([record])) > 0
+      } catch (error) {
+        if (!isStopped) outage.failed(error)
+        return false
+      }
     },
     stop() {
       isStopped = true

@@ -48,6 +48,7 @@ import { reportUndefinedNames } from '../dispatch/undefined-names.ts'
 import { requireAwaited } from '../queue/payloads.ts'
 import { type PerReceiver, parseHeaders } from './credentials.ts'
 import { requireAllowed, requireKeyName, requireUrl, requireWebhookId } from './destination-url.ts'
+import { ReceiverSlots } from './receiver-slots.ts'
 import type { WebhookState } from './schedule.ts'
 import { requireSecrets } from './signature.ts'
 import { type WebhookEnd, webhookKind } from './worker.ts'
@@ -210,16 +211,12 @@ function createWebhook(
   const lifecycle = createLifecycle(subject, { close })
   const payloadSubject = `payload of ${subject}`
   const sendSubject = `send() of ${subject}`
-  const kind = webhookKind(node, {
+  const slots: ReceiverSlots = new ReceiverSlots(node, {
     name,
-    prefix,
-    secrets,
-    headers,
-    delaysMs,
-    timeoutMs,
-    allow,
-    retainMs,
+    resume: async (key, epoch) => (await runner.current?.resume(key, epoch)) === true,
   })
+  const config = { name, prefix, secrets, headers, delaysMs, timeoutMs, allow, retainMs }
+  const kind = webhookKind(node, config, slots)
   const shared = decisionRunnerOf(node)
   const { quiesce, drain } = createRunnerDrain()
   const runner = openOnce(async () => {
@@ -235,6 +232,7 @@ function createWebhook(
   }
 
   async function close(_: Error, drainMs: number): Promise<void> {
+    slots.close()
     if (runner.current !== undefined)
       await settledWithin(runtime.timers, drainMs, drain(runner.current))
   }

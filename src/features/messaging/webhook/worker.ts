@@ -11,7 +11,7 @@ import { redriveRequest } from '../../../core/primitives/decision/parked-decisio
 import type { Listable, Listing } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Ownership } from '../../../core/primitives/decision/types.ts'
 import { type DeliveryOptions, deliver } from './delivery.ts'
-import { createReceiverLimiter, inFlightMax } from './receiver-limiter.ts'
+import type { ReceiverSlots } from './receiver-slots.ts'
 import {
   type AttemptResult,
   decideNextStep,
@@ -29,6 +29,19 @@ const ttlMs = 10_000
 const abandonedRetainMs = 30 * 86_400_000
 
 const historyMax = 12
+/** Far above the slots for requests, because a burst passes through on its way back to the store, and must not stop other sends. */
+const ownedMax = 4_096
+const postponementMinMs = 5_000
+const postponementMaxMs = 600_000
+
+/**
+ * When any process may take a webhook that waits in line here. It grows with the backlog and the age, because each time costs
+ * two writes.
+ */
+function postponementMs(backlog: number, ageMs: number, spread: number): number {
+  const delayMs = Math.max(postponementMinMs + 10 * backlog, 2 * ageMs)
+  return Math.ceil(Math.min(postponementMaxMs, delayMs) * (1 - 0.2 * spread))
+}
 
 export function webhookListing({
   state,
@@ -50,11 +63,15 @@ export interface WebhookConfig extends DeliveryOptions {
   readonly retainMs: number | undefined
 }
 
-export function webhookKind(node: HoldfastNode, config: WebhookConfig): WebhookKind {
+export function webhookKind(
+  node: HoldfastNode,
+  config: WebhookConfig,
+  slots: ReceiverSlots,
+): WebhookKind {
   const { runtime, observer } = node
   const { clock, random } = runtime
   const { name, prefix, timeoutMs, delaysMs } = config
-  const limiter = createReceiverLimiter(clock)
+  const postponed = new WeakSet<WebhookOwnership>()
 
   async function attempt(ownership: WebhookOwnership, state: WebhookState): Promise<AttemptResult> {
     const { to, body } = state
@@ -86,20 +103,21 @@ export function webhookKind(node: HoldfastNode, config: WebhookConfig): WebhookK
     }
   }
 
-  /** Reschedules a webhook that found no free slot, or gives it up if its time limit has passed. */
+  /** Releases a webhook that found no free slot, or gives it up if its time limit has passed. */
   async function postpone(
     ownership: WebhookOwnership,
     state: WebhookState,
-    waitMs: number,
+    backlog: number,
   ): Promise<void> {
     const reason = 'the receiver has not answered for too long'
-    if (clock.wallMs() > state.sinceMs + timeoutMs)
-      return abandon(ownership, { ...state, reason }, reason)
+    const ageMs = clock.wallMs() - state.sinceMs
+    if (ageMs > timeoutMs) return abandon(ownership, { ...state, reason }, reason)
     await ownership.giveUp({
       state,
       answered: ownership.requests.map(({ id }) => id),
-      dueInMs: waitMs,
+      dueInMs: postponementMs(backlog, ageMs, random.fraction('webhook-spread')),
     })
+    postponed.add(ownership)
   }
 
   async function abandon(
@@ -151,7 +169,7 @@ export function webhookKind(node: HoldfastNode, config: WebhookConfig): WebhookK
 
   return {
     prefix,
-    concurrency: inFlightMax,
+    concurrency: ownedMax,
     ttlMs,
     retainMs: config.retainMs,
     opensWhileDraining: true,
@@ -168,19 +186,18 @@ export function webhookKind(node: HoldfastNode, config: WebhookConfig): WebhookK
       // It was given up, and its retention has ended without a redrive.
       if (state.reason !== undefined) return void (await ownership.settle('given-up', state))
       const { host } = new URL(state.to)
-      const waitMs = limiter.tryAcquire(host)
-      if (waitMs > 0) return postpone(ownership, state, waitMs)
-      const sentAtMs = clock.monotonicMs()
+      if (!slots.tryAcquire(ownership.key, host, state.body.length))
+        return postpone(ownership, state, slots.backlog(host))
       const result = await attempt(ownership, state)
-      const tookMs = clock.monotonicMs() - sentAtMs
-      limiter.release(
-        host,
-        'isUnsent' in result ? { tookMs } : { hasResponded: 'status' in result, tookMs },
-      )
+      slots.leave(ownership.key, 'isUnsent' in result ? undefined : 'status' in result)
       // After a shutdown or a lost ownership, the next owner repeats the attempt.
       if (ownership.stopped === undefined) await recordAttempt(ownership, state, result)
       else if (ownership.stopped instanceof ClosedError)
         await ownership.giveUp({ state: ownership.state, dueInMs: 0 })
+    },
+    left(ownership) {
+      if (postponed.has(ownership)) slots.keepPlace(ownership.key, ownership.epoch)
+      else slots.leave(ownership.key)
     },
   }
 }
