@@ -14,6 +14,7 @@ import { withUnknownOutcome } from '../../core/errors/inner-outcome.ts'
 import { retryAfterMsOf } from '../../core/errors/retry-after.ts'
 import type { Part } from '../../core/ports/node.ts'
 import type { RecordStore, RecordWrite, StoredRecord } from '../../core/ports/record-store.ts'
+import { StalledCalls } from '../../core/primitives/calls/stalled-calls.ts'
 import { backoffMs, exponentialMs } from '../../core/runtime/backoff.ts'
 import { createLifecycle } from '../../core/runtime/lifecycle/lifecycle.ts'
 import { trackOutage } from '../../core/runtime/lifecycle/outage.ts'
@@ -55,7 +56,7 @@ interface JournalEntry extends StoredValue {
   readonly isParked?: boolean
 }
 
-/** The most saves in flight. */
+/** The most saves in flight, apart from those that hang. */
 const savesMax = 32
 /** How long a value that is suspected of crashes lets the other saves finish first. */
 const suspectWaitMs = 1_000
@@ -105,6 +106,7 @@ export function createJournal(
   })
   const wakes = notifier(timers)
   const running = new Set<Promise<void>>()
+  const stalled = new StalledCalls(node.runtime, wakes.notify)
   let lastSuspect: Promise<unknown> = Promise.resolve()
   let hasValues = false
   let saving: Promise<void> | undefined
@@ -146,6 +148,7 @@ export function createJournal(
       if (newer && !isBeingSaved(parseEntry(newer))) await saveOne(records, newer, attempt + 1)
       return
     }
+    const endSave = stalled.begin(() => record.value.length)
     const next = await save(key, unsaved, { token: version, signal: lifecycle.signal }).then(
       () => ({ expiresInMs: 0 }),
       (error: unknown) => {
@@ -157,6 +160,7 @@ export function createJournal(
         }
       },
     )
+    endSave('expiresInMs' in next)
     if ((await records.put({ space, key, expected: marked, ...next })) !== undefined) return
     // It was set meanwhile. If all these attempts conflict too, it is due when the hold ends.
     for (let conflicts = 0; conflicts < attemptsMax; conflicts += 1) {
@@ -193,11 +197,13 @@ export function createJournal(
     }
   }
 
+  const freeSlots = (): number => savesMax + stalled.count - running.size
+
   /** @returns how long to wait. */
   async function saveDue(records: RecordStore): Promise<number> {
-    if (running.size >= savesMax) return idleMs
+    if (freeSlots() <= 0) return idleMs
     await polls.watch(options.beforeSaves())
-    const limit = savesMax - running.size
+    const limit = Math.max(1, freeSlots())
     const taken = await polls.watch(records.take(space, { limit, holdMs }))
     polls.recovered()
     hasValues = taken.records.length > 0 || taken.nextInMs !== undefined

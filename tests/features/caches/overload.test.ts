@@ -77,6 +77,42 @@ it(
 )
 
 it(
+  'saves a key behind hundreds whose saves hang',
+  withNode(async ({ node }) => {
+    const saved = []
+    const save = (key) => (key === 'good' ? void saved.push(key) : new Promise(() => {}))
+    const views = cache(node, 'views', { ...options, saveEveryMs: 50, load: () => 0, save })
+    await node.start()
+    await Promise.all(Array.from({ length: 300 }, (_, key) => views.set(key, 1)))
+    await views.set('good', 1)
+    await pass(node, 4_000)
+    expect(saved).toEqual(['good'])
+  }),
+)
+
+it(
+  'does not take the saves of a saturated database for hanging ones',
+  withNode(async ({ node }) => {
+    let [running, peak, savedCount] = [0, 0, 0]
+    let last = Promise.resolve()
+    async function save() {
+      peak = Math.max(peak, ++running)
+      last = last.then(() => pass(node, 20))
+      await last
+      running -= 1
+      savedCount += 1
+    }
+    const views = cache(node, 'views', { ...options, saveEveryMs: 50, load: () => 0, save })
+    await node.start()
+    await Promise.all(Array.from({ length: 600 }, (_, key) => views.set(key, 1)))
+    await pass(node, 5_000)
+    peak = 0
+    await pass(node, 8_000)
+    expect([peak, savedCount]).toEqual([32, 600])
+  }),
+)
+
+it(
   'finishes all turns of a getAll during a stop',
   withNode(async ({ node }) => {
     const load = (id) => pass(node, 200).then(() => id)

@@ -11,6 +11,7 @@ import { heldLocks } from '../../runtime/lifecycle/continuation.ts'
 import { createDeadlines, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
+import { type EndCall, StalledCalls } from '../calls/stalled-calls.ts'
 import { createCommitDelay } from './commit-delay.ts'
 import { decisionSpace, withStoreRetries, writeDocument } from './conditional-write.ts'
 import { retainMsDefault, toDecision } from './decision.ts'
@@ -28,6 +29,8 @@ export interface DecisionKind<State, Outcome> extends IndexedKind<State, Outcome
   readonly prefix: string
   /** How many at a time in this process. */
   readonly concurrency: number
+  /** Work that hangs stops counting towards `concurrency`, so that it cannot stop the other decisions. */
+  readonly discountsStalled?: boolean
   /** Time without a write after which another process may take over. */
   readonly ttlMs: number
   /** How long its tombstones are kept. Default: as the runner says. */
@@ -128,6 +131,8 @@ interface KindEntry {
   kind: DecisionKind<unknown, unknown>
   /** The number of decisions that are running or being acquired. */
   readonly busy: Record<Lane, number>
+  /** Those in ordinary slots that hang. */
+  readonly stalled: StalledCalls
 }
 
 export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
@@ -153,8 +158,8 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
   const isSought = ({ kind }: KindEntry): boolean => !draining && windDown.seeks(kind, inFlight)
   let closeReason: Error | undefined
 
-  const hasFreeSlot = ({ busy, kind }: KindEntry, lane: Lane): boolean =>
-    !draining && busy[lane] < kind.concurrency
+  const hasFreeSlot = (entry: KindEntry, lane: Lane): boolean =>
+    !draining && freeSlotsOf(entry, lane) > 0
 
   function notifyIfIdle(): void {
     if (inFlight.size + pendingWrites === 0) for (const resolve of idleWaiters.splice(0)) resolve()
@@ -209,12 +214,14 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     const listing = isNew
       ? index.record(entry.kind, ownership.key, ownership)
       : entry.kind.listingOf?.(ownership)
+    const endWork = watchForStall(entry, lane, ownership)
     try {
       await entry.kind.work(ownership, isNew)
     } catch (error) {
       // The ownership was lost or the store is unavailable. The next owner resumes from the stored state.
       observer.event('decisionInterrupted', { key: ownership.key, ...errorFields(error) })
     }
+    endWork?.(ownership.outcome !== undefined)
     // Heartbeats stop after a failure too, so that the lease expires and another process can take over.
     timeouts.remove(ownership)
     const slot = inFlight.get(ownership.key)
@@ -287,7 +294,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
     seekAwaited: () => (windDown.hasBegun ? poller.pollIn(0) : undefined),
     interruptIfClosed: (key, error) => windDown.interruptIfClosed(key, error),
     add<State, Outcome>(kind: DecisionKind<State, Outcome>) {
-      setKind(kinds, kind as unknown as KindEntry['kind'])
+      setKind(kinds, kind as unknown as KindEntry['kind'], runtime, poller.onSlotFreed)
       poller.wake()
     },
     hearOfForeign: (prefix, listener) => void unclaimableListeners.set(prefix, listener),
@@ -395,10 +402,32 @@ function laneOf(
   return isUrgent || kind.isRecovery(state) ? 'recovery' : 'ordinary'
 }
 
-function setKind(kinds: Map<string, KindEntry>, kind: KindEntry['kind']): void {
-  const entry = kinds.get(kind.prefix)
-  if (entry === undefined) kinds.set(kind.prefix, { kind, busy: { ordinary: 0, recovery: 0 } })
-  else entry.kind = kind
+function setKind(
+  kinds: Map<string, KindEntry>,
+  kind: KindEntry['kind'],
+  runtime: Runtime,
+  onSlotFreed: () => void,
+): void {
+  const entry = kinds.get(kind.prefix) ?? {
+    kind,
+    busy: { ordinary: 0, recovery: 0 },
+    stalled: new StalledCalls(runtime, onSlotFreed),
+  }
+  entry.kind = kind
+  kinds.set(kind.prefix, entry)
+}
+
+function watchForStall(
+  { kind, stalled }: KindEntry,
+  lane: Lane,
+  ownership: Ownership<unknown, unknown>,
+): EndCall | undefined {
+  if (!kind.discountsStalled || lane !== 'ordinary') return undefined
+  return stalled.begin(() => JSON.stringify(ownership.state).length)
+}
+
+function freeSlotsOf({ kind, busy, stalled }: KindEntry, lane: Lane): number {
+  return Math.max(0, kind.concurrency + (lane === 'ordinary' ? stalled.count : 0) - busy[lane])
 }
 
 function moveSlot({ busy }: KindEntry, slot: Slot, lane: Lane): void {
@@ -415,7 +444,7 @@ function countFreeSlots(
   let free = 0
   for (const entry of entries)
     if ((lane === 'ordinary' || entry.kind.isRecovery) && isSought(entry))
-      free += Math.max(0, entry.kind.concurrency - entry.busy[lane])
+      free += freeSlotsOf(entry, lane)
   return free
 }
 

@@ -7,12 +7,13 @@ import { isRefusal, outcomeOf, UnavailableError } from '../../../core/errors/err
 import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { CallSlots } from '../../../core/primitives/calls/call-slots.ts'
+import { StalledCalls } from '../../../core/primitives/calls/stalled-calls.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
 import type { Timer } from '../../../core/runtime/clock.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { createLocalSemaphore } from '../topic/local-semaphore.ts'
 import type { DeadRows, KeyedRow } from './dead-rows.ts'
 import type { Destination } from './destination.ts'
 import { deleteRows, parseKey, parseRow, type RowKey, selectBySeq } from './outbox-table.ts'
@@ -34,7 +35,7 @@ interface Lane {
 const windowSize = 10_000
 /** Including those. A key is part of the stored message, so only the relay's memory can tell which rows to pass. */
 const trackedMax = 250_000
-/** For first attempts, and again for retries, so that bad messages cannot take every slot. */
+/** For first attempts, and again for retries, so that bad messages cannot take every slot. First attempts that hang do not count. */
 const slotsMax = 32
 /** A failed retry keeps its slot for this long, which limits the load on a service that is down. */
 const cooldownMs = 500
@@ -81,8 +82,13 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   const lanes = new Map<string, Lane>()
   const failing = new Set<Lane>()
   const running = new Set<Promise<unknown>>()
-  const firstSlots = createLocalSemaphore(slotsMax)
-  const retrySlots = createLocalSemaphore(slotsMax)
+  const limits = { concurrency: slotsMax, waitingMax: Number.POSITIVE_INFINITY }
+  const queueName = `outbox/${name}/${target}`
+  const firstSlots = new CallSlots(node, { ...limits, name: queueName })
+  const retrySlots = new CallSlots(node, { ...limits, name: `${queueName}/retries` })
+  const stalled = new StalledCalls(node.runtime, () =>
+    firstSlots.queue.setConcurrency(slotsMax + stalled.count),
+  )
   const loadShared = batched(load)
   const deleteShared = batched((rows) => database.run(deleteRows(database.dialect, path, rows)))
   const outageOptions = {
@@ -130,9 +136,12 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
     const row = (await loadShared(first)).find((one) => keyText(one) === keyText(first))
     if (row === undefined || !deadRows.isCurrent(lane.epoch)) return undefined
     if (deadRows.isBehind(row)) return void (await deadRows.addFollower(row, lane.epoch))
+    const endRequest = failing.has(lane) ? undefined : stalled.begin(() => row.message.length)
     try {
       await sendStored(node, destination, row, false)
+      endRequest?.(true)
     } catch (error) {
+      endRequest?.(false)
       if (isRefusal(error) && deadRows.hasRoomFor(row)) return void (await deadRows.add(row, error))
       const retryMs =
         retryAfterMsOf(error) || backoffMs(retryBackoff, random, 'outbox-pause', ++lane.failures)
@@ -147,7 +156,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
   async function drain(lane: Lane): Promise<void> {
     while (lane.rows.length > 0) {
       const slots = failing.has(lane) ? retrySlots : firstSlots
-      await slots.acquire()
+      const slot = await slots.acquire({})
       try {
         if (!isActive() || !deadRows.isCurrent(lane.epoch)) return
         const retryMs = await sendFirst(lane)
@@ -158,7 +167,7 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
           return
         }
       } finally {
-        slots.release()
+        slots.release(slot)
       }
       known.delete(keyText(lane.rows.shift() as RowKey))
       lane.failures = 0
@@ -221,6 +230,8 @@ export function startRemoteRelay(options: RemoteRelayOptions): RemoteRelay {
       await scanning
       await Promise.all(running)
       for (const { timer } of lanes.values()) timer?.cancel()
+      firstSlots.queue.close()
+      retrySlots.queue.close()
     },
   }
 }

@@ -27,7 +27,6 @@ import { backoffMs } from '../../../core/runtime/backoff.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import type { Destination } from '../outbox/destination.ts'
 import { sendStored } from '../outbox/stored-message.ts'
-import { createLocalSemaphore } from '../topic/local-semaphore.ts'
 import type { LocalOutcome } from './commit-marker.ts'
 
 export const keyRoots: readonly string[] = ['half-message/', 'checked-message/']
@@ -71,6 +70,8 @@ export type HalfOwnership = Ownership<HalfState, LocalOutcome>
 
 /** What differs between commit markers and a `checkBack` function. */
 export interface Evidence {
+  /** The most checks at a time, if even those that hang must count. */
+  readonly checksInFlightMax?: number
   /** `false`: this process has no evidence for the message, which another definition has stored. */
   covers(state: HalfState): boolean
   /**
@@ -87,9 +88,8 @@ export interface HalfSender<Message = unknown> extends Evidence {
   send(state: HalfState, work: (message: Message) => unknown): Promise<void>
 }
 
-/** Kept low, because each check may block on an open transaction while it holds one of the user's connections. */
-const inFlightMax = 4
-/** Requests to a service can hang, and must leave slots for other messages. */
+/** Apart from those that hang. */
+const inFlightMax = 32
 const remoteInFlightMax = 64
 /** How long `send` waits for a service. */
 const deliveryWaitMs = 1_000
@@ -188,11 +188,12 @@ export function checkBackKind(
 ): HalfKind {
   const { node, name, timeoutMs } = context
   const isUnclaimed = unclaimedTracker(node)
-  const checkSlots = createLocalSemaphore(inFlightMax)
+  const checksInFlightMax = evidence?.checksInFlightMax
 
   return {
     prefix,
-    concurrency: context.isRemote ? remoteInFlightMax : inFlightMax,
+    concurrency: context.isRemote ? remoteInFlightMax : (checksInFlightMax ?? inFlightMax),
+    discountsStalled: context.isRemote || checksInFlightMax === undefined,
     // The runner polls twice in this time.
     ttlMs: Math.min(10_000, Math.max(2_000, timeoutMs)),
     opensWhileDraining: true,
@@ -213,10 +214,7 @@ export function checkBackKind(
       let outcome = state.isCommitted ? 'committed' : ownership.outcome
       try {
         outcome ??= evidence?.covers(state)
-          ? await checkSlots
-              .acquire()
-              .then(() => evidence.check(ownership, state))
-              .finally(checkSlots.release)
+          ? await evidence.check(ownership, state)
           : await parkUndecided(context, ownership, state, uncoveredReason)
         if (outcome === undefined) return
         if (outcome === 'committed') {

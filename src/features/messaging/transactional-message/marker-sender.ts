@@ -9,6 +9,8 @@ import {
   throwIfRefusal,
 } from '../../../core/errors/inner-outcome.ts'
 import type { Joined, Transaction, TransactionPart } from '../../../core/ports/transaction.ts'
+import { CallSlots } from '../../../core/primitives/calls/call-slots.ts'
+import { onAbort } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { loadStoredId } from '../../../core/sql/database-identity/stored-id.ts'
@@ -39,6 +41,8 @@ export interface HalfMessage {
 }
 
 const outcomeWithinMs = 1_000
+/** Kept low, because each check may block on an open transaction while it holds one of the user's connections. */
+const checksInFlightMax = 4
 
 export async function createMarkerSender(
   context: SenderContext,
@@ -51,6 +55,13 @@ export async function createMarkerSender(
   await node.nameClaims?.claim('transactional-message', name)
   await ensureSchema(node, database, halfMessageSchema)
   const identity = await loadStoredId(node, database, stopping)
+  // The runner bounds the waiters.
+  const checkSlots = new CallSlots(node, {
+    name: `check-back/${name}`,
+    concurrency: checksInFlightMax,
+    waitingMax: Number.POSITIVE_INFINITY,
+  })
+  onAbort(stopping, () => checkSlots.queue.close())
   const nowMs = (): number => Math.round(runtime.clock.wallMs())
 
   /** @throws the database's error, after which the outcome is still undecided. */
@@ -155,7 +166,8 @@ export async function createMarkerSender(
     send,
     // The absence of a marker in another database proves nothing.
     covers: (state) => (state.database ?? identity.id) === identity.id,
-    check: (ownership) => resolveOutcome(ownership.key.slice(prefix.length)),
+    checksInFlightMax,
+    check: ({ key }) => checkSlots.run({}, () => resolveOutcome(key.slice(prefix.length))),
     forget: removeMarker,
   }
 }

@@ -174,6 +174,19 @@ describe.each<Kind>(['outbox', 'commit marker', 'checkBack'])(
   },
 )
 
+it(
+  'an outbox is not held up by hundreds of messages that hang',
+  withService(async ({ node, define, service, pass }) => {
+    const sender = define(node, 'outbox')
+    await node.start()
+    service.behave = (input) => (input === 'bad' ? 'hangs' : 'done')
+    for (let id = 0; id < 300; id += 1) await sender.send('bad', { id: String(id) })
+    await sender.send('good', { id: 'x' })
+    await pass(5_000)
+    expect(service.accepted).toEqual(['good'])
+  }),
+)
+
 describe.each(['service', 'queue'])(
   'work that outlasts the check-back after its commit, to a %s',
   (kind) => {

@@ -36,6 +36,26 @@ async function listed(letters: AsyncIterable<ParkedMessage>): Promise<ParkedMess
 
 describe('transactional message with checkBack', () => {
   it(
+    'hundreds of checks that hang do not hold up another',
+    withNode(async ({ node }) => {
+      const orders = queue(node, 'orders')
+      const received: unknown[] = []
+      orders.consume((payload) => void received.push(payload))
+      const paid = transactionalMessage(node, 'paid', {
+        to: orders,
+        checkBack: ({ id }) => (id === 'good' ? 'commit' : new Promise<never>(() => {})),
+      })
+      await node.start()
+      const send = (id: string) => paid.send(id, lost, { id }).catch(() => {})
+      await Promise.all(Array.from({ length: 300 }, (_, index) => send(`bad-${index}`)))
+      await pass(node, 100)
+      await send('good')
+      await pass(node, 60_000 + 12_000)
+      expect(received).toEqual(['good'])
+    }),
+  )
+
+  it(
     'sends after a return, drops after a refusal, and asks after any other error',
     withNode(async ({ node }) => {
       const requests: unknown[] = []
