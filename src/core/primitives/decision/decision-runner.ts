@@ -107,7 +107,7 @@ export interface DecisionRunner {
     isAwaited?: boolean,
   ): Promise<Begun<State, Outcome>>
   /**
-   * Claims a decision before it is due, if nobody has owned it since this process released it in this epoch.
+   * Claims a decision before it is due, unless it has had another owner since this process released it in this epoch.
    * @returns whether its work has begun. It never rejects, and a decision that it could not claim keeps its due time.
    */
   resume(key: string, epoch: number): Promise<boolean>
