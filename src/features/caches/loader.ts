@@ -123,7 +123,7 @@ export function createLoader<Value>(
         if (!(await hasLoadFailed())) return undefined
       }
       try {
-        return await fills.loadAndFill(key, { answer, requestedMs, mayKeep: true }, flight)
+        return await fills.loadAndFill(key, { answer, requestedMs }, flight)
       } catch (error) {
         // One waiter takes over from an abandoned load. So it does after a timeout, when the source may be overloaded.
         const isHandedOver = flight.isAborted || clock.monotonicMs() - requestedMs >= timeoutMs

@@ -14,12 +14,14 @@ import { createBoundedMap, type Eviction, entryBytes } from './eviction.ts'
 import { hashKey } from './hash-key.ts'
 import { shareValue } from './shared-value.ts'
 
-/** The store will never take the value, or cannot take it now. */
-export type Unstored = 'refused' | 'unavailable'
+/** The store will never take the value, cannot take it now, or was not asked because its entries are stale. */
+export type Unstored = 'refused' | 'unavailable' | 'bypassed'
 
 export interface NearTier<Value> {
   size(): number
   get(key: string): Promise<Value> | undefined
+  /** Like `get`, but only for a value that was set as `bypassed`. */
+  getBypassed(key: string): Promise<Value> | undefined
   /**
    * @param requestedAt a `tick` from before the value was requested.
    * @param requestedMs the monotonic time of that tick.
@@ -46,6 +48,7 @@ interface NearEntry<Value> {
   /** Until then it needs no confirmation. */
   readonly recentUntilMs: number
   readonly tagSlots: readonly number[] | undefined
+  readonly isBypassed: boolean
 }
 
 /** Keys share tombstones by their hash, which bounds the memory. A power of two. */
@@ -94,6 +97,16 @@ export function createNearTier<Value>(
     if (sharing === 'frozen') return Promise.resolve(value)
     return sharing === 'opaque' ? () => decode(text) : () => Promise.resolve(sharing() as Value)
   }
+  function get(key: string): Promise<Value> | undefined {
+    const entry = entries.get(key)
+    if (entry === undefined || isReadable?.(key) === false) return undefined
+    const nowMs = clock.monotonicMs()
+    if (nowMs >= Math.min(entry.untilMs, trustedUntilMs) || (tagTombstones && hasDeletedTag(entry)))
+      return void entries.delete(key)
+    if (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) return undefined
+    counters.forRead(key).nearHits += 1
+    return typeof entry.result === 'function' ? entry.result() : entry.result
+  }
   // A coherent tier has leases instead.
   if (!isReadable) watchForPause()
   stopped.addEventListener('abort', () => timer?.cancel(), { once: true })
@@ -117,19 +130,8 @@ export function createNearTier<Value>(
         confirmedUntilMs = confirmedMs + outageMs
       },
     },
-    get(key) {
-      const entry = entries.get(key)
-      if (entry === undefined || isReadable?.(key) === false) return undefined
-      const nowMs = clock.monotonicMs()
-      if (
-        nowMs >= Math.min(entry.untilMs, trustedUntilMs) ||
-        (tagTombstones && hasDeletedTag(entry))
-      )
-        return void entries.delete(key)
-      if (nowMs >= confirmedUntilMs && nowMs >= entry.recentUntilMs) return undefined
-      counters.forRead(key).nearHits += 1
-      return typeof entry.result === 'function' ? entry.result() : entry.result
-    },
+    get,
+    getBypassed: (key) => (entries.get(key)?.isBypassed ? get(key) : undefined),
     set(key, value, text, untilMs, requestedAt, requestedMs = Number.NEGATIVE_INFINITY, unstored) {
       const result = toResult(value, text)
       if (requestedAt < (tombstones[tombstoneOf(key)] ?? 0)) return
@@ -144,6 +146,7 @@ export function createNearTier<Value>(
         recentUntilMs,
         requestedAt,
         tagSlots,
+        isBypassed: unstored === 'bypassed',
       }
       entries.set(key, entry, entryBytes(eviction, key, text))
     },

@@ -238,6 +238,28 @@ it(
 )
 
 it(
+  'loads a hot key twice a second while it is behind, and sees its own removals at once',
+  inShop(async ({ db, start, pass }) => {
+    const { prices } = await start()
+    const { name } = db.prepare("SELECT name FROM sqlite_master WHERE name LIKE '%update'").get()
+    db.exec(`DROP TRIGGER ${name}`)
+    await pass(6_000)
+    const { loads } = prices.stats()
+    for (let count = 0; count < 100; count++) await prices.get('a').then(() => pass(20))
+    expect(prices.stats().loads - loads).toBeOneOf([4, 5])
+    db.exec('UPDATE products SET cents = 2')
+    await pass(500)
+    expect(await prices.get('a')).toBe(2)
+    db.exec('UPDATE products SET cents = 3')
+    await prices.delete('a')
+    expect(await prices.get('a')).toBe(3)
+    db.exec('UPDATE products SET cents = 4')
+    await prices.deleteTag('x')
+    expect(await prices.get('a')).toBe(4)
+  }),
+)
+
+it(
   'keeps its other entries after a backlog that it can work through',
   inShop(async ({ db, start, pass }) => {
     const { prices, read } = await start()

@@ -41,6 +41,8 @@ type Finder = Pick<Loader, 'find' | 'bypass'>
 
 /** The age of a value is sampled once in this many shared hits. */
 const ageSampling = 64
+/** While a cache is behind, as in an outage of its engine, its near tier keeps a load this long to protect the source. */
+const bypassedMs = 500
 
 export function createReader<Value>(
   { node, name, stopped, calls, counters, tick }: CacheContext,
@@ -147,11 +149,20 @@ export function createReader<Value>(
   const readSource: Reader<Value>['readAll'] = (keys, signal) => {
     const since = tick()
     const finder = loads && findInTurns(loads, signal)
+    const recent = followers.mayShareLoads() ? near : undefined
     return Promise.all(
       keys.map(async ([key, storedKey]) => {
+        const hit = recent?.getBypassed(storedKey)
+        if (hit) return hit
         counters.forRead(storedKey).misses += 1
-        const found = await finder?.bypass(key, storedKey, since, signal)
-        return found && (await entries.decode(found.text)).value
+        if (!finder) return undefined
+        const found = await finder.bypass(key, storedKey, since, signal)
+        const { text, endsMs, currentAt, currentAtMs = 0 } = found
+        const { value, refreshMs } = await entries.decode(text)
+        if (pending.hasKey(storedKey) || pending.hasTagOf(text, since)) return value
+        const untilMs = Math.min(endsMs - refreshMs, currentAtMs + bypassedMs)
+        recent?.set(storedKey, value, text, untilMs, currentAt, currentAtMs, 'bypassed')
+        return value
       }),
     )
   }

@@ -17,6 +17,8 @@ export interface Followers {
   start(): Promise<void>
   /** Whether there is evidence that entries are stale, or the caller must not see one that is about to be removed. */
   mustReadSource(): boolean
+  /** Whether the caller may then get a value that another has just read from the source. */
+  mayShareLoads(): boolean
   /** Resolves after `stopping`, once other processes can take over. Never rejects. */
   drain(): Promise<unknown>
 }
@@ -92,6 +94,7 @@ export function createFollowers(
 
   return {
     mustReadSource: () => behind.size > 0 || isLoadOfFollower(mappings),
+    mayShareLoads: () => !isLoadOfFollower(mappings),
     async start() {
       if (followers.length === 0) return
       const started = await Promise.all(followers.map((start) => start()))

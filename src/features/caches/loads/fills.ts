@@ -35,8 +35,6 @@ export interface Claim {
   /** `undefined` if the store has failed. */
   readonly answer: CacheAnswer | undefined
   readonly requestedMs: number
-  /** Whether the near tier may keep a value that is loaded without the lease. */
-  readonly mayKeep?: boolean
 }
 
 export interface Fills {
@@ -135,8 +133,7 @@ export function createFills<Value>(
         currentAtMs: beganMs,
         unstored,
       })
-      if (!lease)
-        return claim.mayKeep ? onlyLocal('unavailable') : { text, endsMs: 0, currentAt: loadedAt }
+      if (!lease) return onlyLocal('unavailable')
       const filledAt = tick()
       try {
         if (tagKeys.length > 0) {

@@ -110,8 +110,8 @@ export async function runIncidents(engine: string, seed: number): Promise<void> 
       ({ revisions }) => !revisions.every((value, id) => value >= before[id]),
     )
     expect(wrong.slice(0, 3), `failed or outdated reads in "${name}"`).toEqual([])
-    // Without protection, each key would be loaded about 25 times a second.
-    const loadsPerKey = 2 + (nowMs() - beganMs) / outageMs
+    // Without protection, each key would be loaded about 25 times a second. A cache that is behind loads it twice.
+    const loadsPerKey = 4 + (nowMs() - beganMs) / 500
     const loadsMax = readers.length * (ids.length * loadsPerKey + 4 * writesPerRound)
     expect(
       own.reduce((sum, { loads }) => sum + loads, 0),
