@@ -2,7 +2,13 @@
 import { CancelledError, DeadlineExceededError, LimitExceededError } from '../../errors/errors.ts'
 import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { FairQueue, type QueueContext, type QueueLimits, type ShedReason } from './fair-queue.ts'
+import {
+  type CallEnd,
+  FairQueue,
+  type QueueContext,
+  type QueueLimits,
+  type ShedReason,
+} from './fair-queue.ts'
 import type { CallRequest, Ticket } from './lane.ts'
 
 export interface SlotRequest extends CallRequest {
@@ -48,8 +54,8 @@ export class CallSlots {
     return slot.state === 'running' ? slot : this.#wait(slot, request.signal)
   }
 
-  release(slot: Slot): void {
-    this.queue.leave(slot)
+  release(slot: Slot, end?: CallEnd): void {
+    this.queue.leave(slot, end)
   }
 
   /** Runs `work` in a slot. @throws as `acquire`. */

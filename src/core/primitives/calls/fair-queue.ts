@@ -8,10 +8,17 @@
  */
 import type { Observer } from '../../observability/observer.ts'
 import type { Clock } from '../../runtime/clock.ts'
+import { BackendLimit } from './backend-limit.ts'
 import { type CallRequest, Lane, Ticket } from './lane.ts'
 
 /** `full`: the queue has no room for it. `late`: it could not finish by its deadline. */
 export type ShedReason = 'full' | 'late'
+
+/**
+ * How a running call has ended. `abandoned`: its caller had gone, or its deadline had passed. `failed`: its time is no sign of the
+ * load, because errors are often fast. `untimed`: its time is not that of its caller's wait, as with a stream.
+ */
+export type CallEnd = 'answered' | 'abandoned' | 'failed' | 'untimed'
 
 export interface QueueLimits {
   /** For the event and the metrics, such as `service/orders`. */
@@ -25,6 +32,8 @@ export interface QueueLimits {
    * share of what is free, and slow keys together never hold more than the other slots.
    */
   readonly reserved?: number
+  /** A key gets fewer slots while its calls queue up elsewhere: see `BackendLimit`. The owner tells `leave` how each call ended. */
+  readonly isAdaptive?: boolean
   /** A key whose last call took longer is slow. Default 1_000. */
   readonly slowAfterMs?: number
   /** For all keys together. At either bound, the key with the largest backlog loses a call. */
@@ -115,30 +124,44 @@ export class FairQueue<Item> {
     }
     this.#enqueue(ticket)
     this.#dispatch()
-    if (!this.#isDispatching) this.#shedLate(lane, nowMs)
-    while (this.#isOverfull() && !this.#isDispatching) this.#shed(this.#victimFor(lane), 'full')
+    this.#shedExcess(lane, nowMs)
     return ticket
   }
 
   /** Frees the slot of a call that has ended, or the place of one whose caller has gone. Safe to repeat. */
-  leave(ticket: Ticket<Item>): void {
+  leave(ticket: Ticket<Item>, end: CallEnd = 'answered'): void {
     if (ticket.state === 'ended') return
     const { lane, sinceMs } = ticket
-    const elapsedMs = this.#nowMs() - sinceMs
+    const nowMs = this.#nowMs()
     if (ticket.state === 'waiting') {
       this.#dequeue(ticket)
-      // A remote caller gives up a little before the deadline that we have computed for it.
-      if (elapsedMs >= 0.9 * (ticket.deadlineMs - sinceMs)) this.#report(lane, 'late')
+      lane.backend?.onLeft(ticket, nowMs)
+      if (this.#noteTimeout(ticket, nowMs)) this.#report(lane, 'late')
       return
     }
     ticket.state = 'ended'
-    lane.record(elapsedMs)
+    if (end !== 'untimed') lane.record(nowMs - sinceMs)
+    if (end === 'answered') lane.backend?.onAnswered(ticket, lane, nowMs)
+    if (end === 'abandoned') {
+      lane.backend?.onAbandoned(ticket, lane, nowMs)
+      this.#noteTimeout(ticket, nowMs)
+    }
     lane.running -= 1
     this.#running -= 1
     if (ticket.isSlow) this.#runningSlow -= 1
     if (lane.running === 0) this.#busyKeys -= 1
     if (lane.waiting > 0) this.#tierOf(lane).ready.add(lane)
     this.#dispatch()
+  }
+
+  /** For a call that takes its place before its deadline and size are known. It may be shed now. */
+  update(ticket: Ticket<Item>, deadlineMs: number, bytes: number): void {
+    if (ticket.state !== 'waiting') return
+    ticket.lane.waitingBytes += bytes - ticket.bytes
+    this.#waitingBytes += bytes - ticket.bytes
+    ticket.bytes = bytes
+    ticket.deadlineMs = deadlineMs
+    this.#shedExcess(ticket.lane, this.#nowMs())
   }
 
   /** Lowering it does not affect running calls. */
@@ -173,7 +196,7 @@ export class FairQueue<Item> {
     let lane = tier.lanes.get(key)
     if (lane === undefined) {
       if (tier.lanes.size >= tier.sweepAtSize) this.#forgetIdleKeys(tier)
-      lane = new Lane(key, isUrgent)
+      lane = new Lane(key, isUrgent, this.#options.isAdaptive ? new BackendLimit() : undefined)
       tier.lanes.set(key, lane)
     }
     return lane
@@ -195,6 +218,7 @@ export class FairQueue<Item> {
   #mayStart(lane: Lane<Item>): boolean {
     const free = this.#concurrency - this.#running
     if (free <= 0 || lane.running >= this.#keyConcurrency) return false
+    if (lane.backend?.allows(lane.running, this.#context.runtime.clock) === false) return false
     if (this.#reserved === 0) return true
     const slowSlots = Math.max(1, this.#concurrency - this.#reserved)
     if (this.#isSlow(lane) && this.#runningSlow >= slowSlots) return false
@@ -205,6 +229,7 @@ export class FairQueue<Item> {
     const { lane } = ticket
     ticket.state = 'running'
     ticket.sinceMs = nowMs
+    lane.backend?.onStarted(nowMs)
     ticket.isSlow = this.#isSlow(lane)
     if (ticket.isSlow) this.#runningSlow += 1
     if (lane.running === 0) this.#busyKeys += 1
@@ -272,8 +297,8 @@ export class FairQueue<Item> {
     const nowMs = this.#nowMs()
     const ticket = (lane.isNewestFirst ? lane.newest : lane.oldest) as Ticket<Item>
     // The only waiter takes the slot from no one, so it may try its luck.
-    const neededMs = this.#waiting > 1 ? lane.neededMs : 0
-    if (nowMs + neededMs >= ticket.deadlineMs) {
+    const neededMs = this.#waiting > 1 ? lane.neededMs(ticket) : 0
+    if (nowMs + neededMs >= lane.dueMs(ticket)) {
       lane.isNewestFirst = !this.#options.isOrdered
       this.#shed(ticket, 'late')
       return
@@ -282,8 +307,29 @@ export class FairQueue<Item> {
     this.#start(ticket, nowMs)
   }
 
+  /**
+   * A caller that runs out of time shows that not all can be served in order. A remote one gives up before the deadline that we
+   * have computed for it. @returns whether it has run out of time.
+   */
+  #noteTimeout(ticket: Ticket<Item>, nowMs: number): boolean {
+    const { lane, arrivedMs } = ticket
+    if (nowMs - arrivedMs < 0.8 * (lane.dueMs(ticket) - arrivedMs)) return false
+    if (lane.waiting > 0 && !this.#options.isOrdered) lane.isNewestFirst = true
+    return true
+  }
+
+  #shedExcess(lane: Lane<Item>, nowMs: number): void {
+    if (this.#isDispatching) return
+    this.#shedLate(lane, nowMs)
+    while (this.#isOverfull()) this.#shed(this.#victimFor(lane), 'full')
+  }
+
   /** Refuses the last in line as soon as it is plain that its turn will come too late. */
   #shedLate(lane: Lane<Item>, nowMs: number): void {
+    // Later arrivals would bury it until its deadline.
+    const { newest } = lane
+    if (lane.isNewestFirst && newest && lane.isTooLateAsFirst(newest, nowMs))
+      this.#shed(newest, 'late')
     for (let last = lastInLine(lane); last && lane.isTooLateAsLast(last, nowMs); ) {
       if (lane.isNewestFirst || this.#options.isOrdered) this.#shed(last, 'late')
       else lane.isNewestFirst = true

@@ -1,4 +1,5 @@
 /** The calls of one key in a `FairQueue`: those that wait, in the order of their arrival, and how long recent ones took. */
+import type { BackendLimit } from './backend-limit.ts'
 
 export interface CallRequest {
   /** Calls compete by key: a procedure, a host or a tenant. */
@@ -15,8 +16,9 @@ export interface CallRequest {
 export class Ticket<Item> {
   readonly item: Item
   readonly lane: Lane<Item>
-  readonly deadlineMs: number
-  readonly bytes: number
+  readonly arrivedMs: number
+  deadlineMs: number
+  bytes: number
   state: 'waiting' | 'running' | 'ended' = 'ended'
   /** When it entered its state. */
   sinceMs: number
@@ -30,6 +32,7 @@ export class Ticket<Item> {
     this.lane = lane
     this.deadlineMs = request.deadlineMs ?? Number.POSITIVE_INFINITY
     this.bytes = request.bytes ?? 0
+    this.arrivedMs = nowMs
     this.sinceMs = nowMs
   }
 }
@@ -42,6 +45,7 @@ const standingAfterMs = 100
 export class Lane<Item> {
   readonly key: string
   readonly isUrgent: boolean
+  readonly backend: BackendLimit | undefined
   running = 0
   waiting = 0
   waitingBytes = 0
@@ -55,9 +59,10 @@ export class Lane<Item> {
   #samples = 0
   #backlogSinceMs = 0
 
-  constructor(key: string, isUrgent: boolean) {
+  constructor(key: string, isUrgent: boolean, backend: BackendLimit | undefined) {
     this.key = key
     this.isUrgent = isUrgent
+    this.backend = backend
   }
 
   add(ticket: Ticket<Item>): void {
@@ -95,9 +100,25 @@ export class Lane<Item> {
     this.meanMs += (tookMs - this.meanMs) * weight
   }
 
-  /** The time that a call should have left when it starts. The margin is for the way of its reply. */
-  get neededMs(): number {
-    return this.#samples < samplesMin ? 0 : 1.1 * this.meanMs + 2 * this.#deviationMs
+  /** The mean says nothing while it still has the times of an outage that is over. */
+  get #hasEstimate(): boolean {
+    return this.#samples >= samplesMin && this.meanMs <= 8 * this.lastTookMs
+  }
+
+  /** The deadline, or the earlier time at which its caller is likely to leave. */
+  dueMs({ arrivedMs, deadlineMs }: Ticket<Item>): number {
+    if (this.backend === undefined) return deadlineMs
+    return Math.min(deadlineMs, arrivedMs + this.backend.patienceMs)
+  }
+
+  /**
+   * The time that a call should have left when it starts. The margin is for the way of its reply, and for variation. It leaves
+   * the call half of its spare time, or times that vary widely would refuse every waiter.
+   */
+  neededMs(ticket: Ticket<Item>): number {
+    if (!this.#hasEstimate) return 0
+    const budgetMs = this.dueMs(ticket) - ticket.arrivedMs
+    return Math.min(1.1 * this.meanMs + 2 * this.#deviationMs, (this.meanMs + budgetMs) / 2)
   }
 
   /** How long the present backlog takes to start, at the present rate. */
@@ -105,9 +126,14 @@ export class Lane<Item> {
     return (this.waiting * this.meanMs) / Math.max(1, this.running)
   }
 
+  /** Whether this waiter would miss its deadline even if it were next. */
+  isTooLateAsFirst(ticket: Ticket<Item>, nowMs: number): boolean {
+    return this.#hasEstimate && nowMs + this.meanMs > this.dueMs(ticket)
+  }
+
   /** Whether this waiter would miss its deadline if all others of the key went first. */
   isTooLateAsLast(ticket: Ticket<Item>, nowMs: number): boolean {
-    if (this.#samples < samplesMin || nowMs - this.#backlogSinceMs < standingAfterMs) return false
-    return nowMs + this.backlogMs + this.neededMs > ticket.deadlineMs
+    if (!this.#hasEstimate || nowMs - this.#backlogSinceMs < standingAfterMs) return false
+    return nowMs + this.backlogMs + this.neededMs(ticket) > this.dueMs(ticket)
   }
 }

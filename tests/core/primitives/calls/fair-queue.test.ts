@@ -1,41 +1,7 @@
 import { expect, test } from 'vitest'
 import { CallSlots } from '../../../../src/core/primitives/calls/call-slots.ts'
 import { FairQueue } from '../../../../src/core/primitives/calls/fair-queue.ts'
-
-/** A clock and timers that move when the test says so. */
-function world() {
-  let nowMs = 0
-  const due = new Map()
-  const events = []
-  const sections = new Map()
-  const schedule = (delayMs, callback) => {
-    const atMs = Math.ceil(nowMs + delayMs)
-    const callbacks = due.get(atMs) ?? new Set()
-    due.set(atMs, callbacks.add(callback))
-    return { cancel: () => callbacks.delete(callback) }
-  }
-  return {
-    events,
-    sections,
-    runtime: { clock: { monotonicMs: () => nowMs }, timers: { schedule } },
-    observer: {
-      event: (name, fields) => events.push({ name, ...fields }),
-      count() {},
-      snapshot(name, read) {
-        sections.set(name, read)
-        return () => sections.delete(name)
-      },
-    },
-    pass(ms, eachMs = () => {}) {
-      for (const end = nowMs + ms; nowMs < end; ) {
-        nowMs += 1
-        for (const callback of due.get(nowMs) ?? []) callback()
-        due.delete(nowMs)
-        eachMs(nowMs)
-      }
-    },
-  }
-}
+import { world } from './world.ts'
 
 function server(limits) {
   const time = world()
@@ -115,6 +81,25 @@ test('the times of an outage refuse no call afterwards that finds a free slot', 
   expect(later.end).toBe('ok')
 })
 
+test('nor do they refuse a burst behind that call', () => {
+  const { burst, pass } = server({ concurrency: 1, isOrdered: true })
+  burst(10, 5_000)
+  pass(50_000)
+  const later = burst(100, 1, { timeoutMs: 500 })
+  pass(200)
+  expect(ended(later, 'ok')).toHaveLength(100)
+})
+
+test('times that vary widely do not refuse a burst', () => {
+  const { burst, call, pass } = server({ concurrency: 16 })
+  for (let index = 0; index < 16; index++) call(index % 2 === 0 ? 100 : 900)
+  pass(1_000)
+  burst(16, 120, { timeoutMs: 1_000 })
+  const waiters = burst(16, 120, { timeoutMs: 1_000 })
+  pass(500)
+  expect(ended(waiters, 'ok')).toHaveLength(16)
+})
+
 test('ten keys that hang one after the other leave slots for a healthy one', () => {
   const { burst, pass } = server({ concurrency: 128, reserved: 96, keyConcurrency: 48 })
   for (let index = 0; index < 10; index++) burst(80, 1e6, { key: `silent-${index}` })
@@ -159,6 +144,15 @@ test('an urgent call displaces an ordinary one, and starts first', () => {
   const urgent = call(10, { isUrgent: true })
   pass(30)
   expect([...ordinary, urgent].map((one) => one.startedMs ?? one.end)).toEqual([0, 20, 'full', 10])
+})
+
+test('urgent calls do not displace each other', () => {
+  const { burst } = server({ concurrency: 1, waitingMax: 1 })
+  expect(burst(3, 10, { isUrgent: true }).map(({ end }) => end)).toEqual([
+    undefined,
+    undefined,
+    'full',
+  ])
 })
 
 test('waiters that time out behind calls that hang raise one event, and have a gauge', () => {
