@@ -26,14 +26,14 @@ export interface Picker {
   ): Choice | undefined
 }
 
-/** `failed` is for failures of the endpoint: unreachable, overloaded, too late. `cancelled`: nothing is known about it. */
+/** `failed` is for failures of the endpoint: unreachable, broken, too late. `cancelled`: nothing is known about it. */
 export type CallResult = 'succeeded' | 'failed' | 'cancelled'
 
 /** Causes that balancers or rollouts take into account. */
 export const causes = {
   /** HTTP 4xx, or such a gRPC status. */
   rejected: 'rejected',
-  /** HTTP 429, or `RESOURCE_EXHAUSTED`. */
+  /** HTTP 429, `RESOURCE_EXHAUSTED`, or an RPC that was shed. */
   overloaded: 'overloaded',
   /** A client that sends no deadline has stopped waiting. */
   abandoned: 'abandoned',

@@ -208,7 +208,7 @@ export function rpcClient<P extends Procedures>(
 
   function run({ queuePlace: place }: CallOptions, plan: CallPlan): Promise<RpcResponse> {
     if (place === undefined) return calls.run(plan)
-    return place.untilFirst(plan.deadlineMs, plan.signals).then(() => {
+    return place.untilFirst(plan.deadlineMs, plan.parts.payload.length, plan.signals).then(() => {
       if (closed) throw new ClosedError('the client was closed')
       const readyUntilMs = Math.min(plan.deadlineMs, clock.monotonicMs() + waitForReadyMs)
       return calls.run({ ...plan, readyUntilMs })

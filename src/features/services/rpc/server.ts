@@ -14,7 +14,6 @@ import {
 } from '../../../core/errors/errors.ts'
 import { type Observer, silentObserver } from '../../../core/observability/observer.ts'
 import { requireInteger } from '../../../core/options/arguments.ts'
-import { captureContinuation } from '../../../core/runtime/lifecycle/continuation.ts'
 import { createDeadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
 import { getTimeSlice } from '../../../core/runtime/lifecycle/time-slice.ts'
 import type { ByteStream } from '../../../core/runtime/network.ts'
@@ -23,14 +22,14 @@ import type { NetworkTls } from '../../../core/runtime/tls/credentials.ts'
 import { type Codec, jsonCodec } from './codec.ts'
 import { type Keepalive, selfName } from './connection.ts'
 import { type KeyLeases, keyLock } from './ordering/key-lock.ts'
-import { orderedSuffix, type Request, requestFlag } from './request.ts'
+import { orderedSuffix, type Request } from './request.ts'
 import { OverloadedError, RpcProtocolError, UnimplementedError } from './rpc-error.ts'
 import { callAuthorizer, endWithCertificate } from './server/authorization.ts'
 import { withBurstPause } from './server/burst-pause.ts'
 import { type Drain, drainSessions } from './server/drain.ts'
 import { execute } from './server/execution.ts'
 import type { CallHistory } from './server/response-cache.ts'
-import { servedGroup } from './server/served-group.ts'
+import { keepPayload, servedGroup } from './server/served-group.ts'
 import { findMismatch, type ServingOptions, servedProcedures } from './server/served-procedures.ts'
 import type { ServedGroup, ServerSession } from './server/server-call.ts'
 import {
@@ -112,6 +111,8 @@ export interface ServerLimits {
 }
 
 const handshakeMs = 5_000
+/** Nothing tells when one of the open streams will end. */
+const streamRetryAfterMs = 20
 
 /** @throws {ConfigurationError} the address is taken. @throws {InvalidArgumentError} a limit. */
 export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Promise<RpcServer> {
@@ -159,24 +160,14 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     }
     const { group } = target
     if (!group.hasCapacityFor(call)) {
-      refuseOverloaded(call, group)
+      refuse(call, group, overloadedError(streamRetryAfterMs))
       return
     }
     call.served = target
     expiring.add(call)
     group.accepted(call)
-    if (target.leases === undefined) admit(call, group)
-    else lockKey(runtime, call, target.leases, group, admit, refuse)
-  }
-
-  function admit(call: ServerCall, group: ServedGroup): void {
-    const result = group.queue.offer(call, (call.request.flags & requestFlag.urgent) !== 0)
-    if (result === 'refused') refuseOverloaded(call, group)
-    if (result !== 'queued') return
-    // Copy it, so that a queued call does not keep the large receive buffer alive.
-    call.payload = call.payload.slice()
-    // The call that makes room for it must not pass on its async context.
-    call.resume = captureContinuation()
+    if (target.leases === undefined) group.admit(call)
+    else lockKey(runtime, call, target.leases, group, refuse)
   }
 
   function refuse(call: ServerCall, group: ServedGroup, error: HoldfastError): void {
@@ -184,12 +175,6 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     group.ended(call)
     call.session.fail(call, error, true)
     observer.count('rpcCallsRefused')
-  }
-
-  function refuseOverloaded(call: ServerCall, group: ServedGroup): void {
-    const retryAfterMs = group.queue.retryAfterMs()
-    const error = new OverloadedError('the server is overloaded', { details: { retryAfterMs } })
-    refuse(call, group, error)
   }
 
   function abandoned(call: ServerCall, reason: HoldfastError): void {
@@ -255,7 +240,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     draining,
     connections: sessions.size,
     running: sumOf(served, (group) => group.queue.running),
-    queued: sumOf(served, (group) => group.queue.queued),
+    queued: sumOf(served, (group) => group.queue.waiting),
     procedures: [...served.keys()],
   }))
 
@@ -264,6 +249,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     await listener.close()
     for (const session of [...sessions]) session.close(new ClosedError('the server was closed'))
     expiring.close()
+    for (const { group } of served.values()) group.queue.close()
     withdrawSnapshot()
   }
 
@@ -272,13 +258,19 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
     serve(service, handlers, serving = {}) {
       const { concurrencyMax = limits.concurrencyMax, streamsMax = 1_024 } = serving
       requireInteger('concurrencyMax', concurrencyMax, 1, 100_000)
-      const group: ServedGroup = servedGroup(runtime.timers, {
-        ...limits,
-        concurrencyMax,
-        streamsMax,
-        start,
-        displaced: (call) => refuseOverloaded(call, group),
-      })
+      const group: ServedGroup = servedGroup(
+        { runtime, observer },
+        {
+          service: service.name,
+          procedures: Object.keys(service.procedures).length,
+          queueMax: limits.queueMax,
+          concurrencyMax,
+          streamsMax,
+          leases: serving.leases,
+          start,
+          shed: (call, retryAfterMs) => refuse(call, group, overloadedError(retryAfterMs)),
+        },
+      )
       const { messageBytesMax } = limits
       const shared = { group, codec, messageBytesMax }
       for (const target of servedProcedures(service, handlers, serving, shared)) {
@@ -330,16 +322,20 @@ function lockKey(
   call: ServerCall,
   leases: KeyLeases,
   group: ServedGroup,
-  ready: (call: ServerCall, group: ServedGroup) => void,
   failed: (call: ServerCall, group: ServedGroup, error: HoldfastError) => void,
 ): void {
-  call.payload = call.payload.slice()
-  call.lock = keyLock(timers, leases, call.request.key ?? '', {
+  keepPayload(call)
+  const request = { key: call.request.key ?? '', deadlineMs: call.atMs, bytes: call.payload.length }
+  call.lock = keyLock(timers, leases, request, {
     acquired: () => call.session.requestConfirmation(call),
-    ready: () => ready(call, group),
+    ready: () => group.admit(call),
     failed: (error) => failed(call, group, error),
     lost: (reason) => abortSignal(call, reason),
   })
+}
+
+function overloadedError(retryAfterMs: number): OverloadedError {
+  return new OverloadedError('the server is overloaded', { details: { retryAfterMs } })
 }
 
 function sumOf(

@@ -206,7 +206,7 @@ function clientPart<P extends Procedures>(
   const name = registeredName(service)
   const { balancer = hasOrdered(service) ? hashedIfKeyed : powerOfTwo(), timeoutMs } = options
   const endpointsMax = subsetSize('client of', name, { ...options, balancer })
-  const queues = callQueues(runtime, name)
+  const queues = callQueues(node, name)
   const owner = `the client of "${name}"`
   const calls = trackCalls(node, owner)
   // A stream may be endless, so the node's other parts do not wait for it.
@@ -218,6 +218,7 @@ function clientPart<P extends Procedures>(
       await calls.drain(drainMs)
       await streams.drain(Math.max(0, Math.round(endMs - runtime.clock.monotonicMs())))
       rpc.close()
+      queues.close()
     },
   })
   const source = lazyEndpoints(node, name, options.endpoints, lifecycle.signal)

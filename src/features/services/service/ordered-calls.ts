@@ -1,8 +1,10 @@
 /** What a node adds for a service with ordered procedures: the leases of its keys, and the default balancer. */
 
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { CallSlots } from '../../../core/primitives/calls/call-slots.ts'
 import { leaseHolder } from '../../../core/primitives/lease/lease-holder.ts'
 import { type Balancer, consistentHash, powerOfTwo } from '../balancing/balancer.ts'
+import { keyLimits } from '../rpc/ordering/call-queues.ts'
 import type { KeyLeases } from '../rpc/ordering/key-lock.ts'
 import type { Procedures, Service } from '../rpc/service.ts'
 import { serviceHost } from './service-host.ts'
@@ -32,7 +34,13 @@ export async function keyLeases(
       node.emit('leaseLost', { name, key: path.slice(prefix.length), reason: message }),
   })
   serviceHost(node).keyHolders.add(holder)
-  return { confirmMs: ttlMs, acquire: (key, signal) => holder.acquire(prefix + key, { signal }) }
+  // A client sends one call of a key at a time, so those that wait here have no order.
+  const turns = new CallSlots(node, { ...keyLimits, name: `ordered/${name}` })
+  return {
+    confirmMs: ttlMs,
+    turns,
+    acquire: (key, signal) => holder.acquire(prefix + key, { signal }),
+  }
 }
 
 /** Clients can find servers without a registry, so nothing else shows that each server has leases of its own. */

@@ -76,8 +76,8 @@ export type Handlers<P extends Procedures> = {
 
 export interface ServeOptions<P extends Procedures = Procedures> {
   /**
-   * How many handlers run at once in this process. Another 1_024 calls wait, and further ones are rejected. 1 to
-   * 100_000.
+   * The most handlers that run at once in this process. Another 1_024 calls can wait. Those that cannot finish in time are
+   * rejected. 1 to 100_000.
    * @defaultValue 256
    */
   readonly concurrency?: number

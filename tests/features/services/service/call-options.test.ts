@@ -17,7 +17,6 @@ import { simulatedCertificate } from '../../../../src/api/testing/simulator.ts'
 import { LimitExceededError } from '../../../../src/core/errors/application-errors.ts'
 import { refuse } from '../../../../src/core/errors/errors.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
-import { createAdmission } from '../../../../src/features/services/rpc/server/admission.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
 
 const procedures = { echo: procedure<unknown, unknown>() }
@@ -170,15 +169,6 @@ describe('urgent calls', () => {
       expect([ran[1], ran.length]).toEqual(['urgent', 1_025])
     }),
   )
-
-  it('RP-9: do not displace each other', () => {
-    const queue = createAdmission({ concurrencyMax: 1, queueMax: 1, start() {}, displaced() {} })
-    expect([1, 2, 3].map((call) => queue.offer(call, true))).toEqual([
-      'started',
-      'queued',
-      'refused',
-    ])
-  })
 })
 
 describe('codec and compression', () => {

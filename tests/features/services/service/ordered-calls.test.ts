@@ -203,7 +203,7 @@ describe('ordered calls', () => {
       const cancel = new AbortController()
       setMaxListeners(0, cancel.signal)
       const options = { ...key, signal: cancel.signal }
-      const made = outcomes(Array.from({ length: 1_026 }, () => calls.add({}, options)))
+      const made = outcomes(Array.from({ length: 10_002 }, () => calls.add({}, options)))
       const other = calls.add({}, { key: 'b' })
       cancel.abort()
       expect((await made).slice(-2)).toEqual([

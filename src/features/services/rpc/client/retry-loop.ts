@@ -21,7 +21,7 @@ import { anySignal, isTimeout } from '../../../../core/runtime/lifecycle/shared-
 import { notifier } from '../../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
 import { sleep } from '../../../../core/runtime/sleep.ts'
-import type { Choice, EndpointFilter } from '../../balancing/picker.ts'
+import { type Choice, causes, type EndpointFilter } from '../../balancing/picker.ts'
 import type { Endpoint } from '../../endpoint.ts'
 import { noEndpoint } from '../../endpoint.ts'
 import { hasTimedOut } from '../../http/response-result.ts'
@@ -141,7 +141,7 @@ export function retryLoop(
       const isLacking = error instanceof UnimplementedError && error.outcome !== 'unknown'
       const isError = !isLacking && !isRefusal(error)
       const tookMs = clock.monotonicMs() - startedMs
-      if (!isAborted(plan)) choice.finish(toCallResult(error), tookMs, isError)
+      if (!isAborted(plan)) finishFailed(choice, error, tookMs, isError)
       else if (hasTimedOut(tookMs, plan.deadlineMs - startedMs)) choice.finish('failed', tookMs)
       else finishAborted(choice, plan, tookMs)
       tried.ids = new Set([...(tried.ids ?? []), choice.endpoint.id])
@@ -204,7 +204,9 @@ export function retryLoop(
     if (plan.streams?.inputBegun) return false
     const pauseMs = Math.max(policy.backoff(attempt), cappedRetryAfterMs(error))
     // An attempt that cannot end in time is not begun, nor a pause before one.
-    if (clock.monotonicMs() + pauseMs >= plan.deadlineMs || isAborted(plan)) return false
+    // An overloaded server asks for the length of its queue, in which the attempt may have to wait.
+    const neededMs = error instanceof OverloadedError ? 2 * pauseMs : pauseMs
+    if (clock.monotonicMs() + neededMs >= plan.deadlineMs || isAborted(plan)) return false
     if (!policy.budget.tryTake()) return false
     const signal = plan.signals.length === 0 ? undefined : anySignal(plan.signals)
     await sleep(timers, pauseMs, { signal }).catch(() => {})
@@ -277,11 +279,16 @@ function finishAnswered(choice: Choice, { streams }: CallPlan, tookMs: number): 
   })
 }
 
+/** An endpoint that sheds load works. It gets fewer calls, but its ejection would take capacity away when it is needed most. */
+function finishFailed(choice: Choice, error: unknown, tookMs: number, isError: boolean): void {
+  if (error instanceof OverloadedError) choice.finish('succeeded', tookMs, true, causes.overloaded)
+  else choice.finish(toCallResult(error), tookMs, isError)
+}
+
 /** What a failure says about the endpoint. A refusal by the application says that it works. */
 function toCallResult(error: unknown): Parameters<Choice['finish']>[0] {
   if (!isHoldfastError(error)) return 'failed'
   if (error.code === 'refused' || innerOutcomeOf(error) === 'invalid') return 'succeeded'
-  if (error instanceof OverloadedError) return 'failed'
   return error.code === 'limit-exceeded' || error.code === 'closed' ? 'cancelled' : 'failed'
 }
 

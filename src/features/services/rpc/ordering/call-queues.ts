@@ -9,6 +9,12 @@ import {
   InvalidArgumentError,
   LimitExceededError,
 } from '../../../../core/errors/errors.ts'
+import {
+  FairQueue,
+  type QueueContext,
+  type QueueLimits,
+} from '../../../../core/primitives/calls/fair-queue.ts'
+import type { Ticket } from '../../../../core/primitives/calls/lane.ts'
 import { anySignal } from '../../../../core/runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../../core/runtime/runtime.ts'
@@ -19,65 +25,99 @@ export interface QueuePlace {
   readonly signal: AbortSignal
   /**
    * Resolves when all earlier calls of the key have ended, or a signal has aborted.
-   * @throws {DeadlineExceededError}
+   * @throws {DeadlineExceededError | LimitExceededError}
    */
-  untilFirst(deadlineMs: number, signals: readonly AbortSignal[]): Promise<void>
+  untilFirst(deadlineMs: number, bytes: number, signals: readonly AbortSignal[]): Promise<void>
   leave(): void
 }
 
 export interface CallQueues {
   /** @throws {LimitExceededError} */
   enter(key: string): QueuePlace
+  close(): void
 }
 
-/** Calls behind the head, of one key and of all keys. */
-const waitingOfKeyMax = 1_024
-const waitingMax = 10_000
+/** The inputs that may wait in one queue. */
+export const waitingBytesMax: number = 64 * 1_024 * 1_024
+
+/** For the calls that wait for their keys, in a client and in a server. */
+export const keyLimits: Omit<QueueLimits, 'name'> = {
+  concurrency: Number.POSITIVE_INFINITY,
+  keyConcurrency: 1,
+  waitingMax: 10_000,
+  waitingBytesMax,
+}
+
+interface Waiter {
+  /** Aborts when the call is first, or shed. */
+  readonly decided: AbortController
+  error?: LimitExceededError
+}
+
 /** Without a reason, `abort` builds a stack trace. */
-const isFirst = 'first in its queue'
+const waitIsOver = 'the wait is over'
 
-export function callQueues({ clock, timers }: Runtime, service: string): CallQueues {
-  const queues = new Map<string, Set<AbortController>>()
-  let waiting = 0
+export function callQueues(
+  context: QueueContext & { readonly runtime: Runtime },
+  service: string,
+): CallQueues {
+  const { clock, timers } = context.runtime
+  const queue: FairQueue<Waiter> = new FairQueue(context, {
+    ...keyLimits,
+    name: `client/${service}`,
+    isOrdered: true,
+    start: ({ item }) => item.decided.abort(waitIsOver),
+    shed(ticket, reason) {
+      const why = reason === 'full' ? 'too many wait' : 'this one could not finish in time'
+      ticket.item.error = new LimitExceededError(
+        `ordered calls of "${service}" are made faster than they run: ${why}`,
+        { details: { retryAfterMs: queue.retryAfterMs(ticket) } },
+      )
+      ticket.item.decided.abort(waitIsOver)
+    },
+  })
 
-  function enter(key: string): QueuePlace {
-    const queue = queues.get(key) ?? new Set()
-    if (queue.size > waitingOfKeyMax || (queue.size > 0 && waiting >= waitingMax)) {
-      throw new LimitExceededError(
-        `too many ordered calls of "${service}" are waiting; the limits are ${waitingOfKeyMax} for a key and ${waitingMax} in all`,
+  async function untilFirst(
+    ticket: Ticket<Waiter>,
+    deadlineMs: number,
+    signals: readonly AbortSignal[],
+  ): Promise<void> {
+    const { item } = ticket
+    let isInTime = true
+    if (!item.decided.signal.aborted) {
+      const signal = anySignal([item.decided.signal, ...signals])
+      const timeoutMs = Math.max(0, deadlineMs - clock.monotonicMs())
+      await notifier(timers).wait({ timeoutMs, signal })
+      isInTime = signal.aborted && clock.monotonicMs() < deadlineMs
+    }
+    if (!isInTime) {
+      throw new DeadlineExceededError(
+        'not-applied',
+        'the deadline passed while the call waited for earlier calls of its key',
       )
     }
-    const first = new AbortController()
+    if (item.error !== undefined) throw item.error
+  }
+
+  function enter(key: string): QueuePlace {
+    const ticket = queue.offer({ decided: new AbortController() }, { key })
+    if (ticket.item.error !== undefined) throw ticket.item.error
     const left = new AbortController()
-    if (queue.size === 0) first.abort(isFirst)
-    else waiting += 1
-    queues.set(key, queue.add(first))
     return {
       key,
       signal: left.signal,
-      async untilFirst(deadlineMs, signals) {
-        if (first.signal.aborted) return
-        const signal = anySignal([first.signal, ...signals])
-        const timeoutMs = Math.max(0, deadlineMs - clock.monotonicMs())
-        await notifier(timers).wait({ timeoutMs, signal })
-        if (signal.aborted && clock.monotonicMs() < deadlineMs) return
-        throw new DeadlineExceededError(
-          'not-applied',
-          'the deadline passed while the call waited for earlier calls of its key',
-        )
+      untilFirst(deadlineMs, bytes, signals) {
+        queue.update(ticket, deadlineMs, bytes)
+        return untilFirst(ticket, deadlineMs, signals)
       },
       leave() {
-        if (!queue.delete(first)) return
         left.abort('the call has ended')
-        const [head] = queue
-        if (head === undefined) queues.delete(key)
-        else waiting -= 1
-        head?.abort(isFirst)
+        queue.leave(ticket)
       },
     }
   }
 
-  return { enter }
+  return { enter, close: () => queue.close() }
 }
 
 /** The place of one call, whose interceptors may set its key or send it several times. */

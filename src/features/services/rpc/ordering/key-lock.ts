@@ -6,13 +6,20 @@
  * sent, and has ended before that call can start. However late a request or a confirmation arrives, it cannot overtake.
  */
 import { errorMessage } from '../../../../core/errors/describe-error.ts'
-import { type HoldfastError, UnavailableError } from '../../../../core/errors/errors.ts'
+import {
+  type HoldfastError,
+  isHoldfastError,
+  UnavailableError,
+} from '../../../../core/errors/errors.ts'
+import type { CallSlots, Slot } from '../../../../core/primitives/calls/call-slots.ts'
 import type { HeldLease } from '../../../../core/primitives/lease/lease-holder.ts'
 import type { Timer, Timers } from '../../../../core/runtime/clock.ts'
 
 export interface KeyLeases {
   /** How long a lease is held for a caller that does not confirm. */
   readonly confirmMs: number
+  /** One call of a key at a time asks for the lease. The others wait here, where they can be shed. */
+  readonly turns: CallSlots
   acquire(key: string, signal: AbortSignal): Promise<HeldLease>
 }
 
@@ -43,10 +50,11 @@ export interface KeyLockEvents {
 export function keyLock(
   timers: Timers,
   leases: KeyLeases,
-  key: string,
+  request: { readonly key: string; readonly deadlineMs: number; readonly bytes: number },
   events: KeyLockEvents,
 ): KeyLock {
   const waiting = new AbortController()
+  let turn: Slot | undefined
   let lease: HeldLease | undefined
   let timer: Timer | undefined
   /** The call itself, and its running handlers. */
@@ -78,12 +86,24 @@ export function keyLock(
 
   function leave(): void {
     users -= 1
-    if (users === 0) void lease?.[Symbol.asyncDispose]()
+    if (users > 0) return
+    void lease?.[Symbol.asyncDispose]()
+    if (turn !== undefined) leases.turns.release(turn)
   }
 
-  leases
-    .acquire(key, waiting.signal)
-    .then(acquired, (cause) => fail(`the key could not be locked: ${errorMessage(cause)}`, cause))
+  async function lock(): Promise<void> {
+    const { signal } = waiting
+    turn = await leases.turns.acquire({ ...request, signal })
+    if (users === 0) return leases.turns.release(turn)
+    acquired(await leases.acquire(request.key, signal))
+  }
+
+  lock().catch((cause: unknown) => {
+    // It was shed, or its deadline has passed.
+    const isRefused = turn === undefined && isHoldfastError(cause)
+    if (!isRefused) fail(`the key could not be locked: ${errorMessage(cause)}`, cause)
+    else if (withdraw()) events.failed(cause)
+  })
 
   return {
     get token() {

@@ -16,6 +16,7 @@ import type { Observer } from '../../../../core/observability/observer.ts'
 import { rpcAttributes } from '../../../../core/observability/tracing/conventions.ts'
 import { childSpanOptions } from '../../../../core/observability/tracing/propagation.ts'
 import { shownType } from '../../../../core/options/arguments.ts'
+import type { CallEnd } from '../../../../core/primitives/calls/fair-queue.ts'
 import type { TimeSlice } from '../../../../core/runtime/lifecycle/time-slice.ts'
 import type { Codec } from '../codec.ts'
 import { type Intercepted, intercept } from '../interceptors.ts'
@@ -51,6 +52,7 @@ export async function execute(
   const { group, labels } = target
   const codec = target.codecOf(request.flags)
   let holdsSlot = true
+  let end: CallEnd = 'answered'
   try {
     // Always awaited: a context that the handler enters would otherwise stay on the connection.
     const input = await readInput(call, target, codec)
@@ -62,7 +64,7 @@ export async function execute(
       // An open stream may last for days: it counts towards `streamsMax` instead.
       holdsSlot = false
       context.liftDeadline(call)
-      group.queue.ended(context.nowMs() - call.startedMs)
+      group.release(call, call.abortedBy === undefined ? end : 'abandoned')
       const encode = (item: unknown): Uint8Array => codec.encode(item)
       await session.stream(call, requireStream(value, target), encode, target.stallMaxMs)
     } else if (!call.isFinished) {
@@ -70,6 +72,7 @@ export async function execute(
     }
     observer.count('rpcCallsServed', labels)
   } catch (error) {
+    if (!isRefusal(error)) end = 'failed'
     // Leaving is the ordinary end of an endless stream.
     const callerLeft = !holdsSlot && call.isFinished
     if (isRefusal(error) || callerLeft) observer.count('rpcCallsServed', labels)
@@ -79,7 +82,7 @@ export async function execute(
   } finally {
     if (holdsSlot) {
       const tookMs = context.nowMs() - call.startedMs
-      group.queue.ended(tookMs)
+      group.release(call, call.abortedBy === undefined ? end : 'abandoned')
       observer.measure('rpcServedMs', tookMs, labels)
     }
   }

@@ -1,23 +1,74 @@
 /**
- * The calls of one service on a server. Each service has its own concurrency limit, and can stop while others continue.
+ * The calls of one service on a server. Each service has its own queue and concurrency limit, and can stop while others continue.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../../core/errors/errors.ts'
+import { FairQueue, type QueueContext } from '../../../../core/primitives/calls/fair-queue.ts'
 import type { Timers } from '../../../../core/runtime/clock.ts'
+import { captureContinuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import { notifier } from '../../../../core/runtime/notifier.ts'
 import { CallTable } from '../call-table.ts'
-import { streamFlags } from '../request.ts'
-import { type AdmissionOptions, createAdmission } from './admission.ts'
+import { waitingBytesMax } from '../ordering/call-queues.ts'
+import type { KeyLeases } from '../ordering/key-lock.ts'
+import { requestFlag, streamFlags } from '../request.ts'
 import { abortCall, type ServedGroup, type ServerCall } from './server-call.ts'
 
+export interface GroupOptions {
+  readonly service: string
+  readonly procedures: number
+  readonly concurrencyMax: number
+  readonly queueMax: number
+  readonly streamsMax: number
+  readonly leases: KeyLeases | undefined
+  start(call: ServerCall): void
+  /** The call will not start. */
+  shed(call: ServerCall, retryAfterMs: number): void
+}
+
+/**
+ * The slots that one procedure leaves for the others, in case it hangs: a sixteenth, or one for each other procedure. More than
+ * a tenth would cost a service with one busy procedure too much of its capacity.
+ */
+function reservedSlots({ procedures, concurrencyMax }: GroupOptions): number {
+  if (procedures < 2) return 0
+  return Math.floor(Math.min(concurrencyMax / 10, Math.max(concurrencyMax / 16, procedures - 1)))
+}
+
 export function servedGroup(
-  timers: Timers,
-  options: AdmissionOptions<ServerCall> & { readonly streamsMax: number },
+  context: QueueContext & { readonly runtime: { readonly timers: Timers } },
+  options: GroupOptions,
 ): ServedGroup {
-  const queue = createAdmission(options)
+  const queue: FairQueue<ServerCall> = new FairQueue(context, {
+    name: `service/${options.service}`,
+    concurrency: options.concurrencyMax,
+    reserved: reservedSlots(options),
+    waitingMax: options.queueMax,
+    waitingBytesMax,
+    isAdaptive: true,
+    showsKeys: true,
+    start(ticket) {
+      ticket.item.ticket = ticket
+      options.start(ticket.item)
+    },
+    shed: (ticket) => options.shed(ticket.item, queue.retryAfterMs(ticket)),
+  })
   const calls = new CallTable<ServerCall>()
-  const idle = notifier(timers)
+  const idle = notifier(context.runtime.timers)
   let closing = false
   let streams = 0
+
+  function admit(call: ServerCall): void {
+    const ticket = queue.offer(call, {
+      key: call.served?.labels.procedure,
+      deadlineMs: call.atMs,
+      bytes: call.payload.length,
+      isUrgent: (call.request.flags & requestFlag.urgent) !== 0,
+    })
+    if (ticket.state !== 'waiting') return
+    call.ticket = ticket
+    keepPayload(call)
+    // The call that makes room for it must not pass on its async context.
+    call.resume = captureContinuation()
+  }
 
   function ended(call: ServerCall): void {
     if (!calls.delete(call)) return
@@ -27,7 +78,8 @@ export function servedGroup(
   }
 
   function withdraw(call: ServerCall): boolean {
-    if (!call.lock?.withdraw() && !queue.withdraw(call)) return false
+    if (call.ticket?.state === 'waiting') queue.leave(call.ticket)
+    else if (!call.lock?.withdraw()) return false
     ended(call)
     return true
   }
@@ -55,6 +107,13 @@ export function servedGroup(
       calls.set(call, call)
       if (isStreaming(call)) streams += 1
     },
+    admit,
+    release(call, end) {
+      if (call.ticket === undefined) return
+      // The deadline of a one-way call ends at its start, and an input stream takes as long as its caller likes.
+      const isTimed = !(call.request.flags & (requestFlag.oneWay | requestFlag.streamsInput))
+      queue.leave(call.ticket, isTimed ? end : 'untimed')
+    },
     withdraw,
     ended,
     async stop(timeoutMs) {
@@ -63,9 +122,16 @@ export function servedGroup(
       if (calls.size > 0) await idle.wait({ timeoutMs })
       const remaining = calls.values()
       for (const call of remaining) abandon(call)
+      queue.close()
+      options.leases?.turns.queue.close()
       return remaining.length
     },
   }
+}
+
+/** Copies it, so that a waiting call does not keep the large receive buffer alive. */
+export function keepPayload(call: ServerCall): void {
+  call.payload = call.payload.slice()
 }
 
 function isStreaming({ request }: ServerCall): boolean {

@@ -1,6 +1,8 @@
 /** One call on the server's side: what the procedure may know of it, and where its answer goes. */
 
 import type { HoldfastError } from '../../../../core/errors/errors.ts'
+import type { CallEnd, FairQueue } from '../../../../core/primitives/calls/fair-queue.ts'
+import type { Ticket } from '../../../../core/primitives/calls/lane.ts'
 import type { Continuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import type { Deadline } from '../../../../core/runtime/lifecycle/deadlines.ts'
 import type { Schema } from '../../../../core/values/schema.ts'
@@ -12,7 +14,6 @@ import type { Headers, Request } from '../request.ts'
 import { carryDeadline } from '../signal-deadline.ts'
 import type { ItemReader } from '../streaming/item-reader.ts'
 import type { ItemWriter } from '../streaming/item-writer.ts'
-import type { Admission } from './admission.ts'
 
 /** What a procedure is told beside its input. */
 export interface RpcCall {
@@ -72,6 +73,8 @@ export interface ServerCall extends Deadline {
   isFinished: boolean
   /** The handler was called, so no failure is `not-applied` any more. */
   hasStarted: boolean
+  /** Its place in the queue of its service, and then its slot. */
+  ticket: Ticket<ServerCall> | undefined
   /** Set while it waits in the queue. */
   resume: Continuation | undefined
   lock: KeyLock | undefined
@@ -131,13 +134,17 @@ export function abortSignal(call: ServerCall, reason: unknown): void {
 }
 
 export interface ServedGroup {
-  readonly queue: Admission<ServerCall>
+  readonly queue: FairQueue<ServerCall>
   readonly closing: boolean
   /** Calls that wait or are under way. */
   readonly active: number
   /** `false` for a streaming call beyond `streamsMax`. */
   hasCapacityFor(call: ServerCall): boolean
   accepted(call: ServerCall): void
+  /** Starts, queues or sheds it. */
+  admit(call: ServerCall): void
+  /** Frees its slot. */
+  release(call: ServerCall, end: CallEnd): void
   /** Ends a call that is still waiting for its key or in the queue. @returns `false` if it has started. */
   withdraw(call: ServerCall): boolean
   /** Answered, refused or abandoned. */

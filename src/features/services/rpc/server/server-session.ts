@@ -67,6 +67,7 @@ export function serverSession(
       caller: session.caller,
       isFinished: false,
       hasStarted: false,
+      ticket: undefined,
       resume: undefined,
       lock: undefined,
       reader: undefined,
