@@ -20,6 +20,12 @@ export interface RateStore {
   prepare?(): Promise<void>
 
   /**
+   * A number that grows whenever a request is answered while others wait in this process for a connection. It tells a backlog
+   * from a server that is down.
+   */
+  queueProgress?(): number
+
+  /**
    * Consumes from all these limits, or from none. Calls in one tick of the event loop are batched.
    * @param requests 1 to 20, with different keys.
    */

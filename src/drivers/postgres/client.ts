@@ -86,6 +86,8 @@ export interface PostgresConnection extends PostgresStatements {
   adapt<Row = unknown>(columns?: readonly string[]): Promise<SessionDefaults & Row>
   /** From now on, `check` precedes each statement on its connection. */
   beforeStatement(check: ConnectionCheck): void
+  /** How many statements have succeeded while others waited for a connection. */
+  queueProgress(): number
   /** Opens connections whose session state lasts, unless they go through a pooler. */
   readonly sessions: SessionSource
   /** Reports failures of the stores' background work. */
@@ -216,6 +218,7 @@ export function createPostgresConnection(
       requireOpen()
       return notifications.listen(channel, listener)
     },
+    queueProgress: connections.queueProgress,
     isListening: notifications.isListening,
     async adapt<Row>(columns: readonly string[] = []) {
       const text = inSchema([defaultsQuery, ...columns].join(', '), schema)

@@ -10,6 +10,10 @@ import type {
   CacheClaim,
   CacheStore,
 } from '../../core/ports/data/cache-store.ts'
+import {
+  createResponseLimit,
+  isStoreOverloaded,
+} from '../../core/primitives/calls/response-limit.ts'
 import { withoutContext } from '../../core/runtime/lifecycle/continuation.ts'
 import type { CacheContext } from './context.ts'
 import type { Cleanup } from './entries/cleanup.ts'
@@ -17,7 +21,6 @@ import type { NearTier } from './near-tier.ts'
 import type { CircuitState } from './store/circuits.ts'
 import { type CallKind, createStoreHealth } from './store/health.ts'
 import { createPendingDrops } from './store/pending-drops.ts'
-import { createResponseLimit } from './store/response-limit.ts'
 
 type Operation<Result> = (store: CacheStore) => Promise<Result>
 
@@ -56,7 +59,8 @@ export function createSharedTier(
 ): SharedTier {
   const { node, name, stopped } = context
   const { runtime } = node
-  const limit = createResponseLimit(runtime, timeoutMs)
+  const subject = `the store of the cache "${name}"`
+  const limit = createResponseLimit(node, { subject, timeoutMs, hasSeveralServers: true })
   const health = createStoreHealth(context)
   const drops = createPendingDrops(context, byServer, async (keys) => {
     await call('write', (target) => target.drop(name, keys), keys[0])
@@ -103,7 +107,8 @@ export function createSharedTier(
       health.succeeded(kind, route)
       return result
     } catch (cause) {
-      if (!stopped.aborted && outcomeOf(cause) !== 'invalid') health.failed(kind, route, cause)
+      const isServerAtFault = outcomeOf(cause) !== 'invalid' && !isStoreOverloaded(cause)
+      if (!stopped.aborted && isServerAtFault) health.failed(kind, route, cause)
       throw cause
     }
   }

@@ -5,7 +5,10 @@
 import { InvalidArgumentError, isRefusal, outcomeOf } from '../../core/errors/errors.ts'
 import { escapedError, markCrossed, throwIfRefusal } from '../../core/errors/inner-outcome.ts'
 import { shownType } from '../../core/options/arguments.ts'
-import type { HoldfastNode } from '../../core/ports/node.ts'
+import {
+  createResponseLimit,
+  isStoreOverloaded,
+} from '../../core/primitives/calls/response-limit.ts'
 import { timeoutExecutor } from '../../core/resilience/timeout.ts'
 import { limitCall } from '../../core/runtime/lifecycle/calls/call-limit.ts'
 import { copyValue } from '../../core/values/copy-value.ts'
@@ -99,7 +102,7 @@ export function createSource<Value>(
     }),
   )
   const find =
-    saveEveryMs === undefined ? createLeftoverLookup(node, unsaved, timeoutMs) : unsaved.get
+    saveEveryMs === undefined ? createLeftoverLookup(context, unsaved, timeoutMs) : unsaved.get
   const latest = preferUnsaved({ load, loadAll }, (key) => find(storedKey(key)))
   if (saveEveryMs === undefined) {
     return {
@@ -193,11 +196,14 @@ const pauseMs = 5_000
  * them. While none is known, the cache does not depend on the node's records.
  */
 function createLeftoverLookup(
-  { runtime }: HoldfastNode,
+  { node, name }: CacheContext,
   journal: Journal,
   timeoutMs: number,
 ): (key: string) => Promise<StoredValue | undefined> {
-  const timed = timeoutExecutor(runtime, {
+  const { runtime } = node
+  const store = {}
+  const limit = createResponseLimit(node, {
+    subject: `the journal of the cache "${name}"`,
     timeoutMs: Math.min(lookupTimeoutMs, Math.ceil(timeoutMs / 5)),
   })
   let retryAtMs = 0
@@ -205,8 +211,10 @@ function createLeftoverLookup(
     if (journal.hasValues()) return journal.get(key)
     if (runtime.clock.monotonicMs() < retryAtMs) return undefined
     try {
-      return await timed.execute(() => journal.get(key))
+      return await limit(store, journal.get(key))
     } catch (error) {
+      // The source may lack a value that the journal has.
+      if (isStoreOverloaded(error)) throw error
       // The journal's polls report an outage. Records that can never work hold no journal.
       const isPermanent = outcomeOf(error) === 'invalid'
       retryAtMs = isPermanent ? Number.POSITIVE_INFINITY : runtime.clock.monotonicMs() + pauseMs

@@ -30,7 +30,7 @@ export function hitCounters(node: HoldfastNode, name: string): (...scope: unknow
     }
     return {
       hit: async (key, windowMs, penalty) =>
-        await rates.count({
+        await rates.count(prefix, {
           kind: 'hit',
           key: storedKey(key),
           windowMs: toDurationMs(windowMs),
@@ -40,7 +40,7 @@ export function hitCounters(node: HoldfastNode, name: string): (...scope: unknow
             forMs: toDurationMs(penalty.forMs),
           },
         }),
-      apply: async (kind, key) => rates.count({ kind, key: storedKey(key) }),
+      apply: async (kind, key) => rates.count(prefix, { kind, key: storedKey(key) }),
     }
   }
 }

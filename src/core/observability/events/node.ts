@@ -12,6 +12,9 @@ export const node: Section = {
   overloadStarted: warn(
     '{queue} is overloaded and refuses calls[ of {key}], because {cause}; {running} run and {waiting} wait',
   ),
+  storeOverloaded: warn(
+    '{subject} is answering, but some calls have waited too long for it and were given up',
+  ),
   nodeNotStarted: warn('node.start() was not called: [{waiting} ]will not run until it is'),
   nodeDuplicated: warn(
     'another node of {namespace} in this process already runs {part}, perhaps with older code. If a framework evaluates the module again, pass singleton: true to holdfast(); if you want two nodes, pass singleton: false',

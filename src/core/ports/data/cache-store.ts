@@ -60,6 +60,12 @@ export interface CacheStore {
   /** Which of the `servers` has a key, if that is known. The empty key stands for the change log of the space. */
   serverOf?(space: string, key: string): string | undefined
 
+  /**
+   * A number that grows whenever a request is answered while others wait in this process for a connection. It tells a backlog
+   * from a server that is down.
+   */
+  queueProgress?(): number
+
   /** Creates tables, which can take longer than a cache allows for a call. The other methods do not require it. Idempotent. */
   prepare?(): Promise<void>
 

@@ -20,13 +20,12 @@ import { checkOptionNames, optionNames } from '../../options/option-names.ts'
 import { checkCallOptions } from '../../options/signal-option.ts'
 import type { HoldfastNode, Part, Waiting } from '../../ports/node.ts'
 import { type RateAsk, type RateLeft, rateDurationMaxMs } from '../../ports/rate-store.ts'
-import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
 import { processWide } from '../../runtime/modules/process-wide.ts'
 import { componentOf, offerTargets } from '../overrides/targets.ts'
 import { type GuardedRates, getRates } from './guarded-rates.ts'
-import { Fallback, type Outage } from './outage.ts'
+import { Fallback, type Outage, outageRetryMs } from './outage.ts'
 import { capacityOf, overriddenRate, type Rate, requireRate } from './rate.ts'
-import { createWaitQueues } from './wait-queues.ts'
+import { createWaitQueues, sum, type WaitedLimit } from './wait-queues.ts'
 
 const names = optionNames<LimiterOptions>({ rate: true, outage: true })
 
@@ -63,7 +62,7 @@ export interface Allowance {
   readonly remaining: number
   /** The time until the same cost would be allowed, if no other caller takes it first. 0 if it was allowed. */
   readonly retryAfterMs: number
-  /** `false` if the engine was unavailable and `outage` decided. */
+  /** `false` if the engine was unavailable and `outage` decided, or if this process refused the call in a flood. */
   readonly counted: boolean
   /** The `rate` that was passed to `take`, for `rateLimitHeaders`. */
   readonly rate?: Rate
@@ -91,7 +90,7 @@ export interface BlockOptions {
 
 export interface WaitOptions extends TakeOptions, Waiting {
   /**
-   * The longest wait. A request to the engine still gets a second, after which `outage` decides. 0 to 86_400_000.
+   * The longest wait. A request to the engine is still awaited, and `outage` decides after a second of silence. 0 to 86_400_000.
    * @defaultValue until `signal` aborts
    */
   readonly waitMs?: number
@@ -108,7 +107,7 @@ export interface Limiter {
   take(key: string, options?: TakeOptions): Promise<Allowance>
   /**
    * Waits until the limit allows the cost, and consumes it. Callers of one key in one process are served in FIFO order.
-   * @throws `limit-exceeded`: `waitMs` would not be enough, or 10_000 calls are already waiting.
+   * @throws `limit-exceeded`: `waitMs` would not be enough, or 10_000 calls are already waiting and this key has the most.
    */
   wait(key: string, options?: WaitOptions): Promise<void>
   /**
@@ -175,10 +174,22 @@ function limiterPart(
   const { clock } = node.runtime
   const rates = getRates(node)
   const keyPrefix = `${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`
-  const waitQueues = createWaitQueues(node.runtime, rates.signal)
   const fallback = new Fallback(outage)
   const counts = { allowed: 0, refused: 0 }
   let rate = codeRate
+  const waited: WaitedLimit = {
+    async take(key, costs, callRate, leftMs) {
+      const options = { cost: sum(costs), rate: callRate }
+      const allowance = await takeFrom([[part, key, options]], options, leftMs)
+      if (allowance.allowed) counts.allowed += costs.length - 1
+      const isBlocked = fallback.blockedMs(keyPrefix + key, clock.monotonicMs()) > 0
+      return { ...allowance, isBlocked }
+    },
+    refund: (key, { cost, rate: callRate }) =>
+      part.refund(key, { cost, rate: callRate }).catch(ignoreClosed),
+    capacityOf: (callRate) => capacityOf(callRate ?? rate),
+  }
+  const waitQueues = createWaitQueues(node, name, waited, rates.signal)
   const withdraw = node.observer.snapshot(`limits/${name}`, () => ({
     name,
     ...rate.rule,
@@ -225,21 +236,12 @@ function limiterPart(
       return callRate === undefined ? allowance : { ...allowance, rate: callRate }
     },
     async wait(key, options) {
-      const request = toRequest(key, costOf(options), options?.rate)
+      const cost = costOf(options)
+      toRequest(key, cost, options?.rate)
       checkCallOptions(node, subjects.wait, options, waitNames)
       const { waitMs, signal } = options ?? {}
       if (waitMs !== undefined) requireInteger('waitMs', waitMs, 0, 86_400_000)
-      const undo = ({ allowed, counted }: Allowance): unknown =>
-        allowed &&
-        counted &&
-        part.refund(key, { cost: request.cost, rate: options?.rate }).catch(ignoreClosed)
-      const limit = { subject: subjects.wait, signal, outcome: 'not-applied', undo } as const
-      await waitQueues.run(key, { waitMs, signal }, async (leftMs) => ({
-        ...(await limitCall(node.runtime, limit, () =>
-          takeFrom([[part, key, options]], options, leftMs),
-        )),
-        isBlocked: fallback.blockedMs(request.key, clock.monotonicMs()) > 0,
-      }))
+      await waitQueues.wait(key, { cost, rate: options?.rate, waitMs, signal })
     },
     async refund(key, options) {
       const request = toRequest(key, costOf(options), options?.rate)
@@ -270,6 +272,7 @@ function limiterPart(
     async stop() {
       withdraw()
       withdrawTarget()
+      waitQueues.close()
     },
     async [Symbol.asyncDispose]() {},
   }
@@ -339,6 +342,11 @@ async function takeFrom(
     })
     tally(limits, result.allowed)
     return toAllowance(result.limits, result.allowed, true)
+  }
+
+  if (result === 'shed') {
+    tally(limits, false)
+    return { allowed: false, remaining: 0, retryAfterMs: outageRetryMs, counted: false }
   }
 
   const left = limits.map(({ request, fallback, clock }) =>

@@ -1,101 +1,227 @@
 /**
  * FIFO waiting for a rate limit within one process. Only the first waiter of a key queries the store, so waiters do not
- * compete for the same tokens. A waiter that gives up has consumed nothing.
+ * compete for the same tokens. It takes for as many of those behind it as the last answer had room for. A waiter that gives up
+ * has consumed nothing.
  */
 
 import { CancelledError, LimitExceededError } from '../../errors/errors.ts'
-import { anySignal } from '../../runtime/lifecycle/shared-signal.ts'
+import type { HoldfastNode } from '../../ports/node.ts'
+import { FairQueue } from '../../primitives/calls/fair-queue.ts'
+import type { Ticket } from '../../primitives/calls/lane.ts'
+import { onAbort } from '../../runtime/lifecycle/shared-signal.ts'
 import { type Notifier, notifier } from '../../runtime/notifier.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Rate } from './rate.ts'
+
+export interface Wait {
+  readonly cost: number
+  readonly rate: Rate | undefined
+  readonly waitMs: number | undefined
+  readonly signal: AbortSignal | undefined
+}
+
+export interface WaitedLimit {
+  /** Takes the costs of several waiters, or none of them. */
+  take(
+    key: string,
+    costs: readonly number[],
+    rate: Rate | undefined,
+    leftMs: number,
+  ): Promise<{
+    readonly allowed: boolean
+    readonly counted: boolean
+    readonly remaining: number
+    readonly retryAfterMs: number
+    readonly isBlocked: boolean
+  }>
+  refund(key: string, wait: Wait): Promise<unknown>
+  capacityOf(rate: Rate | undefined): number
+}
 
 export interface WaitQueues {
-  /** Waits until the caller is first in the queue, and then repeats `attempt` until it is allowed. */
-  run(
-    key: string,
-    limits: { readonly waitMs: number | undefined; readonly signal: AbortSignal | undefined },
-    attempt: (leftMs: number) => Promise<{
-      readonly allowed: boolean
-      readonly retryAfterMs: number
-      readonly isBlocked: boolean
-    }>,
-  ): Promise<void>
+  wait(key: string, wait: Wait): Promise<void>
   /** Makes the first waiter of the key try again now. */
   wake(key: string): void
   wakeAll(): void
+  close(): void
 }
 
-/** The limit for one limiter, across all keys. */
+interface Waiter extends Wait {
+  readonly endMs: number
+  hasEnded: boolean
+  resolve(): void
+  reject(error: unknown): void
+}
+
+interface Line {
+  first: Ticket<Waiter> | undefined
+  readonly wakes: Notifier
+  /** The limit has refused the first waiter, which now sleeps. */
+  isHeldUp: boolean
+  /** Their time ran out during a request. They stay only if its answer has room for them. */
+  readonly overdue: Set<Waiter>
+}
+
+/** For one limiter, behind the first of each key. */
 const waitersMax = 10_000
+const keysMax = 100_000
 
 /** A block can be long, and another process can end it. */
 const blockPollMs = 1_000
 
 /** @param stopped ends all waits. */
 export function createWaitQueues(
-  runtime: Pick<Runtime, 'clock' | 'timers'>,
+  node: HoldfastNode,
+  name: string,
+  limit: WaitedLimit,
   stopped: AbortSignal,
 ): WaitQueues {
-  const { clock, timers } = runtime
-  const queues = new Map<string, Set<Notifier>>()
-  let waiting = 0
+  const { clock, timers, tasks } = node.runtime
+  const lines = new Map<string, Line>()
+  const queue = new FairQueue<Waiter>(node, {
+    name: `limiter/${name}`,
+    concurrency: keysMax,
+    keyConcurrency: 1,
+    waitingMax: waitersMax,
+    isOrdered: true,
+    start(first) {
+      const { key } = first.lane
+      const known = lines.get(key)
+      const line = known ?? { first, wakes: notifier(timers), isHeldUp: false, overdue: new Set() }
+      line.first = first
+      if (known) return
+      lines.set(key, line)
+      void serve(key, line)
+    },
+    shed: ({ item }) =>
+      item.reject(
+        new LimitExceededError(
+          `${waitersMax} calls are already waiting for this limiter, and this key has the most`,
+        ),
+      ),
+  })
 
-  function join(key: string): { readonly line: Set<Notifier>; readonly turn: Notifier } {
-    if (waiting >= waitersMax) {
-      throw new LimitExceededError(`${waitersMax} calls are already waiting for this limiter`)
+  /** Runs until the key has no waiter. It never rejects. */
+  async function serve(key: string, line: Line): Promise<void> {
+    for (let room = 0; line.first?.state === 'running'; ) {
+      const waiters = fitting(line.first, Math.min(room, limit.capacityOf(line.first.item.rate)))
+      const [first] = waiters
+      try {
+        line.wakes.clear()
+        const costs = waiters.map(({ cost }) => cost)
+        const answer = await limit.take(key, costs, first.rate, first.endMs - clock.monotonicMs())
+        // A group that was refused competes with other processes, so the next one leaves them a part.
+        room = answer.allowed ? answer.remaining : Math.min(answer.remaining, sum(costs)) / 2
+        if (answer.allowed) grant(key, waiters, answer.counted)
+        else if (waiters.length > 1) continue
+        if (answer.counted || !answer.allowed) endOverdue(key, line, room, answer.retryAfterMs)
+        if (answer.allowed || first.hasEnded) continue
+        const pauseMs = Math.max(1, answer.retryAfterMs)
+        if (clock.monotonicMs() + pauseMs > first.endMs) throw waitExceededError(key, pauseMs)
+        line.isHeldUp = true
+        const timeoutMs = answer.isBlocked ? Math.min(pauseMs, blockPollMs) : pauseMs
+        await line.wakes.wait({ timeoutMs })
+        line.isHeldUp = false
+      } catch (error) {
+        first.reject(error)
+      }
     }
-    const queue = queues.get(key) ?? new Set()
-    const waiter = notifier(timers)
-    queues.set(key, queue.add(waiter))
-    waiting += 1
-    return { line: queue, turn: waiter }
+    lines.delete(key)
   }
 
-  function leave(key: string, queue: Set<Notifier>, waiter: Notifier): void {
-    waiting -= 1
-    queue.delete(waiter)
-    const [next] = queue
-    if (next === undefined) queues.delete(key)
-    else next.notify()
+  function grant(key: string, waiters: readonly Waiter[], isCounted: boolean): void {
+    for (const waiter of waiters) {
+      if (!waiter.hasEnded) waiter.resolve()
+      else if (isCounted) {
+        const refund = async (): Promise<void> => void (await limit.refund(key, waiter))
+        tasks.spawn(`the refund after a wait for the limiter "${name}"`, refund)
+      }
+    }
   }
 
-  const wake = (key: string): void => queues.get(key)?.values().next().value?.notify()
+  function wait(key: string, options: Wait): Promise<void> {
+    const { waitMs, signal } = options
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted) throw cancelledError(signal)
+      let ticket: Ticket<Waiter> | undefined
+      function end(): void {
+        if (waiter.hasEnded) return
+        waiter.hasEnded = true
+        timer?.cancel()
+        for (const unlisten of listeners) unlisten?.()
+        const line = lines.get(key)
+        line?.overdue.delete(waiter)
+        if (line?.first?.item === waiter) line.wakes.notify()
+        if (ticket) queue.leave(ticket)
+      }
+      function expire(): void {
+        const line = lines.get(key)
+        if (line === undefined || (line.isHeldUp && line.first?.item !== waiter))
+          waiter.reject(waitExceededError(key, 0))
+        else line.overdue.add(waiter)
+      }
+      const waiter: Waiter = {
+        ...options,
+        endMs: clock.monotonicMs() + (waitMs ?? Number.POSITIVE_INFINITY),
+        hasEnded: false,
+        resolve() {
+          resolve()
+          end()
+        },
+        reject(error) {
+          reject(error)
+          end()
+        },
+      }
+      const timer = waitMs === undefined ? undefined : timers.schedule(waitMs, expire)
+      const listeners = [
+        onAbort(stopped, () => waiter.reject(stopped.reason)),
+        signal && onAbort(signal, () => waiter.reject(cancelledError(signal))),
+      ]
+      ticket = queue.offer(waiter, { key })
+      if (waiter.hasEnded) queue.leave(ticket)
+    })
+  }
+
+  const wake = (key: string): void => lines.get(key)?.wakes.notify()
 
   return {
+    wait,
     wake,
     wakeAll() {
-      for (const key of queues.keys()) wake(key)
+      for (const key of lines.keys()) wake(key)
     },
-    async run(key, { waitMs = Number.POSITIVE_INFINITY, signal: callerSignal }, attempt) {
-      const signal = callerSignal === undefined ? stopped : anySignal([callerSignal, stopped])
-      const endMs = clock.monotonicMs() + waitMs
-      const { line, turn } = join(key)
-      const pause = async (pauseMs: number, pollMs = pauseMs): Promise<void> => {
-        const leftMs = endMs - clock.monotonicMs()
-        if (pauseMs > leftMs && pauseMs < Number.POSITIVE_INFINITY)
-          throw waitExceededError(key, pauseMs)
-        const timeoutMs = Math.min(pauseMs, pollMs, leftMs)
-        await turn.wait(timeoutMs === Number.POSITIVE_INFINITY ? { signal } : { signal, timeoutMs })
-        if (stopped.aborted) throw stopped.reason
-        if (signal.aborted) {
-          throw new CancelledError('the wait was aborted', { cause: signal.reason })
-        }
-      }
-      try {
-        while (line.values().next().value !== turn) {
-          if (clock.monotonicMs() >= endMs) throw waitExceededError(key, 0)
-          await pause(Number.POSITIVE_INFINITY)
-        }
-        for (;;) {
-          const { allowed, retryAfterMs, isBlocked } = await attempt(endMs - clock.monotonicMs())
-          if (allowed) return
-          await pause(Math.max(1, retryAfterMs), isBlocked ? blockPollMs : undefined)
-        }
-      } finally {
-        leave(key, line, turn)
-      }
-    },
+    close: () => queue.close(),
   }
 }
+
+/** The first waiter, and those behind it that have its rate, as far as their costs fit in `room`. */
+function fitting(first: Ticket<Waiter>, room: number): [Waiter, ...Waiter[]] {
+  const waiters: [Waiter, ...Waiter[]] = [first.item]
+  let left = room - first.item.cost
+  for (let next = first.lane.oldest; next !== undefined; next = next.newer) {
+    if (next.item.cost > left || !isSameRate(next.item.rate, first.item.rate)) break
+    left -= next.item.cost
+    waiters.push(next.item)
+  }
+  return waiters
+}
+
+const isSameRate = (one: Rate | undefined, other: Rate | undefined): boolean =>
+  one === other || JSON.stringify(one?.rule) === JSON.stringify(other?.rule)
+
+function endOverdue(key: string, { first, overdue }: Line, room: number, retryMs: number): void {
+  if (overdue.size === 0 || first === undefined) return
+  const next = new Set(first.item.cost <= room && retryMs === 0 ? fitting(first, room) : [])
+  for (const waiter of overdue) {
+    if (!next.has(waiter)) waiter.reject(waitExceededError(key, retryMs))
+  }
+}
+
+export const sum = (costs: readonly number[]): number =>
+  costs.reduce((total, cost) => total + cost, 0)
+
+const cancelledError = ({ reason: cause }: AbortSignal): CancelledError =>
+  new CancelledError('the wait was aborted', { cause })
 
 function waitExceededError(key: string, retryAfterMs: number): LimitExceededError {
   const shown = key.length > 60 ? `${key.slice(0, 60)}…` : key

@@ -218,7 +218,8 @@ export function mysqlCache(
       }
     },
   }
-  return { ...cacheStore(engine, timers, connection.outages), prepare: ensureTables }
+  const { queueProgress } = connection.connections
+  return { ...cacheStore(engine, timers, connection.outages), prepare: ensureTables, queueProgress }
 }
 
 function afterWrite(error: unknown): never {

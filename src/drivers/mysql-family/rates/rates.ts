@@ -61,5 +61,6 @@ export function mysqlRates(
       return lastResults(requests, (index) => results[index])
     }),
   }
-  return { ...rateStore(engine, timers), prepare: connection.prepare }
+  const { queueProgress } = connection.connections
+  return { ...rateStore(engine, timers), prepare: connection.prepare, queueProgress }
 }

@@ -65,6 +65,8 @@ export interface CheckedConnections {
   ): Promise<Value>
   /** A connection for a series of statements, without a probe or a timeout. It is a spare one if the pool is busy. */
   take(): Promise<Checkout>
+  /** How many statements have succeeded while others waited for a connection. */
+  queueProgress(): number
   /** Cancels the statements in flight. The user's pool stays open. Never rejects. */
   close(): Promise<void>
 }
@@ -280,6 +282,7 @@ export function createCheckedConnections(
 
   return {
     use,
+    queueProgress: source.queueProgress,
     async take() {
       if (isClosed) throw new ClosedError(`the connection to ${product} was closed`)
       return source.take(false)

@@ -35,6 +35,8 @@ export interface ConnectionSource {
   takeExtra(): Promise<Checkout>
   /** How many connections are open, as far as the pool tells. */
   openCount(): number
+  /** How many statements have succeeded while others waited for a connection. */
+  queueProgress(): number
   close(): void
 }
 
@@ -62,6 +64,7 @@ export function withSpareConnections(
   const overflow = overflowSlots()
   let spares: ReturnType<CorePool['promise']> | undefined
   let sparesInUse = 0
+  let progress = 0
   let suspendedUntilMs = 0
   let isClosed = false
 
@@ -70,6 +73,7 @@ export function withSpareConnections(
     return {
       connection,
       release(isReusable) {
+        if (isReusable && waiting.ordinary.length > 0) progress += 1
         if (isReusable) connection.release()
         else connection.destroy()
         onRelease?.()
@@ -173,6 +177,7 @@ export function withSpareConnections(
         return checkOut(pool)
       })
     },
+    queueProgress: () => progress,
     openCount: () =>
       (core?._allConnections.length ?? 0) +
       ((spares && corePool(spares))?._allConnections.length ?? 0),

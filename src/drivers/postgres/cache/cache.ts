@@ -191,7 +191,8 @@ export function postgresCache(
         }),
       ),
   }
-  return cacheStore(engine, timers, connection.outages)
+  const { outages, queueProgress } = connection
+  return { ...cacheStore(engine, timers, outages), queueProgress }
 }
 
 function toCacheResult(row: ValueRow | undefined): CacheAnswer {

@@ -47,6 +47,8 @@ export interface Dispatcher {
     work: (connection: BorrowedConnection) => Promise<Result>,
     kind: StatementKind,
   ): Promise<Result>
+  /** How many statements have succeeded while others waited for a connection. */
+  queueProgress(): number
   /** Closes the driver's own idle connections. */
   closeIdle(): void
   /** Cancels the statements in flight. */
@@ -264,6 +266,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const inFlight = trackStatements(timers)
   /** The wait queues by priority: overdue, urgent, normal. Each overdue statement has its own list of lanes. */
   const [overdue, ...queues] = [new Set<Waiter>(), new Set<Waiter>(), new Set<Waiter>()] as const
+  let progress = 0
 
   /** Statements wait only while the driver's own connections are busy, so a release always calls this again. */
   function startWaiters(): void {
@@ -346,6 +349,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
           const result = await running.response
           if (isExpired) return
           resolve(result)
+          if (queues[1].size > 0) progress += 1
           outage.recovered()
           end(connection, true)
         } catch (cause) {
@@ -383,6 +387,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
 
   return {
     run,
+    queueProgress: () => progress,
     closeIdle,
     async close() {
       for (const lane of dedicated) lane.close()

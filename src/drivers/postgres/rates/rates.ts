@@ -91,7 +91,7 @@ export function postgresRates(
       keyOf: ([step]) => step?.[1] ?? '',
     }),
   }
-  return rateStore(engine, timers)
+  return { ...rateStore(engine, timers), queueProgress: connection.queueProgress }
 }
 
 type Reply = [nowMs: number, answers: [allowed: boolean, ...[used: number, previous: number][]][]]

@@ -25,7 +25,7 @@ import { type ChangeLog, followChangeLog } from './change-log.ts'
 export type { CacheKey }
 
 export interface CacheEngine
-  extends Omit<CacheStore, 'read' | 'readAll' | 'prepare' | 'watch' | 'changes'>,
+  extends Omit<CacheStore, 'read' | 'readAll' | 'prepare' | 'queueProgress' | 'watch' | 'changes'>,
     ChangeLog {
   /** Whether `changes` can omit a completed change until a later call. */
   readonly hasLaggingLog?: boolean

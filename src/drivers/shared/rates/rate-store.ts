@@ -38,7 +38,7 @@ const batchMax = 100
 export function rateStore(
   engine: RateEngine,
   timers: Timers,
-): Required<Omit<RateStore, 'prepare'>> {
+): Required<Omit<RateStore, 'prepare' | 'queueProgress'>> {
   const take = createBatcher<readonly RateAsk[], RateAnswer>({
     defer: timers.defer,
     sizeMax: batchMax,

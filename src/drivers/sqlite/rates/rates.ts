@@ -86,7 +86,7 @@ const algorithmCodes = { bucket: 'b', 'fixed-window': 'f', 'sliding-window': 's'
 export function sqliteRates(
   file: SqlFile,
   { runtime, namespace }: { readonly runtime: Runtime; readonly namespace: string },
-): Required<Omit<RateStore, 'prepare'>> {
+): Required<Omit<RateStore, 'prepare' | 'queueProgress'>> {
   const readClock = createDueClock(runtime.clock)
   const engine: RateEngine = {
     capabilities,
