@@ -75,15 +75,20 @@ export interface Poller {
 class WaitingRecords extends Map<string, StoredRecord> {
   /** Whether records were dropped because it was full. */
   hasOverflowed = false
+  /** When the last of those can be fetched again. */
+  reservedUntilMs = 0
 
   get hasAny(): boolean {
     return this.hasOverflowed || this.size > 0
   }
 
   /** A record that was fetched again replaces its older version. */
-  add(record: StoredRecord): void {
+  add(record: StoredRecord, reservedUntilMs: number): void {
     if (this.size < batchMax || this.has(record.key)) this.set(record.key, record)
-    else this.hasOverflowed = true
+    else {
+      this.hasOverflowed = true
+      this.reservedUntilMs = reservedUntilMs
+    }
   }
 
   next(count: number): readonly StoredRecord[] {
@@ -175,6 +180,8 @@ export function createPoller(options: PollerOptions): Poller {
     // A process that cannot run the record may have reserved it, so poll again when that reservation ends.
     const mayBeReserved = wasWoken && claimed === 0 && gapMs < reservationMs
     if (mayBeReserved) pollAt(nowMs + reservationMs * jitter)
+    const { hasOverflowed, size, reservedUntilMs } = waiting.ordinary
+    if (hasOverflowed && size === 0 && !hasClaimFailed) pollAt(Math.max(nowMs, reservedUntilMs))
     if (hasMissedPoll && isBehind() && !hasClaimFailed) pollAt(nowMs)
     if (claimed > 0 && hasMore && options.freeSlots() > 0) pollAt(nowMs)
   }
@@ -183,7 +190,8 @@ export function createPoller(options: PollerOptions): Poller {
   async function fetchAndClaim(): Promise<number> {
     let claimed = await claimAll(waiting.ordinary.next(2 * options.freeSlots()))
     if (claimed > 0 && !hasMore) return claimed
-    waiting.ordinary.hasOverflowed = false
+    if (clock.monotonicMs() >= waiting.ordinary.reservedUntilMs)
+      waiting.ordinary.hasOverflowed = false
     for (let round = 0; round < batchesPerPollMax && !isStopped; round += 1) {
       const free = options.freeSlots()
       if (free === 0) break
@@ -225,6 +233,7 @@ export function createPoller(options: PollerOptions): Poller {
 
   async function claimAll(records: readonly StoredRecord[]): Promise<number> {
     if (records.length === 0) return 0
+    const reservedUntilMs = clock.monotonicMs() + reservationMs + options.holdMinMs
     const broken = new Map<string, unknown>()
     let claimed = 0
     await Promise.all(
@@ -238,7 +247,8 @@ export function createPoller(options: PollerOptions): Poller {
           return 'gone' as const
         })
         if (result === 'claimed') claimed += 1
-        if (result === 'ordinary' || result === 'recovery') waiting[result].add(record)
+        if (result === 'ordinary' || result === 'recovery')
+          waiting[result].add(record, reservedUntilMs)
         if (result === 'foreign') unclaimable.add(record, clock.monotonicMs())
         else unclaimable.remove(record.key)
       }),

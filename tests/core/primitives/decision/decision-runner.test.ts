@@ -201,6 +201,24 @@ describe('work in flight', () => {
     }))
 })
 
+it('drains the backlog of a full kind beside an idle one without waiting for regular polls', () =>
+  inVirtualTime(async (_world, runtime) => {
+    let settledCount = 0
+    const work: Kind['work'] = async (own, isNew) => {
+      await sleep(runtime.timers, 5)
+      await settle(own, isNew)
+      settledCount += 1
+    }
+    const busy = kindOf('job/busy/', work, { ttlMs: 10_000, concurrency: 4 })
+    const idle = kindOf('job/idle/', settle, { ttlMs: 10_000, concurrency: 100 })
+    const runner = await runnerOn(runtime, [busy, idle])
+    const ids = Array.from({ length: 400 }, (_, index) => `${index}`)
+    await Promise.all(ids.map((id) => runner.open(busy, id, () => 0)))
+    await sleep(runtime.timers, 3_000)
+    expect(settledCount).toBe(400)
+    await runner.close(new Error('over'))
+  }))
+
 describe('a process with nothing to do', () => {
   it('looks once in five seconds at most, whatever the others do', () =>
     inVirtualTime(async (_world, runtime) => {
