@@ -285,8 +285,10 @@ describe('writing', () => {
     withSource(async ({ rows, pass, node }) => {
       const at = node()
       const one = rows({ saveEveryMs: 1, timeoutMs: 60_000, save: () => pass(40_000) }, at)
+      await at.start()
+      // It shows that saves are slow, so that the others do not count as hanging.
+      await one.set('first', 1).then(() => pass(45_000))
       await Promise.all(keysOf(70).map((key) => one.set(key, 2)))
-      await pass(10).then(at.start)
       await pass(70_000)
       await expect(one.set('new', 2)).rejects.toMatchObject({ code: 'limit-exceeded' })
       await pass(60_000)

@@ -11,7 +11,6 @@ import type { Runtime } from '../../runtime/runtime.ts'
 const stalledMax = 1_000
 const stalledBytesMax = 32 * 1_048_576
 const stalledAfterMinMs = 250
-const stalledAfterMaxMs = 5_000
 const slowdownFactor = 4
 const samplesMax = 16
 
@@ -63,7 +62,7 @@ export class StalledCalls {
 
   #stalledAfterMs(): number {
     if (this.#recentMs.length === 0) return 0
-    return Math.min(stalledAfterMaxMs, slowdownFactor * Math.min(...this.#recentMs))
+    return slowdownFactor * Math.min(...this.#recentMs)
   }
 
   #add(count: number, bytes: number): void {
