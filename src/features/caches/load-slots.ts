@@ -1,9 +1,17 @@
 /**
  * The concurrency limit of a cache's loads. A load may read any cache, so a load that waits for another does not count
  * against the one it waits for: otherwise waiting loads could hold every slot. Loads that wait for each other get an error.
+ *
+ * Loads that another load waits for go first, then those of callers, and then refreshes.
  */
-import { CancelledError, InvalidArgumentError } from '../../core/errors/errors.ts'
+import {
+  CancelledError,
+  InvalidArgumentError,
+  LimitExceededError,
+} from '../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
+import { FairQueue, type ShedReason } from '../../core/primitives/calls/fair-queue.ts'
+import type { Ticket } from '../../core/primitives/calls/lane.ts'
 import { asyncContext } from '../../core/runtime/lifecycle/async-context.ts'
 import {
   createDeadline,
@@ -16,6 +24,8 @@ export interface SlotRequest {
   readonly keys: readonly string[]
   /** Nobody waits for it, so other loads go first. */
   readonly isRefresh: boolean
+  /** When its time limit ends, on the monotonic clock. */
+  readonly deadlineMs: number
   isAborted(): boolean
   /** Takes it out of the queue at once. Without this, an aborted request leaves when its turn comes. */
   readonly signal: (() => AbortSignal) | undefined
@@ -25,6 +35,7 @@ export interface LoadSlots {
   /**
    * Runs a load when it has a slot. An aborted load may still burden the source, so it keeps the slot until it ends, or for
    * half of `timeoutMs` beyond that limit.
+   * @throws {LimitExceededError} too many loads wait, or this one could not finish in time.
    */
   run<Result>(request: SlotRequest, load: () => Promise<Result>): Promise<Result>
   /**
@@ -41,9 +52,16 @@ export interface LoadSlots {
 export const refreshSlotsOf = (concurrency: number): number =>
   Math.max(1, Math.floor(0.75 * concurrency))
 
+export const waitingLoadsMax = 10_000
+
 interface Load extends Omit<SlotRequest, 'signal'> {
   readonly slots: Slots
   readonly waits: Set<Wait>
+  /** Absent while it is a refresh that waits for an idle slot. */
+  ticket: Ticket<Load> | undefined
+  /** Ends its wait for a slot. */
+  onDecided: (() => void) | undefined
+  shedReason: ShedReason | undefined
   isEnded: boolean
 }
 
@@ -52,11 +70,10 @@ interface Wait {
   readonly key: string
 }
 
-interface QueuedLoad {
-  readonly keys: readonly string[]
-  readonly lateAtMs: number
-  admit(): void
-}
+const shedErrors = new WeakSet<object>()
+
+/** Whether a load was refused because its process is overloaded, which says nothing about its key. */
+export const isShed = (error: unknown): boolean => shedErrors.has(error as object)
 
 /** On Node 20 and 22 a context costs every promise of the process, so it is on only while a load runs. */
 const current = asyncContext<Load>()
@@ -80,20 +97,19 @@ class Slots implements LoadSlots {
   readonly #deadlines: Deadlines
   readonly #holdMs: number
   readonly #cycleMs: number
-  readonly #lateMs: number
-  /** A key has several loads if it was changed during one. */
-  readonly #running = new Map<string, Set<Load>>()
-  readonly #queued = new Set<QueuedLoad>()
-  /** Loads with less than half their time left go last. In a lasting overload, every load would otherwise start too late. */
-  readonly #queuedLate = new Set<QueuedLoad>()
-  readonly #queuedRefreshes = new Set<QueuedLoad>()
+  readonly #queue: FairQueue<Load>
+  /** Running or waiting. A key has several loads if it was changed during one. */
+  readonly #loads = new Map<string, Set<Load>>()
+  /** They join the queue only when they can start, or when a caller waits for them. */
+  readonly #queuedRefreshes = new Set<Load>()
+  /** Loads in the queue or in a slot that another load has waited for. */
+  readonly #nested = new Set<Load>()
   /** For each key, the number of loads that wait for it. */
   readonly #awaited = new Map<string, number>()
   #free: Promise<void> | undefined
   #onFree: (() => void) | undefined
-  #taken = 0
   #refreshing = 0
-  /** Those of `#taken` that wait for another load. */
+  /** Running loads that wait for another load. */
   #blocked = 0
 
   constructor(node: HoldfastNode, { name, concurrency, timeoutMs, mappings = [] }: SlotOptions) {
@@ -102,17 +118,50 @@ class Slots implements LoadSlots {
     this.#concurrency = concurrency
     this.#node = node
     this.#cycleMs = Math.min(500, timeoutMs / 4)
-    this.#lateMs = timeoutMs / 2
     this.#holdMs = 1.5 * timeoutMs
     this.#deadlines = createDeadlines(node.runtime.clock, node.runtime.timers, { areFixed: true })
+    this.#queue = new FairQueue(node, {
+      name: `cache/${name}`,
+      concurrency,
+      waitingMax: waitingLoadsMax,
+      start: ({ item }) => {
+        if (item.isRefresh) this.#refreshing += 1
+        item.onDecided?.()
+      },
+      shed: ({ item }, reason) => {
+        item.shedReason = reason
+        this.#setNested(item, false)
+        item.onDecided?.()
+      },
+    })
   }
 
   async run<Result>(request: SlotRequest, work: () => Promise<Result>): Promise<Result> {
-    const { keys, isRefresh, isAborted } = request
-    if (isRefresh ? this.#hasSlotForRefresh() : this.#hasFreeSlot(keys)) this.#take(request)
-    else await this.#queue(request)
-    const load: Load = { slots: this, keys, isRefresh, isAborted, waits: new Set(), isEnded: false }
-    for (const key of keys) this.#running.set(key, (this.#running.get(key) ?? new Set()).add(load))
+    const { keys, isRefresh, deadlineMs, isAborted } = request
+    const load: Load = {
+      slots: this,
+      keys,
+      isRefresh,
+      deadlineMs,
+      isAborted,
+      waits: new Set(),
+      ticket: undefined,
+      onDecided: undefined,
+      shedReason: undefined,
+      isEnded: false,
+    }
+    for (const key of keys) this.#loads.set(key, (this.#loads.get(key) ?? new Set()).add(load))
+    const isNested = this.#awaited.size > 0 && keys.some((key) => this.#awaited.has(key))
+    if (isRefresh && !isNested && !this.#hasSlotForRefresh()) this.#queuedRefreshes.add(load)
+    else this.#offer(load, isNested)
+    if (load.ticket?.state !== 'running') {
+      if (load.shedReason === undefined) await this.#waitForSlot(load, request.signal?.())
+      const refusal = this.#refusalOf(load)
+      if (refusal !== undefined) {
+        this.#leave(load)
+        throw refusal
+      }
+    }
     loadsRunning += 1
     const deadline = createDeadline(this.#node.runtime.clock.monotonicMs() + this.#holdMs, () => {
       this.#deadlines.remove(deadline)
@@ -128,28 +177,85 @@ class Slots implements LoadSlots {
     }
   }
 
-  #take({ isRefresh }: SlotRequest): void {
-    this.#taken += 1
-    if (isRefresh) this.#refreshing += 1
+  #offer(load: Load, isNested: boolean): void {
+    this.#queuedRefreshes.delete(load)
+    // The slot that it brings along must not go to another load, so it is in the queue first.
+    load.ticket = this.#queue.offer(load, { deadlineMs: load.deadlineMs, isUrgent: isNested })
+    if (isNested && load.shedReason === undefined) this.#setNested(load, true)
+  }
+
+  #setNested(load: Load, isNested: boolean): void {
+    if (isNested) this.#nested.add(load)
+    else if (!this.#nested.delete(load)) return
+    this.#resize()
+  }
+
+  /** Each load that waits for another lends its slot, but only to nested loads. */
+  #resize(): void {
+    this.#queue.setConcurrency(this.#concurrency + Math.min(this.#blocked, this.#nested.size))
+  }
+
+  #waitForSlot(load: Load, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const abort = (): void => {
+        // Callers have less time than `timeoutMs`, so the oldest loads would start just as their callers leave.
+        if (load.ticket?.lane.oldest?.item === load) load.ticket.lane.isNewestFirst = true
+        this.#leave(load)
+        resolve()
+      }
+      if (load.isAborted()) return abort()
+      signal?.addEventListener('abort', abort, { once: true })
+      load.onDecided = () => {
+        signal?.removeEventListener('abort', abort)
+        resolve()
+      }
+    })
+  }
+
+  #refusalOf({ ticket, shedReason, isAborted, isEnded }: Load): Error | undefined {
+    if (isEnded || isAborted()) return new CancelledError('aborted before the load began')
+    if (ticket === undefined || shedReason === undefined) return undefined
+    const why =
+      shedReason === 'full'
+        ? `${waitingLoadsMax} loads already wait`
+        : 'this load could not finish within timeoutMs'
+    const error = new LimitExceededError(`the cache "${this.#name}" is overloaded: ${why}`, {
+      details: { retryAfterMs: this.#queue.retryAfterMs(ticket) },
+    })
+    shedErrors.add(error)
+    return error
   }
 
   #end(load: Load): void {
     if (load.isEnded) return
-    load.isEnded = true
     loadsRunning -= 1
     if (loadsRunning === 0) current.disable()
     if (load.waits.size > 0) this.#blocked -= 1
+    this.#leave(load)
+  }
+
+  /** Frees its slot, or its place in line. */
+  #leave(load: Load): void {
+    if (load.isEnded) return
+    load.isEnded = true
+    const { ticket } = load
     for (const key of load.keys) {
-      const loads = this.#running.get(key)
-      if (loads?.delete(load) && loads.size === 0) this.#running.delete(key)
+      const loads = this.#loads.get(key)
+      if (loads?.delete(load) && loads.size === 0) this.#loads.delete(key)
     }
-    this.#taken -= 1
-    if (load.isRefresh) this.#refreshing -= 1
-    this.#admit()
+    if (ticket === undefined) {
+      this.#queuedRefreshes.delete(load)
+      return
+    }
+    if (load.isRefresh && ticket.state === 'running') this.#refreshing -= 1
+    this.#nested.delete(load)
+    this.#resize()
+    this.#queue.leave(ticket)
+    this.#useIdleSlots()
   }
 
   whenFree(): Promise<void> | undefined {
-    if (this.#taken - this.#blocked < this.#concurrency) return undefined
+    if (this.#queue.running - this.#blocked < this.#concurrency) return undefined
     this.#free ??= new Promise((resolve) => {
       this.#onFree = resolve
     })
@@ -158,16 +264,13 @@ class Slots implements LoadSlots {
 
   close(): void {
     this.#deadlines.close()
+    this.#queue.close()
   }
 
   waitFor<Result>(key: string, wait: () => Promise<Result>): Promise<Result> {
     // A queued refresh holds the fill lease, so this caller waits for it.
-    for (const queued of this.#queuedRefreshes) {
-      if (!queued.keys.includes(key)) continue
-      this.#queuedRefreshes.delete(queued)
-      this.#queued.add(queued)
-      this.#admit()
-    }
+    for (const load of this.#loads.get(key) ?? [])
+      if (this.#queuedRefreshes.has(load)) this.#offer(load, false)
     const caller = current.getStore()
     return caller === undefined || caller.isEnded ? wait() : this.#waitAs(caller, key, wait)
   }
@@ -176,8 +279,13 @@ class Slots implements LoadSlots {
     const edge = { slots: this, key }
     if (caller.waits.add(edge).size === 1) caller.slots.#blocked += 1
     this.#awaited.set(key, (this.#awaited.get(key) ?? 0) + 1)
-    caller.slots.#admit()
-    if (caller.slots !== this) this.#admit()
+    for (const load of this.#loads.get(key) ?? []) {
+      if (load.ticket?.state !== 'waiting' || load.ticket.lane.isUrgent) continue
+      this.#queue.leave(load.ticket)
+      this.#offer(load, true)
+    }
+    caller.slots.#resize()
+    caller.slots.#useIdleSlots()
     try {
       return await (Slots.#findCycle(edge, caller)
         ? this.#rejectOnDeadlock(edge, caller, wait())
@@ -185,6 +293,7 @@ class Slots implements LoadSlots {
     } finally {
       caller.waits.delete(edge)
       if (caller.waits.size === 0 && !caller.isEnded) caller.slots.#blocked -= 1
+      caller.slots.#resize()
       const left = (this.#awaited.get(key) ?? 1) - 1
       if (left === 0) this.#awaited.delete(key)
       else this.#awaited.set(key, left)
@@ -215,7 +324,7 @@ class Slots implements LoadSlots {
   static #findCycle(first: Wait, caller: Load): readonly Wait[] | undefined {
     const before = new Map<Wait, Wait | undefined>([[first, undefined]])
     for (const wait of before.keys()) {
-      for (const load of wait.slots.#running.get(wait.key) ?? []) {
+      for (const load of wait.slots.#loads.get(wait.key) ?? []) {
         if (load.isAborted()) continue
         if (load === caller) {
           const path: Wait[] = []
@@ -228,64 +337,19 @@ class Slots implements LoadSlots {
     return undefined
   }
 
-  #hasFreeSlot(keys: readonly string[]): boolean {
-    const isAwaited = this.#awaited.size > 0 && keys.some((key) => this.#awaited.has(key))
-    return (isAwaited ? this.#taken - this.#blocked : this.#taken) < this.#concurrency
-  }
-
   #hasSlotForRefresh(): boolean {
-    return this.#taken < this.#concurrency && this.#refreshing < refreshSlotsOf(this.#concurrency)
+    const concurrency = this.#concurrency
+    return this.#queue.running < concurrency && this.#refreshing < refreshSlotsOf(concurrency)
   }
 
-  #admit(): void {
-    for (const queued of this.#queued) {
-      if (this.#node.runtime.clock.monotonicMs() < queued.lateAtMs) break
-      this.#queued.delete(queued)
-      this.#queuedLate.add(queued)
-    }
-    for (const queue of [this.#queued, this.#queuedLate]) {
-      for (const queued of queue) {
-        if (this.#taken - this.#blocked >= this.#concurrency) return
-        if (this.#hasFreeSlot(queued.keys)) queued.admit()
-        else if (this.#awaited.size === 0) return
-      }
-    }
-    if (this.#taken - this.#blocked >= this.#concurrency) return
+  #useIdleSlots(): void {
+    if (this.#queue.running - this.#blocked >= this.#concurrency) return
     this.#onFree?.()
     this.#free = undefined
-    for (const queued of this.#queuedRefreshes) {
+    for (const load of this.#queuedRefreshes) {
       if (!this.#hasSlotForRefresh()) return
-      queued.admit()
+      this.#offer(load, false)
     }
-  }
-
-  #queue(request: SlotRequest): Promise<void> {
-    const signal = request.signal?.()
-    return new Promise((resolve, reject) => {
-      const leave = () =>
-        this.#queued.delete(queued) ||
-        this.#queuedLate.delete(queued) ||
-        this.#queuedRefreshes.delete(queued)
-      const abort = (): void => {
-        leave()
-        reject(new CancelledError('aborted before the load began', { cause: signal?.reason }))
-      }
-      const queued: QueuedLoad = {
-        keys: request.keys,
-        lateAtMs: this.#node.runtime.clock.monotonicMs() + this.#lateMs,
-        admit: () => {
-          if (request.isAborted()) return abort()
-          leave()
-          signal?.removeEventListener('abort', abort)
-          this.#take(request)
-          resolve()
-        },
-      }
-      if (request.isAborted()) return abort()
-      signal?.addEventListener('abort', abort, { once: true })
-      if (request.isRefresh) this.#queuedRefreshes.add(queued)
-      else this.#queued.add(queued)
-    })
   }
 }
 

@@ -14,7 +14,7 @@ import type { Cleanup } from './entries/cleanup.ts'
 import type { Tags } from './entries/tags.ts'
 import { selectVersion } from './entries/versions.ts'
 import type { EntryCodec } from './entry.ts'
-import { createLoadSlots } from './load-slots.ts'
+import { createLoadSlots, isShed, waitingLoadsMax } from './load-slots.ts'
 import { createFailureNotices } from './loads/failure-notices.ts'
 import { createFills, type LoadResult } from './loads/fills.ts'
 import { createRefresh, type Refresh } from './loads/refreshes.ts'
@@ -64,7 +64,8 @@ export function createLoader<Value>(
   const { clock, timers, random } = node.runtime
   const slots = createLoadSlots(node, settings)
   stopped.addEventListener('abort', () => slots.close(), { once: true })
-  const flightsMax = source.loadAll ? 100_000 : 10_000
+  // The slots refuse first, and report it. This also bounds the keys that wait for the store or for another process.
+  const flightsMax = source.loadAll ? 100_000 : 2 * waitingLoadsMax + settings.concurrency
   const flights = createSingleFlight<LoadResult>(stopped, flightsMax)
   const notices = createFailureNotices(context, shared)
   const sourceCalls = createSourceCalls(context, settings, source, slots)
@@ -125,8 +126,9 @@ export function createLoader<Value>(
       try {
         return await fills.loadAndFill(key, { answer, requestedMs }, flight)
       } catch (error) {
-        // One waiter takes over from an abandoned load. So it does after a timeout, when the source may be overloaded.
-        const isHandedOver = flight.isAborted || clock.monotonicMs() - requestedMs >= timeoutMs
+        // One waiter takes over from an abandoned load. So it does after a timeout or a refusal, when the source may be overloaded.
+        const isHandedOver =
+          flight.isAborted || isShed(error) || clock.monotonicMs() - requestedMs >= timeoutMs
         await (isHandedOver ? fills.release(right) : fills.giveUp(right))
         throw stopped.aborted ? stopped.reason : error
       }

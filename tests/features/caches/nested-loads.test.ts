@@ -83,6 +83,35 @@ it(
 )
 
 it(
+  'nested loads in an overload keep the outer limit, and are still served',
+  withNode(async ({ node }) => {
+    const { timers, random } = node.runtime
+    let [outer, peak] = [0, 0]
+    const tree = cache(node, 'tree', {
+      freshMs,
+      concurrency: 4,
+      timeoutMs: 1_000,
+      async load(key) {
+        if (key.startsWith('leaf'))
+          return sleep(timers, 200 * random.fraction('load')).then(() => 1)
+        peak = Math.max(peak, ++outer)
+        const leaves = await Promise.allSettled([1, 2].map((n) => tree.get(`leaf ${key} ${n}`)))
+        outer -= 1
+        return leaves.length
+      },
+    })
+    const reads: Promise<unknown>[] = []
+    for (let key = 0; key < 400; key += 1) {
+      reads.push(tree.get(key).catch(() => 0))
+      await sleep(timers, 25)
+    }
+    const served = (await Promise.all(reads)).filter((count) => count === 2)
+    expect(peak).toBe(4)
+    expect(served.length).toBeGreaterThan(150)
+  }),
+)
+
+it(
   'a cycle of loads gets an error that names it, long before the timeout',
   withNode(async ({ node }) => {
     const next = { self: 'self', a: 'b', b: 'c', c: 'a' }

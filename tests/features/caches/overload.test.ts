@@ -30,6 +30,63 @@ it(
   }),
 )
 
+it.each([
+  [2, 0.9, undefined],
+  [10, 0.8, undefined],
+  [2, 0.9, 3_000],
+])(
+  'at %d times its capacity serves %d of it, for callers that wait %s ms',
+  (factor, part, waitMs) => {
+    const events = []
+    return withNode(
+      async ({ node }) => {
+        const { clock, timers, random } = node.runtime
+        const load = (id) => pass(node, 500 + 1_000 * random.fraction('load')).then(() => id)
+        const products = cache(node, 'products', { freshMs: 600_000, concurrency: 8, load })
+        const startMs = clock.monotonicMs()
+        const reads = []
+        for (let id = 0; id < 8 * factor * 40; id += 1) {
+          const caller = new AbortController()
+          if (waitMs) timers.schedule(waitMs, () => caller.abort())
+          const read = products.get(id, waitMs && { signal: caller.signal }).catch((error) => error)
+          reads.push(read.then((end) => ({ end, atMs: clock.monotonicMs() - startMs })))
+          await pass(node, 125 / factor)
+        }
+        const ends = (await Promise.all(reads)).filter(
+          ({ atMs }) => atMs > 20_000 && atMs <= 40_000,
+        )
+        const failed = ends.filter(({ end }) => end instanceof Error)
+        expect(ends.length - failed.length).toBeGreaterThan(part * 8 * 20)
+        if (waitMs) return
+        const reasons = failed.map(({ end }) => `${end.code} ${end.outcome}`)
+        expect(new Set(reasons)).toEqual(new Set(['limit-exceeded not-applied']))
+        expect(events.filter((name) => name === 'overloadStarted')).toHaveLength(1)
+      },
+      { observe: [{ event: (name) => void events.push(name) }] },
+    )()
+  },
+)
+
+it(
+  'serves a burst whole that needs most of timeoutMs',
+  withNode(async ({ node }) => {
+    const load = (id) => pass(node, 500).then(() => id)
+    const products = cache(node, 'products', { freshMs: 600_000, load })
+    const ids = Array.from({ length: 32 * 19 }, (_, id) => String(id))
+    expect(await Promise.all(ids.map((id) => products.get(id)))).toEqual(ids)
+  }),
+)
+
+it(
+  'fails a load that never began as not applied',
+  withNode(async ({ node }) => {
+    const load = () => new Promise(() => {})
+    const products = cache(node, 'products', { ...options, load })
+    const ends = await Promise.allSettled([1, 2, 3].map((id) => products.get(id)))
+    expect(ends.map(({ reason }) => reason.outcome)).toEqual(['unknown', 'unknown', 'not-applied'])
+  }),
+)
+
 it(
   'gives loadAll the misses that wait for a slot together',
   withNode(async ({ node }) => {

@@ -2,7 +2,11 @@
  * Calls `load` and `loadAll` within the time limit and the concurrency limit of the cache.
  */
 
-import { InvalidArgumentError, isRefusal } from '../../../core/errors/errors.ts'
+import {
+  DeadlineExceededError,
+  InvalidArgumentError,
+  isRefusal,
+} from '../../../core/errors/errors.ts'
 import { markCrossed, throwIfRefusal } from '../../../core/errors/inner-outcome.ts'
 import { requireInteger } from '../../../core/options/arguments.ts'
 import { isAborted } from '../../../core/resilience/attempt-scope.ts'
@@ -54,9 +58,11 @@ export function createSourceCalls<Value>(
     const keys = requests.map(({ key }) => key)
     const isRefresh = requests.every((request) => request.isRefresh)
     const beganMs = runtime.clock.monotonicMs()
+    let hasBegun = false
     const loading = timed.execute((attempt) => {
       const signal = () => (stopped.aborted ? stopped : attempt.signal)
       function begin(): Promise<Result> {
+        hasBegun = true
         counters.forUpdate().loads += 1
         return observer.span('cache load', { attributes: { cache: name } }, async () => {
           try {
@@ -69,6 +75,7 @@ export function createSourceCalls<Value>(
       const slot = {
         keys,
         isRefresh,
+        deadlineMs: beganMs + timeoutMs,
         isAborted: () => stopped.aborted || isAborted(attempt),
         signal: requests[0]?.flight.canBeAbandoned ? signal : undefined,
       }
@@ -81,7 +88,11 @@ export function createSourceCalls<Value>(
         if (!isAbandoned && !isRefusal(error)) counters.forUpdate().loadFailures += 1
       },
     )
-    return loading
+    return loading.catch((error: unknown) => {
+      if (hasBegun || !(error instanceof DeadlineExceededError)) throw error
+      const message = `${subject} found no free slot within ${timeoutMs} ms`
+      throw new DeadlineExceededError('not-applied', message, { details: { timeoutMs } })
+    })
   }
 
   function addTags(request: LoadRequest | undefined, tags: readonly string[]): void {
