@@ -26,18 +26,19 @@ import { readyBranches, recordIntent } from './transitions.ts'
 
 /**
  * @param first a call whose intent is already stored.
- * @returns the unsaved state once nothing is in flight.
+ * @returns the unsaved state once nothing is in flight, and what a stop has left of the longest backoff.
  */
 export async function runBranches(
   execution: Execution,
   ownership: SagaOwnership,
   first: StepCall,
-): Promise<SagaState> {
+): Promise<{ readonly state: SagaState; readonly leftMs: number }> {
   const { plan, runtime } = execution
   const { clock } = runtime
   const tasks = trackTasks(execution, ownership)
   const runMove = (index: number) => ({ kind: 'run', index }) as const
   let { state } = first
+  let leftMs = 0
 
   function call(index: number): void {
     tasks.add(index, (owner) =>
@@ -49,8 +50,12 @@ export async function runBranches(
     const ending = fitResult(state, index, result) // other branches have added their results since the call
     state = applyResult(execution, state, runMove(index), ending, clock.wallMs())
     const pauseMs = planRetry(execution, state, runMove(index), ending)
-    if (pauseMs > 0)
-      tasks.add(index, (owner) => waitForRetry(execution, owner, pauseMs).then(() => undefined))
+    if (pauseMs === 0) return
+    tasks.add(index, async (owner) => {
+      const ownLeftMs = await waitForRetry(execution, owner, pauseMs)
+      leftMs = Math.max(leftMs, ownLeftMs)
+      return undefined
+    })
   }
 
   const shouldYield = (): boolean =>
@@ -62,7 +67,7 @@ export async function runBranches(
       state = applyTimeout(execution, state)
       const ready = shouldYield() ? [] : readyBranches(plan, state)
       const starting = ready.filter((index) => !tasks.busy.has(index))
-      if (tasks.busy.size === 0 && starting.length === 0) return state
+      if (tasks.busy.size === 0 && starting.length === 0) return { state, leftMs }
       for (const index of starting) {
         state = withEarlyInput(execution, state, index, first.input)
         state = recordIntent(state, runMove(index), clock.wallMs())

@@ -142,7 +142,9 @@ async function runSteps(
       !state.parked &&
       plan.steps[move.index]?.parallelWith !== undefined
     ) {
-      state = await runBranches(execution, ownership, { state, move, input })
+      const branched = await runBranches(execution, ownership, { state, move, input })
+      state = branched.state
+      if (await releaseFor(branched.leftMs, ownership, state)) return { kind: 'later' }
       continue
     }
     // The record stays parked during a periodic attempt. A failure exceeds the step's limit again.
@@ -153,12 +155,23 @@ async function runSteps(
     state = applyResult(execution, state, move, stepResult, clock.wallMs())
     retryAfterMs = stepResult.kind === 'failed' ? retryAfterMsOf(stepResult.thrown) : 0
     const pauseMs = planRetry(execution, state, move, stepResult)
-    if (pauseMs > execution.localWaitMaxMs && ownership.requests.length === 0) {
-      await ownership.giveUp({ state, dueInMs: pauseMs })
+    if (pauseMs > execution.localWaitMaxMs && (await releaseFor(pauseMs, ownership, state)))
       return { kind: 'later' }
-    }
-    if (pauseMs > 0 && !mustRelease(ownership)) await waitForRetry(execution, ownership, pauseMs)
+    if (pauseMs === 0 || mustRelease(ownership)) continue
+    const leftMs = await waitForRetry(execution, ownership, pauseMs)
+    if (await releaseFor(leftMs, ownership, state)) return { kind: 'later' }
   }
+}
+
+/** Releases the saga until its backoff is over, unless a request waits. @returns whether it did. */
+async function releaseFor(
+  dueInMs: number,
+  ownership: SagaOwnership,
+  state: SagaState,
+): Promise<boolean> {
+  if (dueInMs === 0 || ownership.requests.length > 0) return false
+  await ownership.giveUp({ state, dueInMs })
+  return true
 }
 
 /** If this throws, no attempt is used: the lease expires, and a process with the codec takes over. */

@@ -246,21 +246,33 @@ function retryDelayMs(
   return canTimeOut ? Math.min(pauseMs, remainingMs(execution, state)) : pauseMs
 }
 
-/** Ends early on a request, and when the work must stop. */
+/** A drain does not notify the work in flight, so a backoff looks for it this often. */
+const drainCheckMs = 250
+
+/**
+ * Ends early on a request, and when the work must stop.
+ * @returns how much of the pause the next owner must wait, if this process is stopping. Otherwise 0.
+ */
 export function waitForRetry(
-  { runtime, deadlines }: Execution,
+  { runtime: { clock }, deadlines, isDraining }: Execution,
   ownership: CallOwner,
   pauseMs: number,
-): Promise<void> {
+): Promise<number> {
+  const endMs = clock.monotonicMs() + pauseMs
+  const isStopping = (): boolean => isDraining() || ownership.stopped !== undefined
   return new Promise((resolve) => {
     const finish = (): void => {
-      deadlines.remove(end)
+      deadlines.remove(next)
       ownership.heed(undefined)
-      resolve()
+      resolve(isStopping() ? Math.max(0, Math.ceil(endMs - clock.monotonicMs())) : 0)
     }
-    const end = createDeadline(runtime.clock.monotonicMs() + pauseMs, finish)
+    const next = createDeadline(Math.min(endMs, clock.monotonicMs() + drainCheckMs), () => {
+      if (next.atMs >= endMs || isStopping()) return finish()
+      next.atMs = Math.min(endMs, clock.monotonicMs() + drainCheckMs)
+      deadlines.add(next)
+    })
     ownership.heed(finish)
-    deadlines.add(end)
+    deadlines.add(next)
   })
 }
 

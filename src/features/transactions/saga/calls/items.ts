@@ -89,10 +89,13 @@ async function performBatch(
       if (result.kind === 'done') return
       const delayMs = planRetry(ofItems, state, move, result)
       if (result.kind === 'ongoing') ongoing += 1
-      if (delayMs > execution.localWaitMaxMs || ongoing >= ongoingLimit)
+      if (delayMs > execution.localWaitMaxMs || ongoing >= ongoingLimit || execution.isDraining())
         pauseMs = Math.max(pauseMs, delayMs)
       if (shouldStop()) shared.wake()
-      else await waitForRetry(execution, owner, delayMs)
+      else {
+        const leftMs = await waitForRetry(execution, owner, delayMs)
+        pauseMs = Math.max(pauseMs, leftMs)
+      }
     }
   }
 
