@@ -5,6 +5,7 @@
 import { ClosedError } from '../../errors/errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
+import { type InspectableKeyOrder, orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -19,6 +20,8 @@ export interface NodeRunner extends Part {
    * @throws {ClosedError} the node takes no new calls.
    */
   admit<Result>(call: () => Promise<Result>): Promise<Result>
+  /** For the calls that begin or cancel one transaction. The key is `name/id`. */
+  readonly inOrder: InspectableKeyOrder
 }
 
 /**
@@ -78,6 +81,7 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
       isWindingDown = true
       current?.windDown()
     },
+    inOrder: orderByKey(),
     admit: (call) =>
       stopping.aborted
         ? Promise.reject(stopping.reason)

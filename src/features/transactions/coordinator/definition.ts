@@ -102,7 +102,7 @@ export function defineCoordinated<Step extends object>(
   const part = getCoordinator(node)
   part.define(plan)
   const { runtime } = node
-  const { admit } = decisionRunnerOf(node)
+  const { admit, inOrder } = decisionRunnerOf(node)
   const newId = (): string => runtime.random.id('commit-id')
   const target = { runtime, name, label, stopping: part.stopping, newId }
   const readerOf = (state: CommitState | null): ResultReader => {
@@ -130,13 +130,14 @@ export function defineCoordinated<Step extends object>(
     const stored = embedText(
       sortedText(`input of ${label}`, newest.inputValues.encode(input), inputLengthMax),
     )
-    return admit(async () => {
+    const store = async (): Promise<{ readonly id: string }> => {
       const coordinator = await part.activate(name)
       const checked = await coordinator.validateInput(newest, id, stored)
       await newest.protocol.check?.()
       await coordinator.begin(newest, id, { input: stored, checked }, isAwaited)
       return { id }
-    })
+    }
+    return admit(() => inOrder(`${name}/${id}`, store))
   }
   const transaction: CoordinatedTransaction<Step> = {
     ...commitOperator(node, name, readerOf, (state) =>

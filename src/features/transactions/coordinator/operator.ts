@@ -57,6 +57,22 @@ export function commitOperator(
     return (await openLog()).find(commitKey(name, id))
   }
 
+  async function cancel(id: string, reason: string): Promise<boolean> {
+    const decision = await read(id)
+    if (decision !== undefined && !isUndecided(decision)) return false
+    if (isBlocked(decision)) return false
+    const ifAbsent = { when: (existing: unknown) => existing === undefined }
+    const early = await (await openLog()).decide(
+      commitKey(name, id),
+      rollbackDecision(reason),
+      ifAbsent,
+    )
+    if (early !== undefined) return early.won
+    if (!(await sendRequest(id, { kind: 'cancel', reason }))) return false
+    // A record that was restored from a backup can lack its decision, and recovery then follows the databases.
+    return !(decision?.state && (await showsCommit?.(decision.state)))
+  }
+
   async function sendRequest(id: string, body: CommitRequest, epoch?: number): Promise<boolean> {
     const key = commitKey(name, id)
     const requestId = body.kind === 'cancel' ? 'cancel' : node.runtime.random.id('commit-request')
@@ -95,19 +111,8 @@ export function commitOperator(
     },
     async cancel(id, givenReason) {
       const reason = toStoredReason(givenReason)
-      const decision = await read(id)
-      if (decision !== undefined && !isUndecided(decision)) return false
-      if (isBlocked(decision)) return false
-      const ifAbsent = { when: (existing: unknown) => existing === undefined }
-      const early = await (await openLog()).decide(
-        commitKey(name, id),
-        rollbackDecision(reason),
-        ifAbsent,
-      )
-      if (early !== undefined) return early.won
-      if (!(await sendRequest(id, { kind: 'cancel', reason }))) return false
-      // A record that was restored from a backup can lack its decision, and recovery then follows the databases.
-      return !(decision?.state && (await showsCommit?.(decision.state)))
+      requireText('id', id, 200)
+      return decisionRunnerOf(node).inOrder(`${name}/${id}`, () => cancel(id, reason))
     },
     async retry(id) {
       const decision = await read(id)

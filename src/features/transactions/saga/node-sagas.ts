@@ -116,21 +116,29 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
       claimName(node, name, 'saga')
       const entry = add(current)
       const latest = (): Entry => entries.get(`${name}@${version}`) ?? entry
+      const { inOrder } = shared
+      async function activated(): Promise<NonNullable<Entry['handle']>> {
+        do await activate(name)
+        while (node.singleton && latest().handle === undefined)
+        const { handle } = latest()
+        if (handle === undefined) throw new Error('unreachable: the name was completed')
+        return handle
+      }
       // For a definition after the node's start. Its steps are added in the same tick, before this task runs.
       if (started) node.runtime.tasks.spawn('saga-defined-late', () => activate(name))
       return {
         isComplete: () => entry.handle !== undefined,
         async begin(input, options) {
+          const key = options.id === undefined ? undefined : `${name}/${options.id}`
+          const inTurn = <Result>(write: () => Promise<Result>): Promise<Result> =>
+            key === undefined ? write() : inOrder(key, write)
           const registered = latest().handle
-          if (registered !== undefined) return registered.begin(input, options)
-          // Copied now, since the caller may change it while the engine opens.
+          if (registered !== undefined && (key === undefined || !inOrder.isPending(key)))
+            return inTurn(() => registered.begin(input, options))
+          // Copied now, since the caller may change it while this call waits.
           const { inputValues } = newest(name)
           const copy = inputValues.decode(inputValues.encode(input))
-          do await activate(name)
-          while (node.singleton && latest().handle === undefined)
-          const { handle } = latest()
-          if (handle === undefined) throw new Error('unreachable: the name was completed')
-          return handle.begin(copy, options)
+          return inTurn(async () => (await activated()).begin(copy, options))
         },
       }
     },

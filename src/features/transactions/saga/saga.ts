@@ -315,7 +315,7 @@ function createMethods(
   const readerOf = (state: SagaState | null): ResultReader =>
     resultReader(sagas.definitionOf(name, state?.version ?? version) ?? current())
   const { runtime } = node
-  const { admit } = decisionRunnerOf(node)
+  const { admit, inOrder } = decisionRunnerOf(node)
   const target = {
     runtime,
     name,
@@ -333,6 +333,15 @@ function createMethods(
     checkCallOptions(node, subject, runOptions, runOptionNames)
     const id = runOptions?.id
     return admit(() => defined.begin(input, id === undefined ? { isAwaited } : { id, isAwaited }))
+  }
+  async function cancel(id: string, reason: string): Promise<boolean> {
+    const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
+      keyOf(name, id),
+    )
+    const state = decision?.status === 'open' ? decision.state : null
+    const applies = (at: SagaState) => isCancellable(sagas.definitionOf(name, at.version), at)
+    if (state && !applies(state)) return false
+    return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason, applies))
   }
   const methods: SagaMethods = {
     async run(input: unknown, runOptions?: BeginOptions & UntilOptions) {
@@ -364,13 +373,7 @@ function createMethods(
     async cancel(id, givenReason) {
       requireText('id', id, 200)
       const reason = toStoredReason(givenReason)
-      const decision = await (await storedSagas(node)).find<SagaState | null, SagaEnd>(
-        keyOf(name, id),
-      )
-      const state = decision?.status === 'open' ? decision.state : null
-      const applies = (at: SagaState) => isCancellable(sagas.definitionOf(name, at.version), at)
-      if (state && !applies(state)) return false
-      return isAccepted(name, id, await (await sagas.engine()).cancel(name, id, reason, applies))
+      return inOrder(`${name}/${id}`, () => cancel(id, reason))
     },
     async retry(id) {
       requireText('id', id, 200)

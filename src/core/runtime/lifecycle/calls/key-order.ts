@@ -6,9 +6,14 @@
 /** Runs `write` in its caller's async context, at once if no earlier write of the key is pending. Call it before any `await`. */
 export type KeyOrder = <Result>(key: string, write: () => Promise<Result>) => Promise<Result>
 
-export function orderByKey(): KeyOrder {
+export interface InspectableKeyOrder extends KeyOrder {
+  /** Whether a write of this key would wait. */
+  isPending(key: string): boolean
+}
+
+export function orderByKey(): InspectableKeyOrder {
   const lastWrites = new Map<string, Promise<void>>()
-  return (key, write) => {
+  const inOrder: KeyOrder = (key, write) => {
     const written = lastWrites.get(key)?.then(write) ?? write()
     const forget = (): void => {
       if (lastWrites.get(key) === settled) lastWrites.delete(key)
@@ -17,4 +22,5 @@ export function orderByKey(): KeyOrder {
     lastWrites.set(key, settled)
     return written
   }
+  return Object.assign(inOrder, { isPending: (key: string) => lastWrites.has(key) })
 }
