@@ -4,7 +4,9 @@
 import type { HoldfastNode, HoldfastOptions } from '../../src/index.ts'
 import type { Scene } from './harness/scene.ts'
 
-export type Engine = 'postgres' | 'redis' | 'mysql'
+/** `sqlite` runs in the simulator. A broker serves queues or topics, and Redis the other ports. */
+export type Engine = 'postgres' | 'redis' | 'mysql' | 'sqlite' | Broker
+export type Broker = 'nats' | 'rabbitmq' | 'kafka'
 export type RuleName =
   | 'context'
   | 'shutdown'
@@ -14,6 +16,7 @@ export type RuleName =
   | 'order'
   | 'cost'
   | 'visibility'
+  | 'overload'
 /** A rule, or one of its cases: `shutdown` or `shutdown/stuck`. `@mysql` at the end limits it to an engine. */
 export type Selector = RuleName | `${RuleName}${'/' | '@'}${string}`
 
@@ -21,6 +24,8 @@ export type Selector = RuleName | `${RuleName}${'/' | '@'}${string}`
 export interface Operation {
   readonly key: string
   readonly id: string
+  /** For the payload, if the probe has `takesPadding`. Only version 2 gets it. */
+  readonly padding?: string
 }
 
 /** What one process gives to a probe. */
@@ -52,8 +57,10 @@ export interface Probe<Feature = unknown> {
   readonly covers: readonly string[]
   /** It needs only the first three rules. */
   readonly isExperimental?: true
-  /** Default: all three. The first runs every case in CI. */
+  /** Default: Postgres, Redis and MySQL. The first runs every case in CI. */
   readonly engines?: readonly Engine[]
+  /** It does all I/O through its node, so it also runs the cases in virtual time. */
+  readonly isSimulated?: true
   /** It creates tables, so each case gets its own database. */
   readonly ownDatabase?: true
   nodeOptions?(setup: Pick<Setup, 'url' | 'scene' | 'version'>): Partial<HoldfastOptions>
@@ -65,6 +72,17 @@ export interface Probe<Feature = unknown> {
   readonly callback?: 'caller' | 'worker'
   /** Operations may repeat a key, and each runs the callback. If `exclusive`, they do so one at a time in all processes. */
   readonly keys?: 'repeatable' | 'exclusive'
+  /** Makes the operations of this key wait, in a feature without a callback that could block them. */
+  exhaust?(feature: Feature, key: string): Promise<unknown>
+  /** A key names a tenant, procedure or receiver, which may have any number of operations and must not delay the others. */
+  readonly hasTenants?: true
+  /**
+   * What happens to the callbacks for which it has no slot. With `refused`, `define` or `run` applies `scene.tuning.timeoutMs`.
+   * With `stored`, `define` applies `scene.tuning.retries` if it can. Absent if it has no slots.
+   */
+  readonly excess?: 'refused' | 'stored'
+  /** `run` puts the operation's `padding` into the payload. */
+  readonly takesPadding?: true
   /** The concurrent operations of a load, which must exceed the feature's default concurrency. Default 40. */
   readonly callers?: number
   /** How many past operations it keeps in one record. Its cost may grow until then. */
@@ -84,8 +102,17 @@ export interface Probe<Feature = unknown> {
     remove?(feature: Feature, key: string): Promise<unknown>
     read(feature: Feature, key: string): Promise<number | undefined>
   }
+  /** Every method that writes one key. Results are compared unless they are objects. */
+  readonly writes?: {
+    /** Default: the first method. */
+    create?(feature: Feature, key: string): Promise<unknown>
+    readonly methods: Record<string, (feature: Feature, key: string, value: number) => unknown>
+    state(feature: Feature, key: string): Promise<unknown>
+  }
   /** Further cases, for what a rule means only in this feature. */
   readonly cases?: Partial<Record<`${RuleName}/${string}`, (scene: Scene) => Promise<void>>>
+  /** The same, in virtual time. */
+  readonly simulatedCases?: Probe['cases']
   /** What cannot apply by the nature of the feature, with the reason for the manual. Never a defect. */
   readonly exempt?: Partial<Record<Selector, string>>
   /** Known defects, with the symptom for the manual. Such a case fails once it passes. */
@@ -93,3 +120,7 @@ export interface Probe<Feature = unknown> {
 }
 
 export const probe = <Feature>(definition: Probe<Feature>): Probe => definition as Probe
+
+/** The reason for features whose runs last minutes or more, and are cancelled by an operator. */
+export const cancelsStoredRuns =
+  '`cancel` is for operators, and does not wait for a start that is still in flight.'

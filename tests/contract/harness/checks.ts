@@ -2,6 +2,8 @@
  * Waits and assertions for the rules. Time is counted in short timers, so it stretches when the machine is busy.
  */
 import { setTimeout } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 
 /** A broken rule. Any other error is a broken probe, and never counts as an expected failure. */
 export class Violation extends Error {}
@@ -9,6 +11,9 @@ export class Violation extends Error {}
 /** Far above any correct wait, and far below the leases and timeouts of the probes. */
 export const patienceMs = 20_000
 const stepMs = 20
+
+/** A case in the simulator replaces it. Those cases run one at a time. */
+export const time = { sleep: (ms: number): Promise<unknown> => setTimeout(ms) }
 
 export function check(holds: unknown, problem: string, cause?: unknown): asserts holds {
   if (!holds) throw new Violation(problem, cause === undefined ? {} : { cause })
@@ -18,7 +23,7 @@ export function check(holds: unknown, problem: string, cause?: unknown): asserts
 export async function within(ms: number, holds: () => unknown): Promise<boolean> {
   for (let waitedMs = 0; !(await holds()); waitedMs += stepMs) {
     if (waitedMs >= ms) return false
-    await setTimeout(stepMs)
+    await time.sleep(stepMs)
   }
   return true
 }
@@ -37,6 +42,13 @@ export function watch(promise: PromiseLike<unknown>) {
     (error) => Object.assign(call, { isSettled: true, hasFailed: true, error }),
   )
   return call
+}
+
+/** Calls that failed for lack of capacity must say that they had no effect. */
+export function checkRefusals(calls: readonly ReturnType<typeof watch>[]) {
+  const { error } =
+    calls.find(({ hasFailed, error }) => hasFailed && error.outcome !== 'not-applied') ?? {}
+  check(error === undefined, `a call ended as ${error?.outcome}: ${error?.message}`, error)
 }
 
 export async function succeeds<Value>(
@@ -61,3 +73,6 @@ export function gate() {
 
 export const names = (prefix: string, length: number) =>
   Array.from({ length }, (_, at) => `${prefix}-${at}`)
+
+setFlagsFromString('--expose-gc')
+export const collectGarbage: () => void = runInNewContext('gc')

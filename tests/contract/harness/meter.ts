@@ -8,7 +8,14 @@ import type { Scene } from './scene.ts'
 
 export async function meter(scene: Scene) {
   const target = new URL(scene.url)
-  const state = { url: '', roundTrips: 0, bytes: 0, reorders: false }
+  const state = {
+    url: '',
+    roundTrips: 0,
+    bytes: 0,
+    reorders: false,
+    /** A request, and those behind it on its connection, wait for what this returns. */
+    holdBack: (_request: Buffer): unknown => undefined,
+  }
   let requests = 0
   const server = createServer({ noDelay: true }, (client) => {
     const upstream = connect({ host: target.hostname, port: Number(target.port), noDelay: true })
@@ -19,7 +26,7 @@ export async function meter(scene: Scene) {
       if (isAnswered) state.roundTrips += 1
       isAnswered = false
       const delay = state.reorders && setTimeout([40, 20, 0][requests++ % 3])
-      sent = Promise.all([sent, delay]).then(() => upstream.write(bytes))
+      sent = Promise.all([sent, delay, state.holdBack(bytes)]).then(() => upstream.write(bytes))
     })
     upstream.on('data', (bytes) => {
       state.bytes += bytes.length

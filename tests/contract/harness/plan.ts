@@ -9,7 +9,13 @@ export interface Case {
   applies?(probe: Probe): unknown
   /** The driver takes part, so CI runs it on each engine. */
   readonly onEveryEngine?: true
+  /** It is too slow for CI on the other engines. */
+  readonly ciEngine?: Engine
   readonly ownDatabase?: true
+  /** It runs in virtual time, for the probes that can. */
+  readonly isSimulated?: true
+  /** It tests that a probe leaves nothing out, and does not count for the table. */
+  readonly isAudit?: true
   run(scene: Scene): Promise<void>
 }
 
@@ -35,6 +41,13 @@ export const unprobed: Record<string, string> = Object.assign(
 export const titleOf = ({ name, variant }: Probe) => (variant ? `${name} (${variant})` : name)
 export const enginesOf = (probe: Probe): readonly Engine[] =>
   probe.engines ?? ['postgres', 'redis', 'mysql']
+const onlyInLongTests: readonly Engine[] = ['rabbitmq', 'kafka']
+
+function enginesFor({ isSimulated, isAudit }: Case, probe: Probe): readonly Engine[] {
+  if (isSimulated) return probe.isSimulated ? ['sqlite'] : []
+  return enginesOf(probe).slice(0, isAudit ? 1 : undefined)
+}
+
 export const isRequired = (rule: Rule, probe: Probe) =>
   !probe.isExperimental || ['context', 'shutdown', 'deadlines'].includes(rule.name)
 
@@ -42,15 +55,19 @@ export function plan(rule: Rule, probe: Probe) {
   const shared = Object.entries(isRequired(rule, probe) ? rule.cases : {})
     .filter(([, one]) => one.applies === undefined || one.applies(probe))
     .map(([name, one]) => ({ ...one, id: `${rule.name}/${name}` }))
-  const own = Object.entries(probe.cases ?? {})
-    .filter(([id]) => id.startsWith(`${rule.name}/`))
-    .map(([id, run]): Case & { id: string } => ({ id, run }))
-  return [...shared, ...own].flatMap((one) =>
-    enginesOf(probe).map((engine, index) => {
+  const own = (cases: Probe['cases'] = {}, isSimulated?: true) =>
+    Object.entries(cases)
+      .filter(([id]) => id.startsWith(`${rule.name}/`))
+      .map(([id, run]): Case & { id: string } => ({ id, run, isSimulated }))
+  return [...shared, ...own(probe.cases), ...own(probe.simulatedCases, true)].flatMap((one) =>
+    enginesFor(one, probe).map((engine, index) => {
       const selectors = [`${one.id}@${engine}`, one.id, `${rule.name}@${engine}`, rule.name]
       const select = (reasons = {}) => selectors.map((key) => reasons[key]).find(Boolean)
       const isNamed = selectors.some((key) => key.includes('@') && probe.failing?.[key])
-      const isInCi = index === 0 || one.onEveryEngine === true || isNamed
+      const isUsual = one.ciEngine
+        ? engine === one.ciEngine
+        : index === 0 || one.onEveryEngine === true
+      const isInCi = (isUsual || isNamed) && !onlyInLongTests.includes(engine)
       return {
         ...one,
         engine,

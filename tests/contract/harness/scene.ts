@@ -5,10 +5,11 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { type Cutter, cutter } from '../../../src/api/testing/engines.ts'
 import { describeEvent, levelOf } from '../../../src/core/observability/event-catalogue.ts'
-import { holdfast } from '../../../src/index.ts'
+import type { Backoff } from '../../../src/core/resilience/backoff.ts'
+import { type HoldfastOptions, holdfast } from '../../../src/index.ts'
 import type { Engine, Probe, Setup } from '../probe.ts'
 import { eventually, gate, patienceMs, succeeds, watch, within } from './checks.ts'
-import { drivers } from './servers.ts'
+import { driversOf } from './servers.ts'
 
 /** The application's context, which holds the id of the current operation. */
 export const request = new AsyncLocalStorage<string>()
@@ -31,12 +32,12 @@ export interface Process extends Setup {
     isRecovery: boolean
   }[]
   /** Begins an operation. */
-  run(key: string, id?: string): Promise<unknown>
+  run(key: string, id?: string, padding?: string): Promise<unknown>
   /** Does an operation, and waits for its callback. It is a violation if either fails. */
   complete(key: string, id?: string): Promise<void>
 }
 
-interface ProcessOptions {
+export interface ProcessOptions {
   readonly version?: 1 | 2
   readonly url?: string
 }
@@ -46,7 +47,7 @@ let scenes = 0
 const startLanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve(), Promise.resolve()]
 
 export class Scene {
-  readonly namespace = `c${process.pid}n${++scenes}`
+  readonly namespace: string
   readonly probe: Probe
   readonly engine: Engine
   /** The server, without a proxy. */
@@ -56,11 +57,19 @@ export class Scene {
   readonly contexts: { id: string | undefined; seen: string | undefined; isMain: boolean }[] = []
   /** What the user's code does. */
   behave: (call: Call) => unknown = () => {}
+  /** Options that a case sets before it defines a process. See `excess` in the probe. */
+  tuning: { timeoutMs?: number; retries?: { attemptsMax: number; backoff: Backoff } } = {}
   readonly #shared = new Map<string, unknown>()
   readonly #cleanups: (() => unknown)[] = []
   readonly #ended = gate()
 
-  constructor(probe: Probe, engine: Engine, url: string) {
+  constructor(
+    probe: Probe,
+    engine: Engine,
+    url: string,
+    namespace = `c${process.pid}n${++scenes}`,
+  ) {
+    this.namespace = namespace
     this.probe = probe
     this.engine = engine
     this.url = url
@@ -93,11 +102,17 @@ export class Scene {
     return this.callsOf(id)[0]
   }
 
+  /** The link of a new process to the server, and the options of its node that use it. */
+  protected async connect(url: string): Promise<[Cutter, Partial<HoldfastOptions>]> {
+    const link = await cutter(url)
+    this.defer(link.close)
+    return [link, await driversOf(this.engine, link.url)]
+  }
+
   /** A process that has defined the feature, and has not started. */
   async define({ version = 1, url = this.url }: ProcessOptions = {}): Promise<Process> {
     const { probe } = this
-    const link = await cutter(url)
-    this.defer(link.close)
+    const [link, connected] = await this.connect(url)
     const events: Process['events'] = []
     const event = (name, fields = {}) => {
       const isProblem = ['warn', 'error'].includes(levelOf(name, fields))
@@ -109,7 +124,7 @@ export class Scene {
       return holdfast({
         namespace: this.namespace,
         process: `p${this.processes.length}`,
-        otherwise: drivers[this.engine](link.url),
+        ...connected,
         singleton: false,
         ...options,
         observe: [{ event }, ...(options?.observe ?? [])],
@@ -132,7 +147,7 @@ export class Scene {
           call.hasEnded = true
         }
       },
-      run: async (key, id = key) => probe.run(own.feature, { key, id }, own),
+      run: async (key, id = key, padding?) => probe.run(own.feature, { key, id, padding }, own),
       complete: async (key, id = key) => {
         await succeeds(own.run(key, id), `the operation "${id}"`)
         if (probe.callback === undefined) return

@@ -8,7 +8,7 @@ import { isRequired, plan, probes, type Rule } from './plan.ts'
 const distinct = (values) => [...new Set(values.filter(Boolean))]
 
 function cell(rule: Rule, variants: readonly Probe[]) {
-  const cases = variants.flatMap((probe) => plan(rule, probe))
+  const cases = variants.flatMap((probe) => plan(rule, probe)).filter(({ isAudit }) => !isAudit)
   const defects = distinct(cases.map(({ failing }) => failing))
   const reasons = distinct(cases.map(({ exempt }) => exempt))
   if (defects.length > 0) return { rule, mark: '**no**', defects, reasons }

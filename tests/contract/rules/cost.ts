@@ -1,11 +1,21 @@
 /**
  * Rule 7. An operation costs what it touches. Ten times the other data, or one key with most of it, does not multiply that.
  */
-import { check, eventually, names } from '../harness/checks.ts'
+import { promiseHooks } from 'node:v8'
+import {
+  check,
+  collectGarbage,
+  eventually,
+  names,
+  pause,
+  succeeds,
+  time,
+} from '../harness/checks.ts'
 import { meter } from '../harness/meter.ts'
 import type { Rule } from '../harness/plan.ts'
 import type { Scene } from '../harness/scene.ts'
 import { query } from '../harness/servers.ts'
+import type { SimulatedScene } from '../harness/simulated-scene.ts'
 
 const sizes = { small: 20, large: 200 }
 const samples = 10
@@ -48,9 +58,110 @@ async function growAndMeasure(scene: Scene, phase: string, added: number) {
   return { ...costs, rows: ((await rowsRead(scene)) - rowsBefore) / samples }
 }
 
+/**
+ * Ten times the concurrent calls must not multiply the cost of one. Promises stand in for processor time, because their number
+ * is the same on every machine.
+ * @param burst makes this many calls at once, and waits for their work.
+ */
+export async function checkCostOfCallers(
+  scene: SimulatedScene,
+  burst: (callers: number) => Promise<unknown>,
+) {
+  async function costOfOne(callers: number) {
+    let promises = 0
+    scene.roundTrips = 0
+    const stopCounting = promiseHooks.onInit(() => void promises++)
+    await succeeds(burst(callers), `one of ${callers} calls`, 600_000).finally(stopCounting)
+    return { promises: promises / callers, roundTrips: scene.roundTrips / callers }
+  }
+  const [few, many] = [await costOfOne(50), await costOfOne(500)]
+  for (const unit of ['promises', 'roundTrips']) {
+    check(
+      many[unit] <= 2 * few[unit] + 1,
+      `${unit} for a call grew from ${few[unit]} to ${many[unit]}`,
+    )
+  }
+}
+
+const paddingBytes = 200_000
+const backlog = 500
+/** For all that a process reads ahead. The backlog has 100 MB. */
+const aheadBytesMax = 48_000_000
+
+/** Stores a backlog of large payloads, of which a new process then reads as much as it likes while its callbacks block. */
+async function blockOnBacklog(scene: Scene, startConsumer: () => Promise<unknown>) {
+  await (await scene.warm({ version: 2 })).node.stop()
+  const producer = await scene.define({ version: 2 })
+  const padding = 'x'.repeat(paddingBytes)
+  for (const ids = names('large', backlog); ids.length > 0; )
+    await Promise.all(ids.splice(0, 10).map((id) => producer.run(id, id, padding)))
+  await producer.node.stop()
+  scene.block('large')
+  await startConsumer()
+  await eventually(() => scene.calls.length > 1, 'no callback ran', 60_000)
+}
+
+/** @param copies how often a running callback's payload may count. */
+function checkReadAhead(scene: Scene, bytes: number, copies: number) {
+  const running = scene.calls.length - 1
+  check(
+    bytes <= aheadBytesMax + copies * running * paddingBytes,
+    `${Math.round(bytes / 1e6)} MB for ${running} running callbacks`,
+  )
+}
+
+function heldBytes(): number {
+  // The first collection only starts to free the buffers.
+  collectGarbage()
+  collectGarbage()
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
+}
+
 export const cost: Rule = {
   name: 'cost',
   cases: {
+    callers: {
+      isSimulated: true,
+      async run(scene: SimulatedScene) {
+        const { keys, callback } = scene.probe
+        const own = await scene.warm()
+        await checkCostOfCallers(scene, async (callers) => {
+          const expected = scene.calls.length + (callback ? callers : 0)
+          await Promise.all(
+            names(`of-${callers}`, callers).map((id) => own.run(keys ? 'hot' : id, id)),
+          )
+          while (scene.calls.length < expected) await time.sleep(20)
+        })
+      },
+    },
+    'large payloads held': {
+      applies: (probe) => probe.takesPadding && probe.excess === 'stored',
+      isSimulated: true,
+      async run(scene) {
+        let before = 0
+        await blockOnBacklog(scene, () => {
+          before = heldBytes()
+          return scene.start({ version: 2 })
+        })
+        await time.sleep(10_000)
+        checkReadAhead(scene, heldBytes() - before, 4)
+      },
+    },
+    'large payloads read': {
+      applies: (probe) => probe.takesPadding,
+      ciEngine: 'nats',
+      async run(scene) {
+        const network = await meter(scene)
+        await blockOnBacklog(scene, () => scene.start({ version: 2, url: network.url }))
+        for (let before = -paddingBytes; network.bytes - before >= paddingBytes; ) {
+          before = network.bytes
+          await pause(1_000)
+        }
+        // Postgres sends bytes as hexadecimal text.
+        checkReadAhead(scene, network.bytes / (scene.engine === 'postgres' ? 2 : 1), 1)
+      },
+    },
     growth: {
       ownDatabase: true,
       async run(scene) {

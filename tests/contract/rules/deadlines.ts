@@ -2,14 +2,9 @@
  * Rule 3. `waitMs`, `timeoutMs` and `signal` end a call on time, also if the server is silent. No hidden limit ends it earlier.
  */
 import { setImmediate, setTimeout } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
-import { check, pause, succeeds, watch, within } from '../harness/checks.ts'
+import { check, collectGarbage, pause, succeeds, watch, within } from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 import type { Process } from '../harness/scene.ts'
-
-setFlagsFromString('--expose-gc')
-const collectGarbage = runInNewContext('gc')
 
 const limitMs = 200
 /** Below the shortest timeout of a driver, which would otherwise end the call. */

@@ -1,13 +1,43 @@
 /**
  * Rule 4. A failure of one key, server, destination or callback does not stop the others, and no caller starves.
  */
-import { check, eventually, names, pause, watch, within } from '../harness/checks.ts'
-import type { Rule } from '../harness/plan.ts'
+import {
+  check,
+  checkRefusals,
+  eventually,
+  names,
+  pause,
+  succeeds,
+  time,
+  watch,
+  within,
+} from '../harness/checks.ts'
+import type { Case, Rule } from '../harness/plan.ts'
 
 const completeOthers = (own) =>
   Promise.all(
     names('good', Math.min(8, own.scene.probe.callers ?? 8)).map((key) => own.complete(key)),
   )
+
+/** Three keys whose callbacks take this long, and which keep getting work, do not delay a fourth. */
+const threeBadKeys = (takesMs: number): Case => ({
+  applies: (probe) => probe.callback,
+  isSimulated: true,
+  async run(scene) {
+    const { hasTenants, keys } = scene.probe
+    const own = await scene.warm()
+    scene.behave = ({ id }) => id.startsWith('bad') && time.sleep(takesMs)
+    // Otherwise the operations are unrelated, and may rightly take all slots.
+    const each = hasTenants || keys === 'exclusive' ? 120 : 1
+    for (const round of names('round', each > 1 ? 3 : 1)) {
+      for (const key of names('bad', 3))
+        for (const id of names(`${key}-${round}`, each)) watch(own.run(key, id))
+      await time.sleep(7_000)
+      const id = `good-${round}`
+      await succeeds(own.complete(hasTenants ? 'good' : id, id), `a healthy key in ${round}`, 2_500)
+    }
+  },
+})
 
 export const isolation: Rule = {
   name: 'isolation',
@@ -35,6 +65,22 @@ export const isolation: Rule = {
         // What queues behind it must not take the slots of other keys.
         if (keys === 'exclusive') for (const id of names('bad', callers)) watch(own.run('bad', id))
         await completeOthers(own)
+      },
+    },
+    'three silent keys': threeBadKeys(86_400_000),
+    'three slow keys': threeBadKeys(12_000),
+    'crowded key': {
+      // Callbacks without slots never wait.
+      applies: (probe) => probe.keys && (probe.excess || !probe.callback),
+      isSimulated: true,
+      async run(scene) {
+        const own = await scene.warm()
+        scene.block('hot')
+        await scene.probe.exhaust?.(own.feature, 'hot')
+        const crowd = names('hot', 20_000).map((id) => watch(own.run('hot', id)))
+        await time.sleep(1_000)
+        await succeeds(own.complete('good'), 'a call for another key', 5_000)
+        checkRefusals(crowd)
       },
     },
     crowd: {

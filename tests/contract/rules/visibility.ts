@@ -3,8 +3,41 @@
  * been read.
  */
 import { inspect } from 'node:util'
-import { check, eventually, pause, watch } from '../harness/checks.ts'
+import { check, eventually, gate, pause, succeeds, watch, within } from '../harness/checks.ts'
+import { meter } from '../harness/meter.ts'
 import type { Rule } from '../harness/plan.ts'
+import type { Process } from '../harness/scene.ts'
+import type { SimulatedScene } from '../harness/simulated-scene.ts'
+
+const requestsOfStartMax = 16
+
+/**
+ * The server falls silent for eight seconds at one request of a start, and then at the next. What is sent once `start()` has
+ * resolved must arrive.
+ * @param listen may define more in the starting process. It returns whether an operation has arrived.
+ */
+export async function checkLateStart(
+  scene: SimulatedScene,
+  listen: (late: Process, round: number) => (id: string) => boolean,
+) {
+  const sender = await scene.define()
+  await sender.run('early')
+  for (let round = 0; round < requestsOfStartMax; round += 1) {
+    const late = await scene.define()
+    const hasArrived = listen(late, round)
+    late.link.holdAfter(round, 8_000)
+    const start = watch(late.node.start())
+    await eventually(() => start.isSettled, 'start() did not end', 60_000)
+    const id = `after-${round}`
+    await succeeds(sender.run(id), 'an operation after the start')
+    await eventually(
+      () => start.hasFailed || hasArrived(id),
+      `what was sent after start() never arrived, if its request ${round} was late`,
+      120_000,
+    )
+    await late.node.stop()
+  }
+}
 
 export const visibility: Rule = {
   name: 'visibility',
@@ -47,6 +80,47 @@ export const visibility: Rule = {
           () => events.some((event) => event.isRecovery),
           'no recovery was reported',
           45_000,
+        )
+      },
+    },
+    'late start': {
+      applies: (probe) => probe.excess === 'stored',
+      isSimulated: true,
+      run: (scene) => checkLateStart(scene, () => (id) => scene.callsOf(id).length > 0),
+    },
+    'late subscription': {
+      applies: (probe) => probe.excess === 'stored' || (probe.register && probe.hasBackgroundWork),
+      async run(scene) {
+        const { excess, register } = scene.probe
+        const network = await meter(scene)
+        const confirmation = gate()
+        scene.defer(confirmation.open)
+        let isHeld = false
+        network.holdBack = (request) => {
+          if (!/\b(LISTEN|[PS]?SUBSCRIBE)\b/i.test(request.toString())) return
+          isHeld = true
+          return confirmation.opened
+        }
+        const [sender, late] = [await scene.define(), await scene.define({ url: network.url })]
+        const start = watch(late.node.start())
+        await eventually(() => isHeld || start.isSettled, 'start() did not end', 60_000)
+        // The process reads what there is, and misses the notification of what comes next.
+        await within(500, () => start.isSettled)
+        await pause(200)
+        if (!excess) await sender.node.start()
+        await succeeds(
+          excess ? sender.run('missed') : register.write(sender.feature, 'key', 7),
+          'a write',
+        )
+        confirmation.open()
+        await eventually(() => start.isSettled, 'start() did not end', 60_000)
+        if (start.hasFailed) return
+        await eventually(
+          async () =>
+            excess
+              ? scene.callsOf('missed').length > 0
+              : (await register.read(late.feature, 'key')) === 7,
+          'a write before the subscription was confirmed stayed unseen',
         )
       },
     },

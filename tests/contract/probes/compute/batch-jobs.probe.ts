@@ -10,7 +10,7 @@ import { files } from '../../../../src/api/drivers/files.ts'
 import { workflow } from '../../../../src/api/jobs.ts'
 import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
-import { probe } from '../../probe.ts'
+import { cancelsStoredRuns, probe } from '../../probe.ts'
 import { finishesAtStop, first } from '../jobs/shared.ts'
 import { pathOf, seesNoOtherContext } from './shared.ts'
 
@@ -38,6 +38,7 @@ const runWith =
 export const probes = [
   probe({
     name: 'MapReduce',
+    exempt: { order: cancelsStoredRuns },
     covers: ['mapReduce'],
     engines: ['redis'],
     callers: 10,

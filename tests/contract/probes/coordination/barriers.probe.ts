@@ -2,6 +2,7 @@ import { barrier, latch } from '../../../../src/api/coordination.ts'
 import { check, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { meter } from '../../harness/meter.ts'
 import { probe } from '../../probe.ts'
+import { checkCostOfCallers } from '../../rules/cost.ts'
 import { endsOnTime } from './shared.ts'
 
 const meeting = ({ node }) => barrier(node, 'meeting', { parties: 3, ttlMs: 60_000 })
@@ -10,6 +11,7 @@ export const probes = [
   probe({
     name: 'barriers',
     covers: ['barrier'],
+    isSimulated: true,
     engines: ['redis'],
     callers: 10,
     define: ({ node, version }) =>
@@ -47,6 +49,7 @@ export const probes = [
     name: 'barriers',
     variant: 'latch',
     covers: ['latch'],
+    isSimulated: true,
     engines: ['redis'],
     define: ({ node, version }) =>
       latch(node, 'imported', { parties: 2, retainMs: 600_000 * version }),
@@ -55,6 +58,15 @@ export const probes = [
       await imported.wait(key)
     },
     waits: { 'wait: signal': (imported, key, limit) => imported.wait(key, limit) },
+    simulatedCases: {
+      async 'cost/parties'(scene) {
+        const { node } = await scene.start()
+        await checkCostOfCallers(scene, (parties) => {
+          const large = latch(node, `of-${parties}`, { parties })
+          return Promise.all(names('party', parties).map((id) => large.countDown('key', { id })))
+        })
+      },
+    },
     cases: {
       async 'cost/other waiters'(scene) {
         const network = await meter(scene)

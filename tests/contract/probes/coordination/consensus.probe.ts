@@ -98,6 +98,7 @@ export const probes = [
     exempt: {
       'deploys/rolling':
         'All members must apply the same commands, so there is no rollback once a new `version` has written.',
+      'visibility/late subscription': 'Its members subscribe to no server.',
       cost: 'Each member holds the whole state, and its periodic snapshots copy all of it.',
     },
   }),

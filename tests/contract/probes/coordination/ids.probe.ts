@@ -14,11 +14,21 @@ export const probes = [
   probe({
     name,
     covers: ['counter'],
+    failing: { 'order/pairs': 'A change overtakes an earlier one.' },
+    isSimulated: true,
     keys: 'repeatable',
     define: ({ node, version }) => counter(node, 'stock', { retainMs: 600_000 * version }),
     run: async (stock, { key, id }, { scene }) =>
       checkUnique(scene, `${key} ${await stock.add(key, 1, { id })}`),
     reads: { get: (stock, key) => stock.get(key) },
+    writes: {
+      methods: {
+        add: (stock, key, by) => stock.add(key, by),
+        'add with an id': (stock, key, by) => stock.add(key, by, { id: `delivery-${by}` }),
+        tryAdd: (stock, key, by) => stock.tryAdd(key, -by, { min: 0 }),
+      },
+      state: async (stock, key) => Number(await stock.get(key)),
+    },
     cases: {
       async 'shutdown/sent change'(scene) {
         const own = await scene.warm()
@@ -34,6 +44,8 @@ export const probes = [
     name,
     variant: 'sequence',
     covers: ['sequence'],
+    failing: { 'cost/callers': 'Each block of a sequence wakes all callers.' },
+    isSimulated: true,
     engines: ['postgres'],
     define: ({ node, version }) => sequence(node, 'customer', { step: version === 1 ? 1 : 10 }),
     run: next,
@@ -42,6 +54,7 @@ export const probes = [
     name,
     variant: 'snowflake',
     covers: ['snowflake'],
+    isSimulated: true,
     engines: ['postgres'],
     define: ({ node }) => snowflake(node, 'order'),
     run: next,

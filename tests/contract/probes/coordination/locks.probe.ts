@@ -6,7 +6,7 @@ import {
   semaphore,
 } from '../../../../src/api/coordination.ts'
 import { redis } from '../../../../src/api/drivers/redis.ts'
-import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
+import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 
 const release = async (acquiring) => (await acquiring)?.release()
@@ -14,7 +14,8 @@ const ttl = (version) => ({ ttlMs: 90_000 * version })
 
 const rights = {
   callback: 'caller',
-  run: (locks, { key, id }, { callback }) => locks.run(key, (held) => callback(id, held.signal)),
+  run: (locks, { key, id }, { scene, callback }) =>
+    locks.run(key, (held) => callback(id, held.signal), { waitMs: scene.tuning.timeoutMs }),
   waits: {
     'acquire: signal': (locks, key, limit) => release(locks.acquire(key, limit)),
     'tryAcquire: signal': (locks, key, limit) => release(locks.tryAcquire(key, limit)),
@@ -35,6 +36,8 @@ export const probes = [
     ...rights,
     name: 'locks',
     covers: ['lock'],
+    isSimulated: true,
+    excess: 'refused',
     keys: 'exclusive',
     define: ({ node, version }) => lock(node, 'account', ttl(version)),
     waits: {
@@ -113,6 +116,8 @@ export const probes = [
       variant: side,
       covers: ['readWriteLock'],
       engines: ['redis', 'mysql'],
+      isSimulated: true,
+      ...(side === 'write' && { excess: 'refused' }),
       keys: side === 'read' ? 'repeatable' : 'exclusive',
       define: ({ node, version }) => readWriteLock(node, 'prices', ttl(version))[side],
     }),
@@ -121,6 +126,8 @@ export const probes = [
     ...rights,
     name: 'semaphores',
     covers: ['semaphore'],
+    isSimulated: true,
+    excess: 'refused',
     engines: ['redis', 'postgres', 'mysql'],
     keys: 'repeatable',
     define: ({ node, version }) =>
@@ -129,15 +136,6 @@ export const probes = [
       ...rights.waits,
       'count: signal': (bank, key, limit) => release(bank.acquire(key, { ...limit, count: 2 })),
       'count: waitMs': (bank, key, limit) => release(bank.acquire(key, { ...limit, count: 2 })),
-    },
-    cases: {
-      async 'isolation/crowded key'(scene) {
-        const { node } = await scene.start()
-        const seats = semaphore(node, 'seats', { permits: 1, ttlMs: 60_000 })
-        await seats.acquire('hot')
-        for (const _ of names('waiter', 10_000)) watch(seats.acquire('hot'))
-        await succeeds(seats.tryAcquire('free'), 'a call for a free key')
-      },
     },
   }),
   probe({

@@ -34,6 +34,7 @@ export const probes = [
   probe({
     name: 'configuration',
     covers: ['configuration'],
+    isSimulated: true,
     engines: ['redis', 'postgres', 'mysql'],
     hasBackgroundWork: true,
     define: ({ node, version }) =>
@@ -51,6 +52,13 @@ export const probes = [
       write: (flags, key, limit) =>
         flags.update((value) => ({ ...value, limits: { ...value.limits, [key]: limit } })),
       read: async (flags, key) => flags.current().limits[key],
+    },
+    writes: {
+      methods: {
+        update: (flags, key, limit) =>
+          flags.update((value) => ({ ...value, limits: { ...value.limits, [key]: limit } })),
+      },
+      state: async (flags, key) => flags.current().limits[key],
     },
     cases: {
       async 'context/change'(scene) {

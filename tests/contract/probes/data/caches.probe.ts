@@ -3,6 +3,7 @@ import { cache, lru } from '../../../../src/api/data.ts'
 import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request, type Scene } from '../../harness/scene.ts'
 import { probe } from '../../probe.ts'
+import { inOrder } from '../jobs/shared.ts'
 
 const lasting = { freshMs: 3_600_000, timeoutMs: 60_000, outbox: false }
 const graceful = { drainMs: 120_000 }
@@ -75,10 +76,16 @@ export const probes = [
   probe({
     name: 'caches',
     covers: ['cache'],
+    failing: { 'overload/refused': 'Above capacity, loads start too late to finish.' },
     engines: ['redis', 'postgres', 'mysql'],
     callback: 'caller',
+    isSimulated: true,
+    excess: 'refused',
     define: (setup) =>
-      loading(setup, 'pages', setup.version === 2 && { version: 2, upgrade: [String] }),
+      loading(setup, 'pages', {
+        ...setup.scene.tuning,
+        ...(setup.version === 2 && { version: 2, upgrade: [String] }),
+      }),
     run: read,
     waits,
     cases: {
@@ -142,6 +149,7 @@ export const probes = [
   probe({
     name: 'caches',
     variant: 'loadAll',
+    isSimulated: true,
     covers: ['cache'],
     engines: ['redis'],
     define: ({ node }) => batching(node, 'pages', async () => {}),
@@ -225,6 +233,7 @@ export const probes = [
   probe({
     name: 'caches',
     variant: 'set',
+    isSimulated: true,
     covers: ['cache'],
     engines: ['redis'],
     define: ({ node, version }) =>
@@ -238,6 +247,22 @@ export const probes = [
       write: (prices, key, value) => prices.set(key, value),
       remove: (prices, key) => prices.delete(key),
       read: (prices, key) => prices.get(key),
+    },
+    writes: {
+      methods: {
+        set: (prices, key, value) => prices.set(key, value, { tags: [key] }),
+        delete: (prices, key) => prices.delete(key),
+      },
+      state: (prices, key) => prices.get(key),
+    },
+    cases: {
+      'order/deleteTag': inOrder(
+        [
+          (prices, key) => prices.set(key, 1, { tags: [key] }),
+          (prices, key) => prices.deleteTag(key),
+        ],
+        async (prices, key) => (await prices.get(key)) === undefined,
+      ),
     },
   }),
   probe({

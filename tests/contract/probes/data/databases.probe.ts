@@ -2,10 +2,10 @@ import { equal } from 'node:assert/strict'
 import { byHash, byList, readWriteSplit, shards } from '../../../../src/api/data.ts'
 import { cutter } from '../../../../src/api/testing/engines.ts'
 import { holdfast } from '../../../../src/index.ts'
-import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
+import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { meter } from '../../harness/meter.ts'
 import { newDatabase, query } from '../../harness/servers.ts'
-import { probe, type Setup } from '../../probe.ts'
+import { cancelsStoredRuns, probe, type Setup } from '../../probe.ts'
 import { checkQueuedContexts, databaseOf } from './support.ts'
 
 const schema = [
@@ -46,6 +46,37 @@ async function defineShards({ node, scene, url, version }: Setup, options = {}) 
   })
 }
 
+/** A pool whose site 1 is in one database, and site 2 in another, behind the link `down`. */
+async function poolOfTwo(scene, options = {}) {
+  const { node } = await scene.start()
+  const links = []
+  for (const name of ['up', 'down']) {
+    const url = await newShard(scene, name)
+    await query(url, 'CREATE TABLE visits (id char(36) PRIMARY KEY, site int NOT NULL)')
+    links.push(await cutter(url))
+    scene.defer(links.at(-1).close)
+  }
+  const [up, down] = links.map(({ url }) => databaseOf({ scene, url }))
+  const pool = shards(node, 'visits', {
+    databases: { up, down },
+    placement: byList({ up: ['1'], down: ['2'] }),
+    tables: { visits: 'site' },
+    generatedIds: ['visits.id'],
+  }).pool(options)
+  return { pool, down: links[1] }
+}
+
+const besideSilentShard = (options) => async (scene) => {
+  const { pool, down } = await poolOfTwo(scene, options)
+  const visitsOf = (site) => pool.query(`SELECT id FROM visits WHERE site = ${site}`)
+  await Promise.all([1, 2].map(visitsOf))
+  down.hold()
+  scene.defer(down.heal)
+  for (const _ of names('query', 100)) watch(visitsOf(2))
+  await pause(100)
+  await succeeds(visitsOf(1), 'a query in the healthy database', 10_000)
+}
+
 const selectOrders = (shop, options?) =>
   shop.query((tables) => tables.selectFrom('orders').select('id'), options)
 const nothing = () => {}
@@ -76,6 +107,11 @@ const moveOnce = (scene) => (busyMove ??= moveBusyTenant(scene))
 export const probes = [
   probe({
     name: 'sharding',
+    exempt: {
+      'order/every method': 'These are the methods of resharding.',
+      'isolation/silent shard of a pool':
+        'A pool lends a connection before a statement names its database, so the calls for a silent database count against `max`. With a `max` above your concurrent calls, the other databases stay available.',
+    },
     covers: ['shards'],
     engines: ['postgres', 'mysql'],
     callback: 'caller',
@@ -156,31 +192,18 @@ export const probes = [
         check(/within 8000 ms/.test(call.error.message), `it ended with: ${call.error.message}`)
       },
       async 'isolation/upsert'(scene) {
-        const { node } = await scene.start()
-        const links = []
-        for (const name of ['up', 'down']) {
-          const url = await newShard(scene, name)
-          await query(url, 'CREATE TABLE visits (id char(36) PRIMARY KEY, site int NOT NULL)')
-          links.push(await cutter(url))
-          scene.defer(links.at(-1).close)
-        }
-        const [up, down] = links.map(({ url }) => databaseOf({ scene, url }))
-        const placement = byList({ up: ['1'], down: ['2'] })
-        const pool = shards(node, 'visits', {
-          databases: { up, down },
-          placement,
-          tables: { visits: 'site' },
-          generatedIds: ['visits.id'],
-        }).pool()
+        const { pool, down } = await poolOfTwo(scene)
         const orSkip =
           scene.engine === 'mysql'
             ? 'ON DUPLICATE KEY UPDATE id = id'
             : 'ON CONFLICT (id) DO NOTHING'
         const visit = (id) => pool.query(`INSERT INTO visits VALUES ('${id}', 1) ${orSkip}`)
         await visit('first')
-        links[1].cut()
+        down.cut()
         await succeeds(visit('second'), 'an upsert in the healthy database')
       },
+      'isolation/silent shard of a pool': besideSilentShard({}),
+      'isolation/silent shard of a large pool': besideSilentShard({ max: 200 }),
       async 'cost/broadcast'(scene) {
         const network = await meter(scene)
         const { feature: shop } = await scene.start({ url: network.url })
@@ -195,6 +218,7 @@ export const probes = [
   }),
   probe({
     name: 'resharding',
+    exempt: { order: cancelsStoredRuns },
     covers: ['shards'],
     engines: ['postgres'],
     callers: 4,

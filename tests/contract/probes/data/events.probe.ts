@@ -10,6 +10,7 @@ export const probes = [
   probe({
     name: 'event sourcing',
     covers: ['aggregate'],
+    isSimulated: true,
     engines: ['postgres', 'mysql'],
     keys: 'repeatable',
     define: ({ node, version }) =>
@@ -30,6 +31,13 @@ export const probes = [
     reads: {
       get: (accounts, key) => accounts.get(key),
       events: (accounts, key) => first(accounts.events(key)),
+    },
+    writes: {
+      methods: {
+        run: async (accounts, key) => (await accounts.run(key, () => ['paid'])).state,
+        erase: (accounts, key) => accounts.erase(key),
+      },
+      state: async (accounts, key) => (await accounts.get(key))?.state,
     },
     cases: {
       'context/queued': checkQueuedContexts,

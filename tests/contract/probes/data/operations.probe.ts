@@ -154,6 +154,9 @@ export const probes = [
     },
     waits: { 'reencrypt: signal': ({ node }, _, limit) => reencrypt(node, limit) },
     reads: { check: ({ node }) => reencrypt(node, { check: true }) },
-    exempt: { cost: 'A key rotation reads all stored values.' },
+    exempt: {
+      'order/every method': 'These are the methods of a store.',
+      cost: 'A key rotation reads all stored values.',
+    },
   }),
 ]

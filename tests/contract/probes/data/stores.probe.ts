@@ -8,6 +8,9 @@ import { checkFinishesAtStop, checkQueuedContexts, databaseOf, first } from './s
 const sessionOf = (scene, logins, user: string) =>
   scene.once(`session of ${user}`, () => logins.create({ user }))
 
+const sessionIds = new Map<string, string>()
+const idOf = (user: string) => sessionIds.get(user) ?? 'a'.repeat(64)
+
 const searchLayouts = {
   1: { fields: { name: 'text', key: 'keyword' } },
   2: { fields: { name: 'text', key: 'keyword', brand: 'keyword' }, generation: 2 },
@@ -17,6 +20,7 @@ export const probes = [
   probe({
     name: 'key-value stores and their adapters',
     covers: ['store'],
+    isSimulated: true,
     engines: ['redis', 'postgres', 'mysql'],
     keys: 'repeatable',
     define: ({ node, version }) => store(node, 'codes', version === 1 ? {} : { ttlMs: 600_000 }),
@@ -36,6 +40,18 @@ export const probes = [
       remove: (codes, key) => codes.delete(key),
       read: (codes, key) => codes.get(key),
     },
+    writes: {
+      methods: {
+        set: (codes, key, value) => codes.set(key, value),
+        add: (codes, key, value) => codes.add(key, value),
+        replace: (codes, key, value) => codes.replace(key, value),
+        update: (codes, key, value) => codes.update(key, (old = 0) => 10 * old + value),
+        take: (codes, key) => codes.take(key),
+        touch: (codes, key) => codes.touch(key, { ttlMs: 600_000 }),
+        delete: (codes, key) => codes.delete(key),
+      },
+      state: (codes, key) => codes.get(key),
+    },
     cases: {
       'context/queued': checkQueuedContexts,
       'shutdown/update': (scene) => checkFinishesAtStop(scene, (own) => own.run('warm')),
@@ -44,6 +60,7 @@ export const probes = [
   probe({
     name: 'sessions',
     covers: ['sessions'],
+    isSimulated: true,
     engines: ['redis', 'postgres', 'mysql'],
     keys: 'repeatable',
     define: ({ node, version }) =>
@@ -57,6 +74,19 @@ export const probes = [
       equal(updated.data.id, id)
     },
     reads: { get: (logins) => logins.get('a'.repeat(64)), list: (logins, key) => logins.list(key) },
+    writes: {
+      async create(logins, user) {
+        sessionIds.set(user, (await logins.create({ user, value: 1 })).id)
+      },
+      methods: {
+        update: async (logins, user, value) =>
+          (await logins.update(idOf(user), (data) => ({ user, value: 10 * data.value + value })))
+            ?.data.value,
+        renew: async (logins, user) => (await logins.renew(idOf(user)))?.data.value,
+        delete: (logins, user) => logins.delete(idOf(user)),
+      },
+      state: async (logins, user) => (await logins.list(user)).map(({ data }) => data.value),
+    },
     cases: {
       'context/queued': checkQueuedContexts,
       'shutdown/logout': (scene) =>
@@ -97,6 +127,14 @@ export const probes = [
       write: (index, key, value) => index.set(key, { key, value }),
       remove: (index, key) => index.delete(key),
       read: async (index, key) =>
+        (await index.find('', { where: { key } })).hits[0]?.document.value,
+    },
+    writes: {
+      methods: {
+        set: (index, key, value) => index.set(key, { key, value }),
+        delete: (index, key) => index.delete(key),
+      },
+      state: async (index, key) =>
         (await index.find('', { where: { key } })).hits[0]?.document.value,
     },
     cases: {

@@ -10,6 +10,7 @@ import {
   jobWaits,
   pauseThenResume,
   payloadOf,
+  perTenant,
   versioned,
 } from './shared.ts'
 
@@ -21,19 +22,24 @@ export const probes = [
   probe({
     name: 'jobs',
     covers: ['job', 'allJobs'],
+    isSimulated: true,
+    excess: 'stored',
+    takesPadding: true,
     callback: 'worker',
     hasBackgroundWork: true,
-    define({ node, version, callback, observe }) {
+    define({ node, scene, version, callback, observe }) {
       const jobs = job(node, 'export', versioned(version))
       jobs.consume((input, { signal }) => callback(idOf(version, input), signal), {
         ...options,
         backoff: ({ id }) => observe(id) ?? 200,
+        ...scene.tuning.retries,
       })
       for (const event of ['started', 'completed', 'attemptFailed'])
         jobs.on(event, ({ id }) => observe(id))
       return { ...jobs, all: allJobs(node), reminders: job(node, 'remind') }
     },
-    run: (jobs, { id }, { version }) => jobs.begin(payloadOf(version, id), { id }),
+    run: (jobs, { id, padding }, { version }) =>
+      jobs.begin(payloadOf(version, id, padding), { id }),
     waits: {
       ...jobWaits,
       'watchAll: signal': (jobs, _, limit) => first(jobs.watchAll(limit)),
@@ -47,6 +53,19 @@ export const probes = [
       write: ({ reminders }, key, value) =>
         reminders.begin(value, { debounce: { key, delayMs }, tags: { key } }),
       read: async ({ reminders }, key) => (await first(reminders.list({ tags: { key } }))).input,
+    },
+    writes: {
+      methods: {
+        begin: async (jobs, id, priority) =>
+          (await jobs.begin('', { id, priority, delayMs })).isNew,
+        beginAll: async (jobs, id, priority) =>
+          (await jobs.beginAll([{ input: '', id, priority, delayMs }]))[0].isNew,
+        reschedule: (jobs, id, priority) => jobs.reschedule(id, { priority }),
+        cancel: (jobs, id) => jobs.cancel(id),
+        retry: (jobs, id) => jobs.retry(id),
+        discard: (jobs, id) => jobs.discard(id),
+      },
+      state: (jobs, id) => jobs.find(id).then((found) => [found?.status, found?.priority]),
     },
     cases: {
       'shutdown/batches': finishesAtStop((jobs) =>
@@ -88,5 +107,25 @@ export const probes = [
       return jobs
     },
     run: (jobs, { id }) => jobs.begin(id, { id }),
+  }),
+  probe({
+    name: 'jobs',
+    variant: 'names',
+    covers: [],
+    engines: [],
+    isSimulated: true,
+    excess: 'stored',
+    callback: 'worker',
+    hasTenants: true,
+    define: ({ node, scene, callback }) =>
+      perTenant((name) => {
+        const jobs = job(node, name)
+        jobs.consume((id, { signal }) => callback(id, signal), {
+          ...options,
+          ...scene.tuning.retries,
+        })
+        return jobs
+      }),
+    run: (jobsOf, { key, id }) => jobsOf(key).begin(id, { id }),
   }),
 ]

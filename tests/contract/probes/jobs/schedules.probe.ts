@@ -35,6 +35,17 @@ export const probes = [
       remove: (digests, key) => digests.delete(key),
       read: async (digests, key) => (await digests.find(key))?.priority,
     },
+    writes: {
+      methods: {
+        set: (digests, key, priority) => digests.set(key, { everyMs, priority, input: key }),
+        pause: (digests, key) => digests.pause(key),
+        resume: (digests, key) => digests.resume(key),
+        trigger: (digests, key) => digests.trigger(key),
+        delete: (digests, key) => digests.delete(key),
+      },
+      state: (digests, key) =>
+        digests.find(key).then((found) => [found?.priority, found?.isPaused]),
+    },
     cases: {
       'shutdown/changes': finishesAtStop((digests) =>
         Promise.all([1, 2, 3].map((priority) => digests.set('later', { everyMs, priority }))),

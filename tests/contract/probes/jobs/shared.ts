@@ -13,7 +13,7 @@ export async function first(items) {
 /** Version 1 of a payload is an id, and version 2 is an object. */
 export const versioned = (version) =>
   version === 1 ? {} : { version, upgrade: { 1: (id) => ({ id }) } }
-export const payloadOf = (version, id) => (version === 1 ? id : { id })
+export const payloadOf = (version, id, padding?) => (version === 1 ? id : { id, padding })
 export const idOf = (version, payload) => (version === 1 ? payload : payload.id)
 
 /** A case that makes calls without awaiting them, while requests overtake each other, and then checks what is stored. */
@@ -69,3 +69,13 @@ export const pauseThenResume = inOrder(
   [(feature) => feature.pause(), (feature) => feature.resume()],
   async (feature) => !(await feature.stats()).isPaused,
 )
+
+/** The keys that a probe with `hasTenants` must keep apart. All others belong to the first. */
+export const tenants = ['warm', 'good', ...names('bad', 3)]
+export const tenantOf = (key: string) => (tenants.includes(key) ? key : tenants[0])
+
+/** Defines a feature for each tenant. @returns a function that finds the one of a key. */
+export function perTenant(define: (tenant: string) => unknown) {
+  const defined = new Map(tenants.map((tenant) => [tenant, define(tenant)]))
+  return (key: string) => defined.get(tenantOf(key))
+}

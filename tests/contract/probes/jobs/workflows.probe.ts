@@ -8,7 +8,9 @@ const common = {
   name: 'workflows',
   callback: 'worker',
   callers: 70,
-  run: (orders, { id }) => orders.begin(id, { id }),
+  isSimulated: true,
+  excess: 'stored',
+  run: (orders, { id, padding }) => orders.begin({ id, padding }, { id }),
 } as const
 
 /** Version 2 adds a step, and keeps version 1 defined for its runs. */
@@ -16,7 +18,7 @@ const defineVersions = ({ node, version: latest }, run) =>
   [1, 2]
     .slice(0, latest)
     .map((version) =>
-      workflow(node, 'order', { version, ttlMs }, async (id, flow) => {
+      workflow(node, 'order', { version, ttlMs }, async ({ id }, flow) => {
         if (version === 2) await flow.step('check', () => {})
         return run(id, flow)
       }),
@@ -29,11 +31,16 @@ export const probes = [
   probe({
     ...common,
     covers: ['workflow'],
+    takesPadding: true,
     hasBackgroundWork: true,
     define: (setup) =>
       defineVersions(setup, async (id, flow) => {
         setup.observe(id)
-        await flow.step('pay', ({ signal }) => setup.callback(id, signal))
+        await flow.step(
+          'pay',
+          ({ signal }) => setup.callback(id, signal),
+          setup.scene.tuning.retries,
+        )
         setup.observe(id)
         await flow.step('ship', () => setup.observe(id))
       }),
@@ -44,6 +51,21 @@ export const probes = [
       'export: signal': (orders, _, limit) => orders.export(limit),
     },
     reads: jobReads,
+    writes: {
+      methods: {
+        begin: async (orders, id) => (await beginLater(orders, id)).isNew,
+        signal: (orders, id, value) => orders.signal(id, 'note', value),
+        signalOrBegin: (orders, id, value) => orders.signalOrBegin(id, 'note', value, id),
+        cancel: (orders, id) => orders.cancel(id),
+        retry: (orders, id) => orders.retry(id),
+        force: (orders, id) => orders.force(id, 'a mistake'),
+        discard: (orders, id) => orders.discard(id),
+      },
+      async state(orders, id) {
+        const found = await orders.find(id)
+        return [found?.status, found?.signals.map(({ payload }) => payload)]
+      },
+    },
     cases: {
       'shutdown/commands': finishesAtStop((orders) =>
         Promise.all([

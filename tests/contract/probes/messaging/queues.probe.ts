@@ -10,34 +10,56 @@ const sendAll = (orders, _, limit) => orders.sendAll([{ payload: 'waited' }], li
 const common = {
   name: 'queues and delivery',
   callback: 'worker',
-  run: (orders, { key, id }, { version }) => orders.send(payloadOf(version, id), { key }),
+  isSimulated: true,
+  excess: 'stored',
+  takesPadding: true,
+  run: (orders, { key, id, padding }, { version }) =>
+    orders.send(payloadOf(version, id, padding), { key }),
+} as const
+
+const single = {
+  ...common,
+  hasBackgroundWork: true,
+  define({ node, scene, version, callback }) {
+    const orders = queue(node, 'orders', versioned(version))
+    orders.consume((payload, { signal }) => callback(idOf(version, payload), signal), {
+      concurrency: 8,
+      ttlMs,
+      ...scene.tuning.retries,
+    })
+    return orders
+  },
+  waits: {
+    'send: signal': send,
+    'send: waitMs': send,
+    'sendAll: signal': sendAll,
+    'sendAll: waitMs': sendAll,
+    'deadLetters: signal': (orders, _, limit) => first(orders.deadLetters(limit)),
+  },
+  reads: {
+    stats: (orders) => orders.stats(),
+    deadLetters: (orders) => first(orders.deadLetters()),
+  },
+  writes: {
+    methods: {
+      send: sendLater,
+      sendAll: (orders, id) => orders.sendAll([{ payload: id, id, delayMs: 3_600_000 }]),
+      cancel: (orders, id) => orders.cancel(id),
+      discard: (orders, id) => orders.discard([id]),
+    },
+    state: (orders, id) => orders.cancel(id),
+  },
+  exempt: {
+    'deadlines/long limit':
+      '`waitMs` waits for capacity. A send that the server does not answer fails at the timeout of the driver, because a repeat could store the message twice.',
+  },
 } as const
 
 export const probes = [
   probe({
-    ...common,
+    ...single,
     covers: ['queue'],
     keys: 'exclusive',
-    hasBackgroundWork: true,
-    define({ node, version, callback }) {
-      const orders = queue(node, 'orders', versioned(version))
-      orders.consume((payload, { signal }) => callback(idOf(version, payload), signal), {
-        concurrency: 8,
-        ttlMs,
-      })
-      return orders
-    },
-    waits: {
-      'send: signal': send,
-      'send: waitMs': send,
-      'sendAll: signal': sendAll,
-      'sendAll: waitMs': sendAll,
-      'deadLetters: signal': (orders, _, limit) => first(orders.deadLetters(limit)),
-    },
-    reads: {
-      stats: (orders) => orders.stats(),
-      deadLetters: (orders) => first(orders.deadLetters()),
-    },
     cases: {
       'shutdown/batches': finishesAtStop((orders) =>
         Promise.all(names('later', 1_500).map((id) => sendLater(orders, id))),
@@ -58,22 +80,28 @@ export const probes = [
         (orders, id, [, isCancelled]) => isCancelled && orders.cancel(id),
       ),
     },
-    exempt: {
-      'deadlines/long limit':
-        '`waitMs` waits for capacity. A send that the server does not answer fails at the timeout of the driver, because a repeat could store the message twice.',
-    },
   }),
   probe({
     ...common,
     variant: 'batches',
     covers: [],
     engines: ['redis'],
-    define({ node, version, callback }) {
+    define({ node, scene, version, callback }) {
       const orders = queue(node, 'orders', versioned(version))
       const handle = ([{ payload }], { signal }) => callback(idOf(version, payload), signal)
       // Each consumer makes one call at a time.
-      for (const _ of [1, 2, 3, 4]) orders.consumeAll(handle, { batchMax: 1, ttlMs })
+      for (const _ of [1, 2, 3, 4])
+        orders.consumeAll(handle, { batchMax: 1, ttlMs, ...scene.tuning.retries })
       return orders
     },
+  }),
+  probe({
+    ...single,
+    variant: 'broker',
+    covers: [],
+    engines: ['nats'],
+    isSimulated: undefined,
+    run: (orders, { id, padding }, { version }) =>
+      orders.send(payloadOf(version, id, padding), { id }),
   }),
 ]

@@ -56,6 +56,7 @@ export const probes = [
   probe({
     name,
     variant: 'work without SQL',
+    isSimulated: true,
     covers,
     engines: ['redis'],
     callback: 'caller',
@@ -67,6 +68,9 @@ export const probes = [
   probe({
     name,
     variant: 'checkBack',
+    failing: { 'overload/stored': 'A backlog stalls while other kinds of work have free slots.' },
+    isSimulated: true,
+    excess: 'stored',
     covers,
     engines: ['redis'],
     callback: 'worker',

@@ -1,6 +1,7 @@
 import { webhook } from '../../../../src/api/messaging.ts'
 import { eventually, names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
+import { tenantOf, tenants } from '../jobs/shared.ts'
 import {
   callFromDrainedStep,
   firstDeadLetter,
@@ -10,6 +11,9 @@ import {
 } from '../transactions/application.ts'
 
 const secrets = ['a', 'b'].map((letter) => `whsec_${letter.repeat(32)}`)
+
+/** In the simulator. */
+const hostOf = (tenant: string) => `127.0.0.1:${8_000 + tenants.indexOf(tenant)}`
 
 export const probes = [
   probe({
@@ -40,5 +44,22 @@ export const probes = [
         await eventually(() => scene.callsOf('good').length, 'it delays other receivers', 10_000)
       },
     },
+  }),
+  probe({
+    name: 'webhooks',
+    variant: 'receivers',
+    covers: [],
+    engines: [],
+    isSimulated: true,
+    excess: 'stored',
+    takesPadding: true,
+    callback: 'worker',
+    hasTenants: true,
+    define({ node, scene, callback }) {
+      scene.receive = ({ headers }) => callback(headers['webhook-id'])
+      return webhook(node, 'shipped', { secrets, allow: tenants.map(hostOf) })
+    },
+    run: (shipped, { key, id, padding }) =>
+      shipped.send({ padding }, { id, to: `http://${hostOf(tenantOf(key))}/` }),
   }),
 ]

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { z } from 'zod'
 import {
+  discovery,
   gateway,
   procedure,
   registration,
@@ -9,7 +10,7 @@ import {
   service,
   upstream,
 } from '../../../../src/api/services.ts'
-import { check, eventually, names, pause, succeeds, watch } from '../../harness/checks.ts'
+import { check, eventually, gate, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
 import { probe, type Setup } from '../../probe.ts'
 import { checkFirstHealthCheck, checkSilentPeer, httpPeer, linkTo, untilListed } from './peers.ts'
@@ -36,6 +37,33 @@ async function gatewayTo(scene, addresses: string[], route = {}) {
     { path: '/*', to: 'other', balancer: roundRobin(), timeoutMs, ...route },
   ])
   return { ...own, get: (path = '/') => fetch(`http://${own.feature.address}${path}`) }
+}
+
+/** Sends a gateway twice as many requests as it takes, for three services that do not respond until `respond`. */
+async function fillGateway(scene) {
+  const requestsMax = 64
+  const { node, events } = await scene.start()
+  const answer = gate()
+  let arrived = 0
+  const address = await httpPeer(scene, async ({ url }, response) => {
+    arrived += 1
+    if (url.startsWith('/bad')) await answer.opened
+    response.end()
+  })
+  const services = ['good', ...names('bad', 3)]
+  for (const name of services) await registration(node, name, { address, ttlMs: 60_000 }).start()
+  const routes = services.map((to) => ({ path: `/${to}/*`, to, timeoutMs }))
+  const front = gateway(node, 'small', { listen, routes, requestsMax })
+  await front.start()
+  const get = (path: string) => fetch(`http://${front.address}${path}`)
+  await eventually(async () => (await get('/good/')).ok, 'the gateway did not start')
+  for (const name of services)
+    await eventually(() => discovery(node, name).current().length, `${name} is not listed`)
+  arrived = events.length = 0
+  const calls = names('call', 2 * requestsMax).map((_, at) => watch(get(`/bad-${at % 3}/`)))
+  const refused = () => calls.filter((call) => call.isSettled)
+  await eventually(() => arrived + refused().length >= calls.length, 'requests wait in the gateway')
+  return { get, events, refused: refused(), respond: answer.open }
 }
 
 export const probes = [
@@ -130,6 +158,10 @@ export const probes = [
   }),
   probe({
     name: 'gateway',
+    failing: {
+      'isolation/three silent services': 'Silent services take all of `requestsMax`.',
+      'overload/requests': 'Each refused request raises a warning.',
+    },
     covers: ['gateway'],
     engines: ['redis'],
     hasBackgroundWork: true,
@@ -188,6 +220,19 @@ export const probes = [
         const { get } = await gatewayTo(scene, [dead.address, address])
         for (const path of names('/call', 6))
           check((await get(path)).ok, 'a request failed beside a dead peer')
+      },
+      async 'isolation/three silent services'(scene) {
+        const { get } = await fillGateway(scene)
+        const { status } = await succeeds(get('/good/'), 'a request to a healthy service')
+        check(status === 200, `a healthy service beside three silent ones got ${status}`)
+      },
+      async 'overload/requests'(scene) {
+        const { get, refused, events, respond } = await fillGateway(scene)
+        const warnings = events.filter((event) => event.isProblem).length
+        check(refused.length > 0 && refused.every(({ value }) => value?.status === 503), 'no 503')
+        check(warnings > 0 && warnings <= 20, `${refused.length} refusals, ${warnings} warnings`)
+        respond()
+        await eventually(async () => (await get('/bad-0/')).ok, 'the service did not return')
       },
       'visibility/first health check': (scene) =>
         checkFirstHealthCheck(

@@ -34,6 +34,7 @@ export const probes = [
   probe({
     ...shared,
     covers: ['health', 'traced'],
+    exempt: { 'order/every method': 'These are the methods of Hono.' },
     callback: 'caller',
     define({ node, version, callback, observe }) {
       const rate = tokenBucket({ count: 10_000 * version, everyMs: 1_000 })

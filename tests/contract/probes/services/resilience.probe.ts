@@ -11,7 +11,7 @@ import {
   tokenBucket,
 } from '../../../../src/api/resilience.ts'
 import { dynamicRules } from '../../../../src/index.ts'
-import { check, eventually, gate, pause, succeeds, watch } from '../../harness/checks.ts'
+import { check, eventually, gate, names, pause, succeeds, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 
 const hourMs = 3_600_000
@@ -52,17 +52,30 @@ export const probes = [
         return count === undefined ? undefined : Number(count) - 1
       },
     },
+    writes: {
+      methods: {
+        set: ({ node, rules }, key, count) => rules.set(targetOf(node, key), { count }),
+        unset: ({ node, rules }, key) => rules.unset(targetOf(node, key)),
+      },
+      state: async ({ node, rules }, key) =>
+        (await rules.list()).find(({ target }) => target === targetOf(node, key))?.settings[0]
+          ?.override?.value,
+    },
   }),
   probe({
     ...policies,
-    define: ({ node, version }) =>
+    isSimulated: true,
+    excess: 'refused',
+    failing: { 'overload/refused': 'Above capacity, calls start too late to finish.' },
+    define: ({ node, scene, version }) =>
       policy(node, 'bank', [
-        timeout({ timeoutMs: 120_000 * version }),
+        timeout({ timeoutMs: 120_000 * version, ...scene.tuning }),
         retry({ attemptsMax: 2, idempotent: true }),
         circuitBreaker({ failureShareMax: 0.9, openMs: 60_000 }),
         bulkhead({ concurrency: 16, waitMs: 120_000 }),
       ]),
     run: (bank, { id }, { callback }) => bank.run(({ signal }) => callback(id, signal)),
+    exempt: { 'isolation/crowded key': 'A policy has no keys, so all its calls share its slots.' },
     cases: {
       async 'deadlines/busy work'(scene) {
         const { node } = await scene.start()
@@ -106,12 +119,21 @@ export const probes = [
   probe({
     name: 'rate limits',
     covers: ['limiter'],
+    failing: {
+      'isolation/crowded key': 'The waiters of one key fill the queue of all.',
+      'cost/waiters': 'Each waiter takes a round trip.',
+      'overload/protection': 'A flood counts as an outage.',
+      'order/pairs@postgres': 'A change overtakes an earlier take.',
+      'order/pairs@mysql': 'A change overtakes an earlier take.',
+    },
     keys: 'repeatable',
     define: ({ node, version }) =>
       limiter(node, 'login', {
         rate: tokenBucket({ count: 1, everyMs: hourMs, burst: 1_000 * version }),
         outage: 'refuse',
       }),
+    isSimulated: true,
+    exhaust: (logins, key) => logins.block(key, { forMs: hourMs }),
     // Unlike `take`, it outlasts a response that a busy machine has delayed.
     run: (logins, { key }) => logins.wait(key),
     waits: {
@@ -124,6 +146,33 @@ export const probes = [
       remove: (logins, key) => logins.reset(key),
       read: async (logins, key) =>
         Math.round((await read(logins, key, 1)).retryAfterMs / hourMs) || undefined,
+    },
+    writes: {
+      methods: {
+        take: async (logins, key, cost) => counted(await logins.take(key, { cost })).remaining,
+        refund: async (logins, key) => counted(await logins.refund(key)),
+        reset: (logins, key) => logins.reset(key),
+        block: (logins, key) => logins.block(key, { forMs: hourMs }),
+      },
+      state: async (logins, key) => (await read(logins, key, 0)).remaining,
+    },
+    simulatedCases: {
+      async 'overload/protection'(scene) {
+        const { node, link } = await scene.start()
+        const rate = tokenBucket({ count: 100, everyMs: hourMs })
+        const api = limiter(node, 'api', { rate, outage: 'allow' })
+        await api.take('warm')
+        link.delay(20)
+        const answers = await Promise.all(names('call', 20_000).map(() => api.take('scraper')))
+        const allowed = answers.filter((answer) => answer.allowed).length
+        check(allowed === 100, `${allowed} calls passed a limit of 100`)
+      },
+      async 'cost/waiters'(scene) {
+        const own = await scene.warm()
+        scene.roundTrips = 0
+        await Promise.all(names('call', 500).map((id) => own.run('hot', id)))
+        check(scene.roundTrips <= 100, `500 waiters took ${scene.roundTrips} round trips`)
+      },
     },
     cases: {
       async 'deadlines/aborted wait'(scene) {
@@ -164,6 +213,11 @@ export const probes = [
     },
   }),
 ]
+
+function counted<Answer extends { counted: boolean }>(answer: Answer): Answer {
+  if (answer.counted) return answer
+  throw Object.assign(new Error('the engine did not answer'), { outcome: 'unknown' })
+}
 
 async function read(limits, key: string, cost: number) {
   let allowance: Allowance

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { registration, rollout, upstream } from '../../../../src/api/services.ts'
 import { check, eventually, names } from '../../harness/checks.ts'
 import { request } from '../../harness/scene.ts'
-import { probe } from '../../probe.ts'
+import { cancelsStoredRuns, probe } from '../../probe.ts'
 import { httpPeer } from './peers.ts'
 
 const next = { release: 'v2' }
@@ -10,6 +10,7 @@ const next = { release: 'v2' }
 export const probes = [
   probe({
     name: 'rollouts',
+    exempt: { order: cancelsStoredRuns },
     covers: ['rollout'],
     engines: ['redis'],
     callers: 8,

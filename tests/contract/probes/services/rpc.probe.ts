@@ -11,6 +11,7 @@ import { holdfast } from '../../../../src/index.ts'
 import { names, succeeds } from '../../harness/checks.ts'
 import { drivers } from '../../harness/servers.ts'
 import { probe, type Setup } from '../../probe.ts'
+import { tenantOf, tenants } from '../jobs/shared.ts'
 import { checkSilentPeer, linkTo, untilListed } from './peers.ts'
 
 const timeoutMs = 120_000
@@ -23,7 +24,7 @@ const stockOf = (version, options = {}) =>
   })
 
 function connect(
-  { node, version }: Setup,
+  { node, scene, version }: Setup,
   reserve,
   { options = {}, serving = {}, calling = {} } = {},
 ) {
@@ -34,7 +35,7 @@ function connect(
     { reserve, ...(version === 2 && { count: () => 0 }) },
     { ttlMs: 60_000, ...serving },
   )
-  return client(node, stock, { timeoutMs, ...calling })
+  return client(node, stock, { timeoutMs, ...scene.tuning, ...calling })
 }
 
 const echo =
@@ -46,6 +47,8 @@ async function reserve(stock, { key, id }, setup: Setup) {
   await untilListed(setup, 'stock')
   assert.equal(await stock.reserve(id, { key }), id)
 }
+
+const procedureOf = (key: string) => tenantOf(key).replace('-', '')
 
 /** A client that reaches one server through each of several links. */
 async function throughLinks(scene, count: number) {
@@ -70,6 +73,9 @@ export const probes = [
     name: 'RPC',
     engines: ['postgres', 'redis'],
     callers: 300,
+    failing: { 'overload/refused': 'Above capacity, calls start too late to finish.' },
+    isSimulated: true,
+    excess: 'refused',
     hasBackgroundWork: true,
     define: (setup) => connect(setup, echo(setup), { serving: { reportLoad: true } }),
     run: reserve,
@@ -97,6 +103,9 @@ export const probes = [
     ...shared,
     name: 'RPC',
     variant: 'ordered',
+    failing: { 'overload/refused': 'Above capacity, calls start too late to finish.' },
+    isSimulated: true,
+    excess: 'refused',
     engines: ['redis'],
     keys: 'exclusive',
     define: (setup) => connect(setup, echo(setup), { options: { ordered: true } }),
@@ -150,5 +159,30 @@ export const probes = [
       })
     },
     run: reserve,
+  }),
+  probe({
+    ...shared,
+    name: 'RPC',
+    variant: 'procedures',
+    failing: {
+      'overload/refused': 'Above capacity, calls start too late to finish.',
+      'isolation/three silent keys': 'Three bad procedures take all slots.',
+      'isolation/three slow keys': 'Three bad procedures take all slots.',
+    },
+    engines: [],
+    isSimulated: true,
+    excess: 'refused',
+    hasTenants: true,
+    define(setup) {
+      const each = (member) =>
+        Object.fromEntries(tenants.map((name) => [procedureOf(name), member]))
+      const stock = service('stock', { procedures: each(procedure()) })
+      serve(setup.node, stock, each(echo(setup)), { ttlMs: 60_000 })
+      return client(setup.node, stock, { timeoutMs, ...setup.scene.tuning })
+    },
+    async run(stock, { key, id }, setup) {
+      await untilListed(setup, 'stock')
+      await stock[procedureOf(key)](id)
+    },
   }),
 ]

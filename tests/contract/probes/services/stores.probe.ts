@@ -30,6 +30,15 @@ export const probes = [
       remove: (pages, key) => pages.delete(key),
       read: (pages, key) => pages.get(key),
     },
+    writes: {
+      methods: {
+        set: (pages, key, value) => pages.set(key, value),
+        setMany: (pages, key, value) => pages.setMany([{ key, value }]),
+        delete: (pages, key) => pages.delete(key),
+        deleteMany: (pages, key) => pages.deleteMany([key]),
+      },
+      state: (pages, key) => pages.get(key),
+    },
   }),
   probe({
     ...shared,
@@ -49,6 +58,14 @@ export const probes = [
       write: ({ express }, key, value) => express.set(key, { value, cookie: {} }),
       remove: ({ express }, key) => express.destroy(key),
       read: async ({ express }, key) => (await express.get(key))?.value,
+    },
+    writes: {
+      methods: {
+        set: ({ express }, key, value) => express.set(key, { value, cookie: {} }),
+        touch: ({ express }, key, value) => express.touch(key, { value, cookie: {} }),
+        destroy: ({ express }, key) => express.destroy(key),
+      },
+      state: async ({ express }, key) => (await express.get(key))?.value,
     },
   }),
   probe({
@@ -81,6 +98,14 @@ export const probes = [
         ]),
       remove: ({ express }, key) => express.resetKey(key),
       read: async ({ express }, key) => (await express.get(key))?.totalHits,
+    },
+    writes: {
+      methods: {
+        increment: async ({ express }, key) => (await express.increment(key)).totalHits,
+        decrement: ({ express }, key) => express.decrement(key),
+        resetKey: ({ express }, key) => express.resetKey(key),
+      },
+      state: async ({ express }, key) => (await express.get(key))?.totalHits,
     },
   }),
 ]

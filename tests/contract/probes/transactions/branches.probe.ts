@@ -110,6 +110,7 @@ export const probes = [
   probe({
     name: 'remote branches',
     variant: 'headers',
+    exempt: { 'order/every method': 'These are the methods of a saga.' },
     covers: ['saga'],
     engines: ['redis'],
     callback: 'worker',

@@ -7,6 +7,8 @@ export const probes = [
   probe({
     name: 'choreography',
     covers: ['choreography'],
+    isSimulated: true,
+    excess: 'stored',
     engines: ['redis'],
     callback: 'worker',
     hasBackgroundWork: true,

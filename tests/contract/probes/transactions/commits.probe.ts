@@ -15,7 +15,7 @@ import {
   rollBackPreparedAtEnd,
   service,
 } from './application.ts'
-import { begin, commit, durable, inVersions, timeoutMs } from './durable.ts'
+import { begin, cancelInOrder, commit, durable, inVersions, timeoutMs } from './durable.ts'
 
 const defineTcc =
   (phase: 'try' | 'confirm') =>
@@ -53,11 +53,13 @@ export const probes = [
     engines: ['postgres', 'mysql'],
     define: defineTcc('try'),
     run: commit,
-    cases: { 'context/cancel': cancelFromAnotherRequest },
+    cases: { 'order/cancel': cancelInOrder, 'context/cancel': cancelFromAnotherRequest },
   }),
   probe({
     name: 'TCC',
     variant: 'confirm',
+    isSimulated: true,
+    excess: 'stored',
     covers: ['tcc'],
     engines: ['postgres'],
     callback: 'worker',
@@ -73,6 +75,7 @@ export const probes = [
     define: defineCommit(twoPhaseCommit, {}),
     run: commit,
     cases: {
+      'order/cancel': cancelInOrder,
       async 'deploys/remote step with fetch'(scene) {
         let isDown = true
         const url = await service(scene, 'stock', (request, response) =>

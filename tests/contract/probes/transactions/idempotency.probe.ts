@@ -20,6 +20,7 @@ export const probes = [
   probe({
     name: 'idempotency',
     covers: ['idempotency'],
+    isSimulated: true,
     engines: ['redis', 'postgres', 'mysql'],
     callback: 'caller',
     define: ({ node, version }) => idempotency(node, 'charge', { ttlMs: 120_000 * version }),

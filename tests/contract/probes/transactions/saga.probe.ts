@@ -2,15 +2,25 @@ import { findTransactions, saga } from '../../../../src/api/transactions.ts'
 import { refuse } from '../../../../src/index.ts'
 import { check, eventually, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
+import { perTenant } from '../jobs/shared.ts'
 import { callFromDrainedStep, cancelFromAnotherRequest, handOverStuckWork } from './application.ts'
-import { begin, commit, durable, inVersions, timeoutMs } from './durable.ts'
+import { begin, cancelInOrder, commit, durable, inVersions, timeoutMs } from './durable.ts'
 
-const define = ({ node, version, callback, observe }) =>
+const retryOf = ({ tuning: { retries } }) =>
+  retries && {
+    retry: { attemptsMax: retries.attemptsMax, baseMs: 2_000, capMs: retries.backoff.capMs },
+  }
+
+const define = ({ node, scene, version, callback, observe }) =>
   inVersions(version, (options) => {
     const orders = saga(node, 'order', options)
     if (options.version === 2)
       orders.step('check', { run: ({ id }) => observe(id), compensate() {} })
-    return orders.step('pay', { run: ({ id }, { signal }) => callback(id, signal), timeoutMs })
+    return orders.step('pay', {
+      run: ({ id }, { signal }) => callback(id, signal),
+      timeoutMs,
+      ...retryOf(scene),
+    })
   })
 
 export const unprobed = {
@@ -22,9 +32,13 @@ export const probes = [
     ...durable,
     name: 'sagas',
     covers: ['saga', 'findTransactions'],
+    isSimulated: true,
+    excess: 'stored',
+    takesPadding: true,
     define,
     run: begin,
     cases: {
+      'order/cancel': cancelInOrder,
       'context/cancel': cancelFromAnotherRequest,
       'shutdown/from a step': callFromDrainedStep,
       'shutdown/handover': handOverStuckWork,
@@ -60,6 +74,8 @@ export const probes = [
   probe({
     name: 'sagas',
     variant: 'compensate',
+    isSimulated: true,
+    excess: 'stored',
     covers: ['saga'],
     engines: ['redis'],
     callback: 'worker',
@@ -74,5 +90,25 @@ export const probes = [
           .step(`pay-${options.version}`, { run: () => refuse('declined'), pivot: true }),
       ),
     run: begin,
+  }),
+  probe({
+    name: 'sagas',
+    variant: 'names',
+    failing: { 'overload/stored': 'A backlog stalls while other kinds of work have free slots.' },
+    covers: [],
+    engines: [],
+    isSimulated: true,
+    excess: 'stored',
+    callback: 'worker',
+    hasTenants: true,
+    define: ({ node, scene, callback }) =>
+      perTenant((name) =>
+        saga(node, name, { concurrency: 16 }).step('pay', {
+          run: ({ id }, { signal }) => callback(id, signal),
+          timeoutMs,
+          ...retryOf(scene),
+        }),
+      ),
+    run: (sagaOf, operation) => begin(sagaOf(operation.key), operation),
   }),
 ]
