@@ -9,7 +9,8 @@ import { bulkhead, circuitBreaker, policy, timeout } from 'holdfast/resilience'
 import { sleep } from 'holdfast/runtime'
 import { client, procedure, serve, service } from 'holdfast/services'
 
-const shop = service('shop', { procedures: { browse: procedure(), checkout: procedure() } })
+// One procedure, because a service keeps its procedures apart by itself.
+const shop = service('shop', { procedures: { visit: procedure() } })
 const payment = service('payment', { procedures: { pay: procedure({ idempotent: true }) } })
 
 /** @returns for each second the share of its customers that were served within a second, and how long browsing took in the storm. */
@@ -36,17 +37,18 @@ export async function runScenario(node, { protection, size, stormFrom, stormTo, 
     none: () => charge({}),
   }[protection]
   serve(node, payment, { pay }, { concurrency: 5 * size })
-  serve(node, shop, { browse: () => sleep(timers, 50), checkout }, { concurrency: 10 * size })
+  const handle = (wish, call) => (wish === 'browse' ? sleep(timers, 50) : checkout(wish, call))
+  serve(node, shop, { visit: handle }, { concurrency: 10 * size })
   await node.start()
   const customer = client(node, shop, { timeoutMs: 1_000, attemptsMax: 1 })
-  await customer.browse(undefined, { timeoutMs: 30_000 })
+  await customer.visit('browse', { timeoutMs: 30_000 })
 
   const startMs = clock.monotonicMs()
   const rows = []
   const browseMs = []
   async function visit(wish, isTimed) {
     const cameMs = clock.monotonicMs()
-    const [{ status }] = await Promise.allSettled([customer[wish]()])
+    const [{ status }] = await Promise.allSettled([customer.visit(wish)])
     if (isTimed) browseMs.push(clock.monotonicMs() - cameMs)
     return status === 'fulfilled' ? 1 : 0
   }
