@@ -112,18 +112,18 @@ export class ReceiverSlots {
 
   /**
    * Frees the slot or the place of a webhook, if it has one.
-   * @param hasResponded is absent if nothing was sent, which never opens the circuit.
+   * @param end of its attempt, if it had one. `unsent` never opens the circuit, but a slow lookup holds a slot too.
    */
-  leave(key: string, hasResponded?: boolean): void {
+  leave(key: string, end?: 'answered' | 'unanswered' | 'unsent'): void {
     const turn = this.#turns.get(key)
     if (turn === undefined) return
     const { receiver, queue, ticket } = turn
     this.#turns.delete(key)
     receiver.admitted.delete(turn)
     receiver.blocked.delete(turn)
-    if (hasResponded === true) receiver.missedResponses = receiver.pausedUntilMs = 0
-    else if (hasResponded === false) this.#countMissedResponse(receiver)
-    if (ticket !== undefined) queue.leave(ticket)
+    if (end === 'answered') receiver.missedResponses = receiver.pausedUntilMs = 0
+    else if (end === 'unanswered') this.#countMissedResponse(receiver)
+    if (ticket !== undefined) queue.leave(ticket, end === undefined ? 'untimed' : 'answered')
     this.#admit(receiver)
     if (backlogOf(receiver) + receiver.missedResponses === 0) this.#forget(receiver)
   }

@@ -189,7 +189,8 @@ export function webhookKind(
       if (!slots.tryAcquire(ownership.key, host, state.body.length))
         return postpone(ownership, state, slots.backlog(host))
       const result = await attempt(ownership, state)
-      slots.leave(ownership.key, 'isUnsent' in result ? undefined : 'status' in result)
+      if ('status' in result) slots.leave(ownership.key, 'answered')
+      else slots.leave(ownership.key, result.isUnsent ? 'unsent' : 'unanswered')
       // After a shutdown or a lost ownership, the next owner repeats the attempt.
       if (ownership.stopped === undefined) await recordAttempt(ownership, state, result)
       else if (ownership.stopped instanceof ClosedError)
