@@ -48,8 +48,8 @@ export const leases = [
     'release-passes-nothing-on',
     'lock',
     'src/core/primitives/lease/wait-queue.ts',
-    'if (this.waiters.length === 0 || this.attempt !== undefined) {',
-    'if (this.waiters.length >= 0) {',
+    'if (this.waiters.size === 0 || this.attempt !== undefined) {',
+    'if (this.waiters.size >= 0) {',
     'who waits in the process of the holder is forgotten at the release',
   ),
   mutant(

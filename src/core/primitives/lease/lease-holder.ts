@@ -25,6 +25,7 @@ import {
 } from '../../options/arguments.ts'
 import type { LeaseStore } from '../../ports/lease-store.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
+import { isTimeout } from '../../runtime/lifecycle/shared-signal.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { isTransient } from './lease-attempt.ts'
 import { getRenewals } from './lease-renewals.ts'
@@ -110,6 +111,8 @@ export interface TryAcquireOptions {
 const waitersMax = 10_000
 /** Below the time for which a stopping node waits. It then cancels its timers, and a retry would never end. */
 const closeRetriesMs = 2_000
+/** Shedding after a pause of this length is a new overload. */
+const overloadGapMs = 30_000
 const noLimit = Number.POSITIVE_INFINITY
 
 /**
@@ -133,22 +136,33 @@ export function leaseHolder(
   /** The wait queue of each name that this holder holds or is acquiring. */
   const queues = new Map<string, LeaseWaitQueue>()
   /** Separate queues for calls that try once while the name already has a queue. */
-  const tryOnceQueues = new Set<LeaseWaitQueue>()
+  const tryOnceQueues = new Map<
+    string,
+    { readonly all: Set<LeaseWaitQueue>; last: LeaseWaitQueue }
+  >()
+  /** Beyond this, tries share a request, so that a flood on one name does not fill the store's connection. Readers all succeed. */
+  const tryOnceQueuesMax = options.shared ? noLimit : 2 * (options.capacity ?? 1) + 16
   const unpublish = publishWaiters(context, queues)
   const longWaitMonitor = options.waitsLong && monitorLongWaits(timers, queues, options.waitsLong)
   let closed: ClosedError | undefined
 
   function onEmpty(queue: LeaseWaitQueue): void {
-    tryOnceQueues.delete(queue)
+    const tries = tryOnceQueues.get(queue.name)?.all
+    if (tries?.delete(queue) && tries.size === 0) tryOnceQueues.delete(queue.name)
     if (queues.get(queue.name) === queue) queues.delete(queue.name)
   }
 
   function getQueue(name: string, triesOnce: boolean): LeaseWaitQueue {
     const existing = queues.get(name)
     if (existing !== undefined && !triesOnce) return existing
+    const tries = triesOnce ? tryOnceQueues.get(name) : undefined
+    if (tries !== undefined && tries.all.size >= tryOnceQueuesMax) {
+      const { last } = tries
+      if (last.isRequesting && last.waiting.size < waitersMax) return last
+    }
     const queue = new LeaseWaitQueue(context, name, onEmpty)
     if (existing === undefined) queues.set(name, queue)
-    else tryOnceQueues.add(queue)
+    else tryOnceQueues.set(name, { all: (tries?.all ?? new Set()).add(queue), last: queue })
     return queue
   }
 
@@ -167,20 +181,23 @@ export function leaseHolder(
       if (closed !== undefined) throw closed
       if (signal?.aborted) throw cancelledError(name, signal)
       const queue = getQueue(name, triesOnce)
-      if (queue.waiting.length >= waitersMax) {
+      if (queue.waiting.size >= waitersMax) {
+        queue.reportFull()
         throw new LimitExceededError(`${waitersMax} calls already wait for "${name}"`)
       }
       const waiter = new LeaseWaiter(resolve, reject)
-      waiter.isTimedOut = triesOnce
       if (waitMs === 0) queue.limitResponse(waiter)
       else if (waitMs !== noLimit) {
         waiter.hasTimeLeft = true
         waiter.timer = timers.schedule(waitMs, () => queue.onTimeout(waiter))
       } else if (!triesOnce) longWaitMonitor?.watch()
       if (signal !== undefined) {
-        waiter.listen(signal, () => queue.leave(waiter, cancelledError(name, signal)))
+        waiter.listen(signal, () => {
+          if (isTimeout(signal)) queue.reportIfLate(waiter)
+          queue.leave(waiter, cancelledError(name, signal))
+        })
       }
-      queue.join(waiter)
+      queue.join(waiter, triesOnce)
     })
   }
 
@@ -226,7 +243,8 @@ export function leaseHolder(
       context.retriesEndMs = clock.monotonicMs() + closeRetriesMs
       unpublish()
       longWaitMonitor?.close()
-      for (const queue of [...queues.values(), ...tryOnceQueues]) queue.close(closed)
+      const tries = [...tryOnceQueues.values()].flatMap(({ all }) => [...all])
+      for (const queue of [...queues.values(), ...tries]) queue.close(closed)
       // `release` reports its own failures.
       for (const lease of heldLeases()) lease.release().catch(() => {})
       await Promise.allSettled(context.releases)
@@ -264,9 +282,27 @@ function createContext(
     fair,
     sharing: shared === undefined ? (capacity === 1 ? undefined : { capacity }) : { shared },
     onLost: lost,
+    reportShed: shedReporter(runtime, observer, options.subject ?? 'a lease'),
     releases: new Set(),
     retriesEndMs: noLimit,
     isClosed: false,
+  }
+}
+
+/** Counts each caller that is turned away, and warns once for each overload, as a `FairQueue` does. */
+function shedReporter(
+  { clock }: Runtime,
+  observer: Observer,
+  queue: string,
+): HolderContext['reportShed'] {
+  let lastShedMs = Number.NEGATIVE_INFINITY
+  return (reason, running, waiting) => {
+    const isNew = clock.monotonicMs() - lastShedMs > overloadGapMs
+    lastShedMs = clock.monotonicMs()
+    observer.count('callsShed', { queue, reason })
+    const cause =
+      reason === 'full' ? 'too many wait for one key' : 'their time ends before their turn'
+    if (isNew) observer.event('overloadStarted', { queue, cause, running, waiting })
   }
 }
 

@@ -30,11 +30,11 @@ export function monitorLongWaits(
   function check(): void {
     timer = undefined
     for (const { name, waiting } of queues.values()) {
-      const [first] = waiting
+      const { first } = waiting
       if (first === undefined) continue
       const count = (checkCounts.get(first) ?? 0) + 1
       checkCounts.set(first, count)
-      if (count === 2 && first.timer === undefined) report(name, waiting.length)
+      if (count === 2 && first.timer === undefined) report(name, waiting.size)
       watch()
     }
   }

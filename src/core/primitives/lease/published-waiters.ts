@@ -38,11 +38,11 @@ export function publishWaiters(
 function view(holders: ReadonlySet<WaitQueues>, nowMs: number): readonly object[] {
   const queues = [...holders].flatMap((byName) => [...byName.values()])
   const waits = queues.flatMap(({ name, waiting }) => {
-    const [first] = waiting
+    const { first } = waiting
     if (first === undefined) return []
     const sinceMs = seenAtMs.get(first) ?? nowMs
     seenAtMs.set(first, sinceMs)
-    return { name, calls: waiting.length, waitedMs: Math.round(nowMs - sinceMs) }
+    return { name, calls: waiting.size, waitedMs: Math.round(nowMs - sinceMs) }
   })
   return waits.slice(0, shownMax)
 }

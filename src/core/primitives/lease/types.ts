@@ -65,6 +65,8 @@ export interface HolderContext {
   /** `undefined` for an exclusive lease. */
   readonly sharing: Pick<LeaseRequest, 'capacity' | 'shared'> | undefined
   readonly onLost: (name: string, reason: LeaseLostError) => void
+  /** Reports a caller that an overloaded name has turned away. */
+  readonly reportShed: (reason: 'full' | 'late', running: number, waiting: number) => void
   /** The releases in flight, including those of lost leases. */
   readonly releases: Set<Promise<unknown>>
   /** When failed releases are given up. `Infinity` until the holder closes. */

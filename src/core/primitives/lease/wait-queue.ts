@@ -3,7 +3,8 @@
  * one attempt on behalf of the first waiter. A release hands the name to the next local waiter, under a new token, in the same
  * round trip. Ten thousand waiters therefore cost the store no more than one.
  *
- * The order is FIFO within the process. The store decides the order between processes.
+ * The order is FIFO within the process. The store decides the order between processes. It is no `FairQueue`, because the store
+ * grants the slots, and a wait's time limit does not cover the work.
  */
 
 import { DeadlineExceededError, OutcomeUnknownError, outcomeOf } from '../../errors/errors.ts'
@@ -17,7 +18,7 @@ import { backoffMs } from '../../runtime/backoff.ts'
 import { scheduleTimeout } from '../../runtime/sleep.ts'
 import { ManagedLease } from './held-lease.ts'
 import { isTransient, LeaseAttempt, releaseLease } from './lease-attempt.ts'
-import type { LeaseWaiter } from './lease-waiter.ts'
+import { type LeaseWaiter, WaiterList } from './lease-waiter.ts'
 import type { HolderContext } from './types.ts'
 
 /**
@@ -31,13 +32,17 @@ const resolveMsMax = 5_000
 export const responseGraceMs = 1_000
 /** After the store has failed for this long, the waiters without a time limit get the error. */
 const outageMsMax = 10_000
+/** A timeout behind fewer waiters is ordinary contention. */
+const overloadWaitersMin = 10
 const retryBackoff = { baseMs: 50, capMs: 2_000, jitter: 'equal' } as const
 
 export class LeaseWaitQueue {
   readonly name: string
   private readonly context: HolderContext
   private readonly onEmpty: (queue: LeaseWaitQueue) => void
-  private waiters: LeaseWaiter[] = []
+  private readonly waiters = new WaiterList()
+  /** The waiters that the store's next response settles. Most queues never have one. */
+  private timedOut: Set<LeaseWaiter> | undefined
   /** The attempt for the first waiter. An exclusive name needs none while this process holds it. */
   private attempt: LeaseAttempt | undefined
   private held = 0
@@ -45,8 +50,7 @@ export class LeaseWaitQueue {
   private handoverSinceMs = 0
   /** The start of the current run of store failures. */
   private failingSinceMs: number | undefined
-  /** A waiter has timed out since the last grant. It saves a scan of the waiters at each handover. */
-  private hasTimeouts = false
+  private grants = 0
 
   /** @param onEmpty called when the queue has no holder and no waiter left. */
   constructor(context: HolderContext, name: string, onEmpty: (queue: LeaseWaitQueue) => void) {
@@ -60,27 +64,30 @@ export class LeaseWaitQueue {
     return this.attempt !== undefined && this.attempt.pending === undefined
   }
 
-  get waiting(): readonly LeaseWaiter[] {
+  get isRequesting(): boolean {
+    return this.attempt?.pending !== undefined
+  }
+
+  get waiting(): Readonly<Pick<WaiterList, 'size' | 'first'>> {
     return this.waiters
   }
 
-  join(waiter: LeaseWaiter): void {
+  /** @param triesOnce the store's next response settles it. */
+  join(waiter: LeaseWaiter, triesOnce: boolean): void {
+    waiter.grantsBefore = this.grants
     this.waiters.push(waiter)
+    if (triesOnce) this.markTimedOut(waiter)
     this.acquireIfNeeded()
   }
 
   promote(signal: AbortSignal): void {
-    const index = this.waiters.findIndex((waiter) => waiter.signal === signal)
-    if (index > 0) this.waiters.unshift(...this.waiters.splice(index, 1))
+    const waiter = this.waiters.toArray().find((one) => one.signal === signal)
+    if (waiter !== undefined && this.waiters.delete(waiter)) this.waiters.unshift(waiter)
   }
 
   /** Removes a waiter that was cancelled. */
   leave(waiter: LeaseWaiter, reason: unknown): void {
-    const index = this.waiters.indexOf(waiter)
-    if (index < 0) return
-    this.waiters.splice(index, 1)
-    waiter.fail(reason)
-    this.cleanUpIfEmpty()
+    this.settle([waiter], () => waiter.fail(reason))
   }
 
   /**
@@ -88,17 +95,28 @@ export class LeaseWaitQueue {
    * settles any other, if a request is in flight or the store is failing.
    */
   onTimeout(waiter: LeaseWaiter): void {
-    const isRequesting = this.attempt?.pending !== undefined
-    waiter.isTimedOut = true
+    const { isRequesting, waiters } = this
+    this.reportIfLate(waiter)
     waiter.hasTimeLeft = false
-    const getsLastTry = this.attempt !== undefined && this.waiters[0] === waiter
+    const getsLastTry = this.attempt !== undefined && waiters.first === waiter
     if (!getsLastTry && !isRequesting && this.failingSinceMs === undefined) {
-      this.settle((other) => other === waiter, refuse)
+      this.settle([waiter], refuse)
       return
     }
-    this.hasTimeouts = true
+    this.markTimedOut(waiter)
     this.limitResponse(waiter)
     if (!isRequesting) this.attempt?.wake()
+  }
+
+  /** For a waiter whose time is over. A queue that has moved, but not far enough, has more callers than the name can serve. */
+  reportIfLate(waiter: LeaseWaiter): void {
+    if (this.waiters.size >= overloadWaitersMin && this.grants > waiter.grantsBefore)
+      this.context.reportShed('late', this.held, this.waiters.size)
+  }
+
+  /** Reports a caller that found this queue full. */
+  reportFull(): void {
+    this.context.reportShed('full', this.held, this.waiters.size)
   }
 
   /** Fails a waiter that is unanswered after the grace period. A late grant is withdrawn. */
@@ -110,7 +128,7 @@ export class LeaseWaitQueue {
   }
 
   close(reason: unknown): void {
-    this.settle(everyWaiter, (waiter) => waiter.fail(reason))
+    this.settle(this.waiters.toArray(), (waiter) => waiter.fail(reason))
   }
 
   /** A lost lease is not released here, because it ends in the store by itself. */
@@ -127,7 +145,7 @@ export class LeaseWaitQueue {
   release(lease: Lease): Promise<boolean | undefined> {
     const { runtime, store } = this.context
     this.held -= 1
-    if (this.waiters.length === 0 || this.attempt !== undefined) {
+    if (this.waiters.size === 0 || this.attempt !== undefined) {
       this.cleanUpIfEmpty()
       return releaseLease(this.context, lease)
     }
@@ -159,7 +177,7 @@ export class LeaseWaitQueue {
 
   private acquireIfNeeded(): void {
     const { sharing, runtime } = this.context
-    if (this.attempt !== undefined || this.waiters.length === 0) return
+    if (this.attempt !== undefined || this.waiters.size === 0) return
     if (this.held > 0 && !sharing?.capacity && !sharing?.shared) return
     if (this.yields) this.handoverSinceMs = runtime.clock.monotonicMs()
     void this.acquireLoop(this.newAttempt())
@@ -199,7 +217,7 @@ export class LeaseWaitQueue {
       this.failingSinceMs = undefined
       this.context.outage.recovered()
       if (response.lease !== undefined) return this.onGranted(attempt, response.lease)
-      this.settle(isTimedOut, refuse)
+      this.settle(this.timedOut, refuse)
       // Callers that joined during a single try have no entry in the store's wait queue yet, so nothing would wake them.
       if (this.attempt === attempt && !isSingleTry)
         await attempt.waitForRetry(response.askAgainInMs)
@@ -208,7 +226,7 @@ export class LeaseWaitQueue {
 
   private sendRequest(attempt: LeaseAttempt): Promise<LeaseAnswer> {
     // A caller that tries only once does not join the store's wait queue.
-    attempt.needsWithdrawal ||= this.waiters.length > 1 || this.waiters[0]?.isTimedOut === false
+    attempt.needsWithdrawal ||= this.waiters.size > 1 || this.waiters.first?.isTimedOut === false
     return this.context.store.acquire(this.buildRequest(attempt, attempt.needsWithdrawal))
   }
 
@@ -229,17 +247,18 @@ export class LeaseWaitQueue {
       attempt.needsWithdrawal = true
       attempt.abandon(this.context, this.name)
       const message = `the lease store granted "${this.name}" only after its ttlMs had passed`
-      this.settle(isTimedOut, (waiter) =>
+      this.settle(this.timedOut, (waiter) =>
         waiter.fail(new DeadlineExceededError('not-applied', message)),
       )
     } else {
       this.held += 1
-      this.waiters.shift()?.complete(new ManagedLease(this.context, this, lease, nowMs))
+      this.grants += 1
+      const { first } = this.waiters
+      if (first !== undefined && this.remove(first))
+        first.complete(new ManagedLease(this.context, this, lease, nowMs))
     }
     this.acquireIfNeeded()
-    if (!this.hasTimeouts || this.attempt !== undefined) return
-    this.hasTimeouts = false
-    this.settle(isTimedOut, refuse)
+    if (this.attempt === undefined) this.settle(this.timedOut, refuse)
   }
 
   /** @returns how long to pause. */
@@ -254,28 +273,37 @@ export class LeaseWaitQueue {
     const fail = (waiter: LeaseWaiter): void => waiter.fail(toCallerError(attempt, error))
     const { unknownSinceMs = Number.NEGATIVE_INFINITY } = attempt
     if (!isTransient(error)) {
-      this.settle(everyWaiter, fail)
+      this.settle(this.waiters.toArray(), fail)
     } else if (nowMs - this.failingSinceMs >= outageMsMax) {
-      this.settle((waiter) => !waiter.hasTimeLeft, fail)
+      this.settle(this.waiters.toArray().filter(hasNoTimeLeft), fail)
     } else if (nowMs - unknownSinceMs >= Math.min(ttlMs, resolveMsMax)) {
-      this.settle((waiter) => waiter.isTimedOut && !waiter.hasTimeLeft, fail)
+      this.settle([...(this.timedOut ?? [])].filter(hasNoTimeLeft), fail)
     }
     return backoffMs(retryBackoff, runtime.random, 'lease-retry', attempt.failures)
   }
 
+  private markTimedOut(waiter: LeaseWaiter): void {
+    waiter.isTimedOut = true
+    this.timedOut ??= new Set()
+    this.timedOut.add(waiter)
+  }
+
+  private remove(waiter: LeaseWaiter): boolean {
+    this.timedOut?.delete(waiter)
+    return this.waiters.delete(waiter)
+  }
+
   private settle(
-    predicate: (waiter: LeaseWaiter) => boolean,
+    waiters: Iterable<LeaseWaiter> | undefined,
     action: (waiter: LeaseWaiter) => void,
   ): void {
-    const selected = this.waiters.filter(predicate)
-    if (selected.length === 0) return
-    this.waiters = this.waiters.filter((waiter) => !predicate(waiter))
-    for (const waiter of selected) action(waiter)
-    this.cleanUpIfEmpty()
+    const sizeBefore = this.waiters.size
+    for (const waiter of waiters ?? []) if (this.remove(waiter)) action(waiter)
+    if (this.waiters.size < sizeBefore) this.cleanUpIfEmpty()
   }
 
   private cleanUpIfEmpty(): void {
-    if (this.waiters.length > 0) return
+    if (this.waiters.size > 0) return
     const { attempt } = this
     this.attempt = undefined
     attempt?.abandon(this.context, this.name)
@@ -283,8 +311,7 @@ export class LeaseWaitQueue {
   }
 }
 
-const everyWaiter = (): boolean => true
-const isTimedOut = (waiter: LeaseWaiter): boolean => waiter.isTimedOut
+const hasNoTimeLeft = (waiter: LeaseWaiter): boolean => !waiter.hasTimeLeft
 const refuse = (waiter: LeaseWaiter): void => waiter.complete(undefined)
 
 function toCallerError(attempt: LeaseAttempt, error: unknown): unknown {
