@@ -144,7 +144,10 @@ async function runSteps(
     ) {
       const branched = await runBranches(execution, ownership, { state, move, input })
       state = branched.state
-      if (await releaseFor(branched.leftMs, ownership, state)) return { kind: 'later' }
+      // Another branch may have parked the saga or turned it back, which does not wait.
+      const isRetried = state.parked === undefined && state.direction === 'forward'
+      if (isRetried && (await releaseFor(branched.leftMs, ownership, state)))
+        return { kind: 'later' }
       continue
     }
     // The record stays parked during a periodic attempt. A failure exceeds the step's limit again.
