@@ -7,13 +7,16 @@ import { inVirtualTime, type World } from '../../../src/api/testing.ts'
 import { OutcomeUnknownError } from '../../../src/core/errors/errors.ts'
 import type { HttpRequest } from '../../../src/core/runtime/network.ts'
 import type { Runtime } from '../../../src/core/runtime/runtime.ts'
-import type { SqlFile } from '../../../src/core/runtime/sql.ts'
+import type { SqlFile, SqlValue } from '../../../src/core/runtime/sql.ts'
 import type { Probe } from '../probe.ts'
 import { gate, patienceMs, succeeds, time } from './checks.ts'
 import { type Process, type ProcessOptions, Scene } from './scene.ts'
 
 const sleepOn = (runtime: Runtime) => (ms: number) =>
   new Promise<void>((resolve) => runtime.timers.schedule(ms, resolve))
+
+const bytesOf = (values: readonly SqlValue[]): number =>
+  values.reduce((sum: number, value) => sum + (Object(value).length ?? 8), 0)
 
 /** What the cases in virtual time need of a proxy. */
 class Link {
@@ -40,6 +43,8 @@ class Link {
 
 export class SimulatedScene extends Scene {
   roundTrips = 0
+  /** Of the values in requests and responses. */
+  bytes = 0
   /** Stands for every receiver of HTTP requests. It responds with 200 when this resolves, and with 500 when it rejects. */
   receive: (request: HttpRequest) => Promise<unknown> = async () => {}
   readonly #world: World
@@ -90,7 +95,11 @@ export class SimulatedScene extends Scene {
         const delayed = running.finally(() => time.sleep(link.oneWayMs))
         answered = Promise.allSettled([answered, delayed]).then(() => {})
         await answered
-        return running
+        const outcome = await running
+        for (const { parameters = [] } of batch.statements) this.bytes += bytesOf(parameters)
+        for (const { rows } of outcome.results)
+          for (const row of rows) this.bytes += bytesOf(Object.values(row))
+        return outcome
       },
     }
   }

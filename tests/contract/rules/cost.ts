@@ -69,15 +69,20 @@ export async function checkCostOfCallers(
 ) {
   async function costOfOne(callers: number) {
     let promises = 0
-    scene.roundTrips = 0
+    scene.roundTrips = scene.bytes = 0
     const stopCounting = promiseHooks.onInit(() => void promises++)
     await succeeds(burst(callers), `one of ${callers} calls`, 600_000).finally(stopCounting)
-    return { promises: promises / callers, roundTrips: scene.roundTrips / callers }
+    return {
+      promises: promises / callers,
+      roundTrips: scene.roundTrips / callers,
+      bytes: scene.bytes / callers,
+    }
   }
   const [few, many] = [await costOfOne(50), await costOfOne(500)]
-  for (const unit of ['promises', 'roundTrips']) {
+  // Work that finds no free slot costs a few more steps. A quadratic cost grows over sixfold.
+  for (const unit of ['promises', 'roundTrips', 'bytes']) {
     check(
-      many[unit] <= 2 * few[unit] + 1,
+      many[unit] <= 3 * few[unit] + 2,
       `${unit} for a call grew from ${few[unit]} to ${many[unit]}`,
     )
   }

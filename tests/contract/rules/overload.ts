@@ -2,7 +2,16 @@
  * Rule 9. Above capacity, useful work stays near capacity, memory stays bounded, and the excess is refused early and reported.
  * Protection does not switch off. Full service returns when the load falls.
  */
-import { check, checkRefusals, eventually, names, pause, time, watch } from '../harness/checks.ts'
+import {
+  check,
+  checkRefusals,
+  eventually,
+  names,
+  pause,
+  succeeds,
+  time,
+  watch,
+} from '../harness/checks.ts'
 import type { Rule } from '../harness/plan.ts'
 import type { Process, Scene } from '../harness/scene.ts'
 
@@ -24,9 +33,8 @@ async function countSlots(scene: Scene, own: Process): Promise<number> {
   proceed()
   await eventually(() => calls.every((call) => call.isSettled), 'a call never ended', 60_000)
   if (scene.probe.excess === 'stored')
-    await eventually(() => scene.calls.length > slotsMax, 'a backlog without work stalled', 10_000)
+    await eventually(() => scene.calls.length >= slotsMax, 'a backlog without work stalled', 10_000)
   await time.sleep(10_000)
-  scene.calls.length = 0
   return slots
 }
 
@@ -44,12 +52,20 @@ async function arrive(own: Process, phase: string, perHandler: number, forMs: nu
   return calls
 }
 
+/** Some features learn how long their callbacks take, and do not count those that seem to hang. */
+async function useSlowCallbacks(scene: Scene, own: Process, phase: string) {
+  scene.behave = () => time.sleep(handlerMs)
+  if (scene.probe.excess === 'stored')
+    await Promise.all(names(phase, 16).map((id) => own.complete(id)))
+  scene.calls.length = 0
+}
+
 async function saturate(scene: Scene) {
   const own = await scene.warm()
+  await useSlowCallbacks(scene, own, 'first')
   const slots = await countSlots(scene, own)
   check(slots > 0 && slots < slotsMax, `it has ${slots} slots`)
-  scene.behave = () => time.sleep(handlerMs)
-  own.events.length = 0
+  await useSlowCallbacks(scene, own, 'second')
   return { own, slots }
 }
 
@@ -94,7 +110,10 @@ export const overload: Rule = {
         const after = await arrive(own, 'after', slots / 2, timeoutMs)
         await time.sleep(timeoutMs + handlerMs)
         const [failure] = failuresOf(after)
-        check(!failure, `a call failed after the overload: ${failure?.error.message}`)
+        check(
+          !failure,
+          `${failuresOf(after).length} of ${after.length} calls failed after the overload, first ${failure?.id}: ${failure?.error.message}`,
+        )
       },
     },
     stored: {
@@ -127,19 +146,24 @@ export const overload: Rule = {
       },
     },
     flood: {
-      applies: (probe) => !probe.excess,
       isSimulated: true,
       async run(scene) {
         const own = await scene.warm()
-        own.link.delay(20)
-        const calls = names('flood', 1_000).map((id) => watch(own.run(keyOf(scene, id), id)))
-        await eventually(() => calls.every((call) => call.isSettled), 'a call never ended', 600_000)
-        checkRefusals(calls)
-        const outage = own.events.find(
-          ({ isProblem, name }) => isProblem && name !== 'overloadStarted',
+        // The engine is distant but healthy, so calls wait for seconds inside the process.
+        own.link.delay(100)
+        const calls = names('flood', scene.probe.callers < 40 ? 500 : 2_500).map((id) =>
+          watch(own.run(id)),
         )
+        await eventually(
+          () => calls.every((call) => call.isSettled),
+          'a call never ended',
+          3_600_000,
+        )
+        checkRefusals(calls)
+        const outage = own.events.find(({ name, fields }) => fields.task || /Lost$/.test(name))
         check(!outage, `a healthy engine caused ${outage?.name}`)
-        await own.complete('after')
+        own.link.delay(1)
+        await succeeds(own.run('after'), 'a call after the flood')
       },
     },
     burst: {

@@ -76,7 +76,6 @@ export const probes = [
   probe({
     name: 'caches',
     covers: ['cache'],
-    failing: { 'overload/refused': 'Above capacity, loads start too late to finish.' },
     engines: ['redis', 'postgres', 'mysql'],
     callback: 'caller',
     isSimulated: true,

@@ -99,7 +99,7 @@ export const probes = [
     ...single,
     variant: 'broker',
     covers: [],
-    engines: ['nats'],
+    engines: ['nats', 'rabbitmq'],
     isSimulated: undefined,
     run: (orders, { id, padding }, { version }) =>
       orders.send(payloadOf(version, id, padding), { id }),

@@ -68,7 +68,6 @@ export const probes = [
   probe({
     name,
     variant: 'checkBack',
-    failing: { 'overload/stored': 'A backlog stalls while other kinds of work have free slots.' },
     isSimulated: true,
     excess: 'stored',
     covers,

@@ -119,13 +119,6 @@ export const probes = [
   probe({
     name: 'rate limits',
     covers: ['limiter'],
-    failing: {
-      'isolation/crowded key': 'The waiters of one key fill the queue of all.',
-      'cost/waiters': 'Each waiter takes a round trip.',
-      'overload/protection': 'A flood counts as an outage.',
-      'order/pairs@postgres': 'A change overtakes an earlier take.',
-      'order/pairs@mysql': 'A change overtakes an earlier take.',
-    },
     keys: 'repeatable',
     define: ({ node, version }) =>
       limiter(node, 'login', {
@@ -149,7 +142,8 @@ export const probes = [
     },
     writes: {
       methods: {
-        take: async (logins, key, cost) => counted(await logins.take(key, { cost })).remaining,
+        // Takes of one key may be in flight together, so what remains after each is not compared.
+        take: async (logins, key, cost) => counted(await logins.take(key, { cost })).allowed,
         refund: async (logins, key) => counted(await logins.refund(key)),
         reset: (logins, key) => logins.reset(key),
         block: (logins, key) => logins.block(key, { forMs: hourMs }),

@@ -94,7 +94,6 @@ export const probes = [
   probe({
     name: 'sagas',
     variant: 'names',
-    failing: { 'overload/stored': 'A backlog stalls while other kinds of work have free slots.' },
     covers: [],
     engines: [],
     isSimulated: true,
