@@ -7,7 +7,7 @@ import { errorFields } from '../../errors/describe-error.ts'
 import { CapabilityMissingError, ClosedError } from '../../errors/errors.ts'
 import type { Observer } from '../../observability/observer.ts'
 import type { RecordStore, StoredRecord } from '../../ports/record-store.ts'
-import { heldLocks } from '../../runtime/lifecycle/continuation.ts'
+import { heldLocks, withoutContext } from '../../runtime/lifecycle/continuation.ts'
 import { createDeadlines, type Deadlines } from '../../runtime/lifecycle/deadlines.ts'
 import { trackOutage } from '../../runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
@@ -108,6 +108,7 @@ export interface DecisionRunner {
   ): Promise<Begun<State, Outcome>>
   /**
    * Claims a decision before it is due, unless it has had another owner since this process released it in this epoch.
+   * Its work does not run in the caller's async context.
    * @returns whether its work has begun. It never rejects, and a decision that it could not claim keeps its due time.
    */
   resume(key: string, epoch: number): Promise<boolean>
@@ -339,7 +340,7 @@ export function decisionRunner(options: DecisionRunnerOptions): DecisionRunner {
         return { status: 'found', decision }
       }
     },
-    resume: poller.resume,
+    resume: (key, epoch) => withoutContext(timers, () => poller.resume(key, epoch)),
     detachFollowUps: (prefix) => void detached.add(prefix),
     beginFollowUp(key) {
       const slot = inFlight.get(key)

@@ -219,6 +219,23 @@ it('drains the backlog of a full kind beside an idle one without waiting for reg
     await runner.close(new Error('over'))
   }))
 
+it('resumes a released decision early, but not after it has had another owner', () =>
+  inVirtualTime(async (_world, runtime) => {
+    const epochs: number[] = []
+    const kind = kindOf('job/a/', async (own) => {
+      epochs.push(own.epoch)
+      await own.giveUp({ state: 0, dueInMs: 60_000 })
+    })
+    const runner = await runnerOn(runtime, [kind])
+    await runner.open(kind, '1', () => 0)
+    for (const isClaimed of [true, false]) {
+      await sleep(runtime.timers, 100)
+      expect(await runner.resume('job/a/1', 1)).toBe(isClaimed)
+    }
+    expect(epochs).toEqual([1, 2])
+    await runner.close(new Error('over'))
+  }))
+
 describe('a process with nothing to do', () => {
   it('looks once in five seconds at most, whatever the others do', () =>
     inVirtualTime(async (_world, runtime) => {
