@@ -41,19 +41,25 @@ export interface BackupEngine {
   requirePrimary?(): Promise<void>
   /** Returns the current identity of the database. */
   identify(): Promise<SourceIdentity>
-  /** The identity in a position of the log, for archives whose manifests have none. */
+  /** The identity in a position of the log. After a failover it differs from that of the base backup. */
   identityAt(position: string): SourceIdentity | undefined
   /**
    * Distinguishes databases with the same identity, such as servers from one machine image.
    * @returns `feeds` if this one retains its log for the generation, `behind` if it is a stale copy of the one that does,
-   * `deposed` if it fed an earlier generation and the position is that of a server promoted or restored since, and otherwise `apart`.
+   * `deposed` if it fed an earlier generation and the position is that of a server promoted or restored since,
+   * `succeeds` if it was promoted with all of the log up to the position, `forked` if it was promoted without, and otherwise `apart`.
    */
   relationTo?(generation: number, position: string): Promise<SourceRelation>
+  /** The configured addresses at which the source is looked for. A copy elsewhere shares none of them. */
+  addresses?(): Promise<readonly string[]>
   /** Whether `original`, which has the same id, still exists beside this database, and this one was not created by a restore. */
   isCopyOf?(original: SourceIdentity): Promise<boolean>
   /** Starts retaining the log for a new generation. */
   begin(generation: number): Promise<LogFollower>
-  /** @returns `undefined` if the database no longer has the log after `position`. */
+  /**
+   * Also continues on a server that `succeeds` the position.
+   * @returns `undefined` if the database no longer has the log after `position`.
+   */
   resume(generation: number, position: string): Promise<LogFollower | undefined>
   /** Stops retaining the log for this generation. Idempotent. */
   release(generation: number): Promise<void>
@@ -74,7 +80,7 @@ export interface BackupEngine {
   ): Promise<Comparison & { readonly reachedMs: number }>
 }
 
-export type SourceRelation = 'feeds' | 'behind' | 'deposed' | 'apart'
+export type SourceRelation = 'feeds' | 'behind' | 'deposed' | 'succeeds' | 'forked' | 'apart'
 
 export interface SourceIdentity {
   /** Unchanged by failovers and restores, so a physical copy has the same id. */
@@ -102,7 +108,7 @@ export interface LogFollower {
   /**
    * Reads the next piece, also on an idle database. Calls must not overlap.
    * @throws {CorruptDataError} a part of the log is lost, so this generation cannot continue.
-   * @throws {UnavailableError} with `details.hasMoved`, if the source now leads to a successor, which needs a new generation.
+   * @throws {UnavailableError} with `details.hasMoved`, if the source now leads to a successor, on which `resume` may continue.
    */
   read(): Promise<LogPiece>
   /** The archive has the log up to here, so the database may reuse it. */

@@ -35,7 +35,7 @@ import {
   requirePortable,
   requireServer,
 } from './preflight.ts'
-import { followPrimary, requireStandbys, requireWritable } from './primary-check.ts'
+import { followPrimary, listAddresses, requireStandbys, requireWritable } from './primary-check.ts'
 import {
   buildEnvironment,
   findProgramFolder,
@@ -122,6 +122,25 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       'select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = $1',
       [slotName(generation)],
     )
+  }
+
+  async function createSlot(generation: number): Promise<void> {
+    await release(generation) // An emptied archive numbers its generations from 1 again.
+    await connection.query('select pg_create_physical_replication_slot($1, true)', [
+      slotName(generation),
+    ])
+  }
+
+  const relationTo = (generation: number, position: string) =>
+    findRelation(connection, slotPrefix, generation, position)
+
+  async function resume(generation: number, position: string): Promise<LogFollower | undefined> {
+    const follower = await follow(generation, position)
+    if (follower || (await relationTo(generation, position)) !== 'succeeds') return follower
+    await createSlot(generation)
+    const continued = await follow(generation, position)
+    if (continued === undefined) await release(generation)
+    return continued
   }
 
   async function restoreIntoFolder(recovery: Recovery, path: string): Promise<void> {
@@ -213,8 +232,8 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
     drill,
     compare,
     requirePrimary,
-    relationTo: (generation, position) =>
-      findRelation(connection, slotPrefix, generation, position),
+    relationTo,
+    addresses: () => listAddresses(pool),
     async identify() {
       const identity = identityAt((await queryColumn(currentTimelineSql)).join())
       if (identity) return identity
@@ -230,15 +249,13 @@ export function postgresBackup(pool: PostgresClient, context: BackupContext): Ba
       if (limit === '-1') context.unbounded(setting)
     },
     async begin(generation) {
-      const slot = slotName(generation)
       await warnOfUnlogged()
-      await release(generation) // An emptied archive numbers its generations from 1 again.
-      await connection.query('select pg_create_physical_replication_slot($1, true)', [slot])
+      await createSlot(generation)
       const follower = await follow(generation)
       if (follower) return follower
-      throw new UnavailableError(`the new slot ${slot} is gone`)
+      throw new UnavailableError(`the new slot ${slotName(generation)} is gone`)
     },
-    resume: follow,
+    resume,
     release,
     async restore(recovery, path) {
       await (path === undefined ? restoreIntoDatabase(recovery) : restoreIntoFolder(recovery, path))

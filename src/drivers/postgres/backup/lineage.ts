@@ -4,6 +4,7 @@
  */
 import type { SourceRelation } from '../../../core/ports/data/backup-engine.ts'
 import type { PostgresConnection } from '../client.ts'
+import { descendsFrom, parseHistory, readHistory } from './timelines.ts'
 
 export const restoreIdFile = 'holdfast_restore_id'
 
@@ -23,15 +24,15 @@ const lineageSql = `select system_identifier::text as system, left(pg_walfile_na
     array_to_string(array(select slot_name from pg_replication_slots where starts_with(slot_name, 'holdfast_backup_')), ' ') as slots
   from pg_control_system()`
 
-/** @param position `system/timeline/byte/restore id`. Releases before 0.6 wrote no restore id. */
+/** @param position `system/timeline/byte/restore id/tail`. Releases before 0.6 wrote no restore id. */
 export async function findRelation(
-  { query }: PostgresConnection,
+  connection: PostgresConnection,
   slotPrefix: string,
   generation: number,
   position: string,
 ): Promise<SourceRelation> {
   const [system, timeline = '', byte = '0', restoreId] = position.split('/')
-  const [own] = await query<Lineage>(lineageSql, [])
+  const [own] = await connection.query<Lineage>(lineageSql, [])
   if (own === undefined || own.system !== system) return 'apart'
   const slots = own.slots.split(' ')
   const isBehind = BigInt(own.flushed) < BigInt(byte)
@@ -39,12 +40,15 @@ export async function findRelation(
   if (own.timeline === timeline && slots.some((slot) => slot.endsWith(`_${generation}`))) {
     return isBehind ? 'behind' : 'feeds'
   }
-  // A restored server has no slots, so one of an earlier generation shows that this server was archived before.
+  // A restored server has no slots, so one of this or an earlier generation shows that this server was archived before.
   const wasArchived = slots.some(
-    (slot) => slot.startsWith(slotPrefix) && Number(slot.slice(slotPrefix.length)) < generation,
+    (slot) => slot.startsWith(slotPrefix) && Number(slot.slice(slotPrefix.length)) <= generation,
   )
   const isOfOtherRestore = restoreId !== undefined && restoreId !== own.restoreId
   if (wasArchived && (own.timeline < timeline || isOfOtherRestore)) return 'deposed'
   const isNewRestore = !wasArchived && own.restoreId !== '' && own.restoreId !== restoreId
-  return own.timeline === timeline && isBehind && !isNewRestore ? 'behind' : 'apart'
+  if (isNewRestore) return 'apart'
+  if (own.timeline === timeline) return isBehind ? 'behind' : 'apart'
+  const ancestors = parseHistory(await readHistory(connection, own.timeline))
+  return descendsFrom(ancestors, timeline, BigInt(byte)) ? 'succeeds' : 'forked'
 }

@@ -71,6 +71,23 @@ export async function followPrimary(pool: PgPool): Promise<void> {
   await options?.Client?.primaryUrl?.()
 }
 
+interface PoolAddress {
+  readonly Client?: { readonly addresses?: readonly string[] }
+  readonly connectionString?: string
+  readonly host?: string
+  readonly port?: number
+}
+
+/** The hosts and ports that the pool was given. It is empty if they come from the environment. */
+export async function listAddresses(pool: PgPool): Promise<readonly string[]> {
+  const { options = {} } = (await unwrapPool(pool)) as { readonly options?: PoolAddress }
+  const { Client, connectionString = '' } = options
+  if (Client?.addresses) return Client.addresses
+  const url = URL.canParse(connectionString) ? new URL(connectionString) : undefined
+  const [host, port] = url ? [url.hostname, url.port] : [options.host, options.port]
+  return host ? [`${host.replace(/^\[(.*)\]$/, '$1')}:${port || 5432}`] : []
+}
+
 /** A deposed primary that nothing has fenced yet shows only in this: its synchronous standbys have left. */
 export async function requireStandbys(
   { clock, timers }: Runtime,

@@ -3,17 +3,20 @@
  * target time. That includes what cannot be rolled back, such as the files that `DROP DATABASE` removes before it commits. The
  * target is therefore an LSN: that of the last transaction that ended before the target time.
  */
-import { readdir, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { readdir, readFile, symlink } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { CorruptDataError } from '../../../core/errors/errors.ts'
 import type { Recovery } from '../../../core/ports/data/backup-engine.ts'
+import { inScratchFolder } from '../../shared/backup/file-system.ts'
 import { startProgram } from './programs.ts'
+import { parseLsn } from './timelines.ts'
 
 export interface RecoveryTarget {
   readonly recovery_target_lsn: string
   readonly recovery_target_inclusive: boolean
+  readonly recovery_target_timeline: number
 }
 
 interface ScanResult {
@@ -28,11 +31,6 @@ const recordPattern =
   /^rmgr: Transaction .*? lsn: (\w+\/\w+), prev \S+ desc: (COMMIT|ABORT|PREPARE)(.*)/
 const timePattern = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d\.\d{3})\d* (?:UTC|GMT)/
 
-function parseLsn(lsn: string): bigint {
-  const [high, low] = lsn.split('/')
-  return (BigInt(`0x${high}`) << 32n) + BigInt(`0x${low}`)
-}
-
 /** @param data an unpacked base backup, with its log in `pg_wal`. */
 export async function findRecoveryTarget(
   programs: string,
@@ -41,6 +39,25 @@ export async function findRecoveryTarget(
 ): Promise<RecoveryTarget> {
   const folder = join(data, 'pg_wal')
   const files = (await readdir(folder)).filter((name) => /^[0-9A-F]{24}$/.test(name)).sort()
+  const timeline = files.at(-1)?.slice(0, 8) ?? ''
+  // pg_waldump reads one timeline, and a record can span the files of two. Of a segment that has two, the later file counts.
+  const links = new Map(files.map((file) => [timeline + file.slice(8), file]))
+  return inScratchFolder(dirname(data), async (linked) => {
+    for (const [name, file] of links) await symlink(join(folder, file), join(linked, name))
+    const log = { folder: linked, files: [...links.keys()] }
+    return {
+      ...(await findTargetLsn(programs, data, log, recovery)),
+      recovery_target_timeline: Number.parseInt(timeline, 16),
+    }
+  })
+}
+
+async function findTargetLsn(
+  programs: string,
+  data: string,
+  { folder, files }: { readonly folder: string; readonly files: readonly string[] },
+  recovery: Recovery,
+): Promise<Omit<RecoveryTarget, 'recovery_target_timeline'>> {
   const manifest = await readFile(join(data, 'backup_manifest'), 'latin1')
   const baseEnd = /"End-LSN": "(\w+\/\w+)"/.exec(
     manifest.slice(manifest.lastIndexOf('"WAL-Ranges"')),

@@ -84,7 +84,6 @@ export async function recover(
       max_prepared_transactions: Math.max(Number(facts.preparedMax), 256),
       restore_command: 'false', // This makes Postgres read from pg_wal.
       ...target,
-      recovery_target_timeline: 'current',
       recovery_target_action: 'promote',
     }).flatMap(([name, value]) => ['-c', `${name}=${value}`])
     signal.throwIfAborted()

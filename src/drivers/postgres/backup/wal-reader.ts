@@ -1,12 +1,15 @@
 /**
  * Log shipping for Postgres: reads the write-ahead log that a physical replication slot holds back. The slot advances
  * only when the archive has confirmed, so the log waits on the server while no backup runs.
+ *
+ * A promoted standby continues the log of its former primary. Its slot is new, so it must still have the files that the archive lacks.
  */
 import { Buffer } from 'node:buffer'
 import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
 import { type LogFollower, pieceBytes } from '../../../core/ports/data/backup-engine.ts'
-import type { PostgresConnection } from '../client.ts'
+import { digest, type PostgresConnection } from '../client.ts'
 import { restoreIdSql } from './lineage.ts'
+import { descendsFrom, hex, parseHistory, readHistory, readWalFile } from './timelines.ts'
 
 export type WalReader = Pick<LogFollower, 'read' | 'confirm'>
 
@@ -15,7 +18,7 @@ export interface WalHeader {
   readonly file: string
   readonly offset: number
   readonly fileBytes: number
-  /** The timeline history file. Only the first chunk has it. */
+  /** The timeline history file. Only the first chunk of a timeline has it. */
   readonly history?: string | undefined
 }
 
@@ -51,41 +54,73 @@ const heartbeatSql = `select ${serverMs} as ms, set_config('synchronous_commit',
   pg_logical_emit_message(true, 'holdfast_backup', '')
   from pg_sleep(0.001) -- so that all earlier commits lie in earlier milliseconds`
 
-const hex = (value: bigint): string => value.toString(16).toUpperCase().padStart(8, '0')
+/** Two standbys can be promoted to the same timeline, so a position also has a digest of this many bytes before it. */
+const tailBytes = 64
+const tailOf = (bytes: Buffer): string => `${bytes.length}.${digest(bytes.toString('hex'))}`
+
+/** The log as one server has it, across its timelines. */
+async function openServerLog(connection: PostgresConnection, state: SlotState) {
+  const size = BigInt(state.fileBytes)
+  const ancestors = parseHistory(await readHistory(connection, state.timeline))
+  const timelineAt = (byte: bigint): string =>
+    ancestors.find(({ end }) => byte / size < end / size)?.timeline ?? state.timeline
+  const fileAt = (byte: bigint): string =>
+    timelineAt(byte) + hex(byte >> 32n) + hex(BigInt.asUintN(32, byte) / size)
+  const read = (byte: bigint, length: number): Promise<Buffer> =>
+    readWalFile(connection, fileAt(byte), Number(byte % size), length)
+  return {
+    timelineAt,
+    fileAt,
+    read,
+    /** Postgres renames a file before it reuses it. */
+    has: async (byte: bigint, { kept }: SlotState): Promise<boolean> =>
+      BigInt(kept) / size <= byte / size || (await read(byte, 1)).length > 0,
+    /** @param tail absent in positions of 0.6. */
+    async continues(timeline: string, byte: bigint, tail: string | undefined): Promise<boolean> {
+      if (timeline === state.timeline) return byte <= BigInt(state.flushed)
+      if (!descendsFrom(ancestors, timeline, byte)) return false
+      if (tail === undefined) return true
+      const length = Number.parseInt(tail, 10)
+      return tailOf(await read(byte - BigInt(length), length)) === tail
+    },
+  }
+}
 
 /**
- * @param position `system/timeline/byte/restore id`. Default: the beginning of the oldest file that the slot holds.
+ * @param position `system/timeline/byte/restore id/tail`. Default: the beginning of the oldest file that the slot holds.
  * @returns `undefined` if this server does not hold that log.
  */
 export async function openWalReader(
-  { query }: PostgresConnection,
+  connection: PostgresConnection,
   slot: string,
   position: string | undefined,
   checks: RoundChecks,
 ): Promise<WalReader | undefined> {
+  const { query } = connection
   const [first] = await query<SlotState>(slotStateSql, [slot])
   if (first === undefined) return undefined
   const [{ restoreId = '' } = {}] = await query<{ restoreId?: string }>(
     `select ${restoreIdSql} as "restoreId"`,
     [],
   )
-  const { fileBytes } = first
+  const { system, timeline, fileBytes } = first
   const size = BigInt(fileBytes)
-  const [system = first.system, timeline = first.timeline, byte] = position?.split('/') ?? []
+  const log = await openServerLog(connection, first)
+  const [archivedSystem = system, archivedTimeline, byte, , tail] = position?.split('/') ?? []
   let next = byte === undefined ? (BigInt(first.kept) / size) * size : BigInt(byte)
-  let needsHistory = position === undefined && timeline !== hex(1n)
+  /** That of the latest piece. */
+  let shippedTimeline = archivedTimeline
   let round: { readonly end: bigint; readonly untilMs: number } | undefined
 
-  const holdsNext = (state: SlotState): boolean =>
-    state.system === system &&
-    state.timeline === timeline &&
-    BigInt(state.kept) / size <= next / size &&
-    next <= BigInt(state.flushed)
-  if (!holdsNext(first)) return undefined
+  const isContinued = await log.continues(archivedTimeline ?? timeline, next, tail)
+  if (archivedSystem !== system || !isContinued || !(await log.has(next, first))) return undefined
 
+  /** Also checks that the file of `next` has not been recycled. */
   async function readFlushedLsn(): Promise<bigint> {
     const [state] = await query<SlotState>(slotStateSql, [slot])
-    if (state && holdsNext(state)) return BigInt(state.flushed)
+    const isSame = state?.system === system && state.timeline === timeline
+    if (isSame && next <= BigInt(state.flushed) && (await log.has(next, state)))
+      return BigInt(state.flushed)
     const [successor] = await query(successorSql, [system, timeline])
     if (successor) {
       throw new UnavailableError('the source leads to a server on a later timeline', {
@@ -93,14 +128,6 @@ export async function openWalReader(
       })
     }
     throw new CorruptDataError(`log archiving cannot continue: the slot ${slot} no longer holds it`)
-  }
-
-  async function readFile(file: string, offset: number, length: number): Promise<Buffer> {
-    const [row] = await query<{ bytes: string | null }>(
-      `select encode(pg_read_binary_file($1, $2, $3, true), 'base64') as bytes`,
-      [`pg_wal/${file}`, offset, length],
-    )
-    return Buffer.from(row?.bytes ?? '', 'base64')
   }
 
   return {
@@ -113,24 +140,25 @@ export async function openWalReader(
         round = { end, untilMs: Number(beat?.ms) }
       }
       const { end, untilMs } = round
-      const file = timeline + hex(next >> 32n) + hex(BigInt.asUintN(32, next) / size)
+      const [file, fileTimeline] = [log.fileAt(next), log.timelineAt(next)]
+      const isNewTimeline = fileTimeline !== shippedTimeline
+      // Recovery needs the first file of a timeline from its start.
+      if (isNewTimeline) next -= next % size
       const offset = Number(next % size)
       const length = Math.min(pieceBytes, fileBytes - offset, Number(end - next))
-      const bytes = await readFile(file, offset, length)
-      const history = needsHistory
-        ? await readFile(`${timeline}.history`, 0, pieceBytes)
-        : undefined
-      await readFlushedLsn() // Checks that the file was not recycled during the read.
+      const bytes = await log.read(next, length)
+      const history = (isNewTimeline && (await readHistory(connection, fileTimeline))) || undefined
+      await readFlushedLsn()
       if (bytes.length < length)
         throw new CorruptDataError(`log archiving cannot continue: ${file} is gone`)
-      const header: WalHeader = { file, offset, fileBytes, history: history?.toString() }
-      needsHistory = false
+      const header: WalHeader = { file, offset, fileBytes, history }
+      shippedTimeline = fileTimeline
       next += BigInt(length)
       const hasMore = next < end
       if (!hasMore) round = undefined
       return {
         bytes: Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), bytes]),
-        position: `${system}/${timeline}/${next}/${restoreId}`,
+        position: `${system}/${fileTimeline}/${next}/${restoreId}/${tailOf(bytes.subarray(-tailBytes))}`,
         untilMs: hasMore ? 0 : untilMs,
         hasMore,
       }

@@ -50,6 +50,7 @@ export function createPrimaryClient(
   return class extends Client {
     /** For a connection that another library opens. */
     static primaryUrl = async (): Promise<string> => (await findPrimary()).href
+    static addresses = servers.map(({ host, port }) => `${host}:${port}`)
 
     override connect(callback: (error?: unknown) => void): void {
       const connectTo = ({ host, port }: Candidate): void => {

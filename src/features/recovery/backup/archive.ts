@@ -46,6 +46,8 @@ export interface Manifest extends Pick<BaseBackup, 'facts'> {
   /** Both are absent in archives of release 0.2. */
   readonly source?: SourceIdentity
   readonly logEveryMs?: number
+  /** Where the source was looked for. Absent in archives of 0.6 and earlier. */
+  readonly addresses?: readonly string[] | undefined
 }
 export type LogHead = Pick<LogPiece, 'position' | 'untilMs'>
 export type LogEnd = LogHead & { readonly pieces: number; readonly keyId: string }

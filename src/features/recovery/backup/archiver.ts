@@ -2,10 +2,11 @@
  * The archiver runs in the process that holds the lease. It ships the log, takes base backups, verifies each with a restore
  * drill, and deletes expired generations. All its state is in the archive, so it may be killed at any time.
  *
- * A generation ships its log until the next one is complete, so there is no gap between them.
+ * A generation ships its log until the next one is complete, so there is no gap between them. After a failover, it gets that
+ * log from the new primary.
  */
 
-import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
+import { CorruptDataError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
 import type { LogFollower } from '../../../core/ports/data/backup-engine.ts'
 import { exponentialMs } from '../../../core/runtime/backoff.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
@@ -21,7 +22,7 @@ import {
 import { uploadBase } from './base-upload.ts'
 import { createLogShipper, type LogShipper } from './log-shipper.ts'
 import type { OpenBackup } from './open-backup.ts'
-import { requireSoleSource } from './ownership.ts'
+import { isLogSource, readNewest, requireSoleSource } from './ownership.ts'
 import { formatTime } from './recovery-plan.ts'
 import { findExpired } from './retention.ts'
 import type { Step } from './status.ts'
@@ -32,7 +33,7 @@ const retry = { baseMs: 1_000, capMs: 3_600_000 }
 const checkEveryMs = (logEveryMs: number): number =>
   Math.min(Math.max(12 * logEveryMs, 1_000), 60_000)
 
-/** This is no failure of the backup: a new generation follows, and `backupInterrupted` reports the gap. */
+/** This is no failure of the backup: the archiver starts again on the new primary. */
 const hasMoved = (error: unknown): boolean =>
   error instanceof UnavailableError && error.details?.hasMoved === true
 const endsLog = (error: unknown): boolean => error instanceof CorruptDataError || hasMoved(error)
@@ -73,19 +74,32 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
   }
 
   async function resume(): Promise<void> {
-    const last = (await archive.generations()).findLast(isComplete)
-    const end = last && (await archive.readLogEnd(last.number))
+    const last = await readNewest(backup)
+    const end = last?.end
     if (last === undefined || end === undefined) return
     archivedMs = end.untilMs
     status.update({ untilMs: archivedMs })
     measureLag()
     const follower = await engine.resume(last.number, end.position)
     if (follower === undefined) return
+    const source = await engine.identify()
+    const isSuccessor = !(await isLogSource(backup, last, source))
+    if (isSuccessor) {
+      // The server already retains its log during this wait, but must not go on doing so if it is refused.
+      await requireSoleSource(backup, source, signal).catch(async (error: unknown) => {
+        await follower.close()
+        if (outcomeOf(error) === 'invalid') await engine.release(last.number)
+        throw error
+      })
+    }
     await archive.markCompleted(last.number)
     // After a secret rotation, take a new base backup so that the old secret can be retired soon.
     const isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
-    nextBaseMs = isRotated ? 0 : last.sinceMs + everyMs
+    // Release 0.6 cannot restore across a failover.
+    const hasFailedOver = (last.manifest?.source ?? source).branch !== source.branch
+    nextBaseMs = isRotated || hasFailedOver ? 0 : last.sinceMs + everyMs
     current = { ...last, ...createLogShipper(archive, last.number, follower, end) }
+    if (isSuccessor) await ship() // Otherwise the next generation would take this log for that of another database.
   }
 
   async function ship(): Promise<void> {
@@ -159,7 +173,15 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
       }
       await requireStillSole()
       signal.throwIfAborted()
-      const manifest: Manifest = { engine: engine.name, pieces, facts, source, logEveryMs }
+      const addresses = await engine.addresses?.()
+      const manifest: Manifest = {
+        engine: engine.name,
+        pieces,
+        facts,
+        source,
+        logEveryMs,
+        addresses,
+      }
       const written = archive.write(manifestName({ number, sinceMs }), manifest)
       await written
         .then(() => archive.markCompleted(number))

@@ -1,7 +1,7 @@
 /**
  * An archive belongs to one database, and rejects any database with a different id. A physical copy has the same id, as does
  * the database itself after a failover or a restore. A copy is detected because the original still ships its log, or its file
- * still exists.
+ * still exists, or because the copy has another address and lacks a part of the archived log.
  */
 import {
   ConfigurationError,
@@ -24,6 +24,9 @@ export interface ArchiveContext {
 export interface NewestGeneration {
   readonly number: number
   readonly sinceMs: number
+  /** `undefined` if it is damaged. */
+  readonly manifest: Manifest | undefined
+  /** The database whose log came last. */
   readonly source: SourceIdentity | undefined
   readonly end: LogEnd | undefined
   /** A log that has not grown for this long has no archiver. */
@@ -47,7 +50,8 @@ export async function readNewest({
   return {
     number: generation.number,
     sinceMs: generation.sinceMs,
-    source: manifest?.source ?? (end && engine.identityAt(end.position)),
+    manifest,
+    source: (end && engine.identityAt(end.position)) ?? manifest?.source,
     end,
     quietMs: Math.max(3 * (manifest?.logEveryMs ?? settings.logEveryMs), 3_000),
   }
@@ -95,25 +99,43 @@ export async function requireOwner(
   throw wrongOwnerError(context, owner, id)
 }
 
-/** Otherwise a former primary would take the archive back, and retention would delete the generations of its successor. */
-async function refuseDeposed(context: ArchiveContext): Promise<void> {
-  const newest = await readNewest(context)
-  const owner = newest?.source?.id
-  if (owner === context.settings.replaces) return
-  if ((await relationTo(context, newest)) !== 'deposed') return
-  throw new ConfigurationError(
-    `this server is a former primary: ${context.archive.location} has a later generation of a server that was promoted or restored. ` +
-      `Give from the current primary. If this server is the right one, pass replaces: '${owner}'`,
-    { details: { owner, isFormerPrimary: true } },
-  )
+/** After a failover that has lost commits, `from` still has an address that it had before. */
+async function isElsewhere({ engine }: ArchiveContext, newest: NewestGeneration): Promise<boolean> {
+  const [recorded, own] = [newest.manifest?.addresses ?? [], (await engine.addresses?.()) ?? []]
+  return recorded.length > 0 && own.length > 0 && !own.some((one) => recorded.includes(one))
 }
 
-/** Throws only if the source is known to be a former primary. The archiver reports a source that cannot be reached. */
+/** Otherwise a former primary or a promoted copy would take the archive, and retention would delete the primary's generations. */
+async function refuseOtherServer(context: ArchiveContext): Promise<void> {
+  const newest = await readNewest(context)
+  const owner = newest?.source?.id
+  if (newest === undefined || owner === context.settings.replaces) return
+  const { location } = context.archive
+  const refuse = (problem: string): never => {
+    throw new ConfigurationError(
+      `${problem}. If this server is the right one, pass replaces: '${owner}'`,
+      { details: { owner, isFormerPrimary: true } },
+    )
+  }
+  const relation = await relationTo(context, newest)
+  if (relation === 'deposed') {
+    refuse(
+      `this server is a former primary: ${location} has the log of a server that was promoted or restored since. Give from the current primary`,
+    )
+  }
+  if (relation === 'forked' && (await isElsewhere(context, newest))) {
+    refuse(
+      `this server is a promoted copy: it has another address than the source of ${location}, and lacks a part of its log. Give a copy its own backup name`,
+    )
+  }
+}
+
+/** Throws only if the source is known to be a former primary or a copy. The archiver reports a source that cannot be reached. */
 export async function refuseFormerPrimary(context: ArchiveContext): Promise<void> {
   if (context.engine.requirePrimary === undefined) return
   try {
     await context.engine.requirePrimary()
-    await refuseDeposed(context)
+    await refuseOtherServer(context)
   } catch (error) {
     if (isHoldfastError(error) && error.details?.isFormerPrimary) throw error
   }
@@ -149,7 +171,7 @@ export const archiveInUseError = ({ archive }: ArchiveContext): Error =>
   )
 
 /**
- * Call this before starting a generation, and call the returned function before writing its manifest.
+ * Call this before starting a generation or continuing one on another server, and call the returned function before writing its manifest.
  * @throws {ConfigurationError} from either call, if another database is shipping its log.
  */
 export async function requireSoleSource(
@@ -159,7 +181,7 @@ export async function requireSoleSource(
 ): Promise<() => Promise<void>> {
   const { clock, timers } = context.node.runtime
   await requireOwner(context, source)
-  await refuseDeposed(context)
+  await refuseOtherServer(context)
   const first = await readNewest(context)
   async function requireQuiet(): Promise<void> {
     const newest = await readNewest(context)

@@ -1,6 +1,6 @@
 /**
  * A replicated database as the source of a backup. Each call goes to the backup engine of the current primary. A
- * generation belongs to one server, and ends when the primary moves.
+ * follower belongs to one server, and ends when the primary moves.
  */
 import { outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
 import type {
@@ -86,6 +86,10 @@ export async function replicatedBackup<Tx>(
     check: () => onPrimary((engine) => engine.check()),
     identify: () => onPrimary((engine) => engine.identify()),
     requirePrimary,
+    async addresses() {
+      const lists = [...engines.values()].map(async (engine) => (await engine.addresses?.()) ?? [])
+      return (await Promise.all(lists)).flat()
+    },
     relationTo: (generation, position) =>
       onPrimary(async (engine) => (await engine.relationTo?.(generation, position)) ?? 'feeds'),
     begin: (generation) =>

@@ -39,6 +39,7 @@ suite('postgres', 'a backup of a replicated database', () => {
         if (change === 'kill') await server(former).restart()
         await shop.moreOrders()
         const calledMs = Date.now()
+        moments.push(new Date(calledMs))
         const at = await nightly.wait()
         expect(+at).toBeGreaterThanOrEqual(calledMs)
         moments.push(at)
@@ -54,7 +55,7 @@ suite('postgres', 'a backup of a replicated database', () => {
       for (const at of moments) await shop.expectRestored(at, reader)
       const latest = await shop.expectRestored(undefined, reader)
       expect(latest.rows).toEqual(latest.liveRows)
-      expect(shop.events('backupInterrupted')).toHaveLength(changes.length)
+      expect(shop.events('backupInterrupted')).toEqual([])
     },
     600_000,
   )
@@ -89,6 +90,7 @@ suite('postgres', 'a backup of a server that another tool replaces', () => {
     const into = join(freshFolder(), 'data')
     await following.nightly.restore({ into, at: await following.nightly.wait() })
     expect(await ledger.askRestored(into, totals)).toMatchObject({ count: 1 })
+    await following.seen('backupTaken', 2)
     await following.stop()
 
     const to = files(following.folder)
@@ -118,6 +120,7 @@ suite('postgres', 'a backup of a server that another tool replaces', () => {
     const second = defined({ from: postgres(poolOf(await group.failOver())) }, { ...timing, to })
     await second.node.start()
     await second.nightly.restore({ into, at: await second.nightly.wait() })
+    await second.seen('backupTaken')
     await second.stop()
     const { nightly } = defined({ from: postgres(poolOf(group.standby)) }, { to })
     const earlier = join(freshFolder(), 'data')

@@ -158,7 +158,7 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
       expect(pieces.length > 0, `pieces: ${pieces}`).toBe(isComplete)
     })
 
-    it('PI-3: after a failover the new timeline gets a generation of its own, as does a lost slot', async () => {
+    it('PI-3: a new generation follows a failover without a gap, and a lost slot with one', async () => {
       await using group = await postgresReplicated({ synchronous: true })
       const ledger = await postgresLedger(group.primary)
       const old = defined(ledger)
@@ -168,11 +168,11 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'backups of Postgres
       const pool = poolOf(await group.failOver())
       const { node, nightly, seen } = defined({ from: postgres(pool) }, { to: files(old.folder) })
       await node.start()
-      await seen('backupInterrupted')
+      await seen('backupVerified')
       await eventually('the slot is dropped', () =>
         pool.query(`select pg_drop_replication_slot(slot_name) from pg_replication_slots`),
       )
-      await seen('backupInterrupted', 2)
+      await seen('backupInterrupted')
       await pool.query(transfer(1))
       const into = join(freshFolder(), 'data')
       await nightly.restore({ into, at: await nightly.wait() })

@@ -2,10 +2,11 @@
 import { describe, expect, it } from 'vitest'
 import { engineSuiteWith } from '../../../../src/api/testing/engines.ts'
 import { poolOf } from './databases.ts'
+import { eventually } from './fixture.ts'
 import { replicatedShop } from './replicated.ts'
 
 engineSuiteWith(describe, { controlled: true })('postgres', 'a backup of replication()', () => {
-  it('PI-3: follows a switchover, and restores a server that has the orders and takes writes', async () => {
+  it('PI-3: follows a switchover without a gap, and restores a server that has the orders and takes writes', async () => {
     const shop = await replicatedShop(3, { confirmedBy: 1, ttlMs: 60_000 })
     await shop.run(
       'create unlogged table 导入 (line text); create unlogged table holdfast_cache ()',
@@ -17,14 +18,19 @@ engineSuiteWith(describe, { controlled: true })('postgres', 'a backup of replica
     await poolOf(shop.server('b')).query(`alter system set work_mem = '7MB'`)
     await shop.node.start()
     await shop.nightly.wait()
+    const before = new Date()
     await shop.database.switchTo('b')
+    await shop.moreOrders()
+    const after = new Date()
     await shop.moreOrders()
     await shop.stopWriting()
 
     const restored = await shop.expectRestored(await shop.nightly.wait())
     expect(restored.rows).toEqual(restored.liveRows)
+    await eventually('a base backup follows', () => shop.events('backupTaken').length === 2)
+    for (const at of [before, after]) await shop.expectRestored(at)
     expect(shop.events('backupFailed')).toEqual([])
-    expect(shop.events('backupInterrupted')).toHaveLength(1)
+    expect(shop.events('backupInterrupted')).toEqual([])
     const altered = `select name from pg_file_settings where sourcefile like '%auto.conf'`
     expect((await restored.pool.query(altered)).rows).toEqual([{ name: 'work_mem' }])
     await restored.pool.query('insert into orders values (0)')
