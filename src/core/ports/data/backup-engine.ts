@@ -120,7 +120,7 @@ export interface LogFollower {
 export interface BaseBackup {
   /** The earliest moment that can be restored from it. */
   readonly sinceMs: number
-  /** What the engine must know for a restore. */
+  /** What the engine must know for a restore. `isBounded` is `'true'` if the server limits the log that it retains. */
   readonly facts: Readonly<Record<string, string>>
 }
 

@@ -50,7 +50,8 @@ import { openWalReader, serverMs } from './wal-reader.ts'
 const majorVersion = `(current_setting('server_version_num')::int / 10000)::text`
 const serverFactsSql = `select ${serverMs} as "endedMs", ${majorVersion} as version,
   current_database()::text as database, pg_get_userbyid(10)::text as superuser,
-  current_setting('max_prepared_transactions') as "preparedMax"`
+  current_setting('max_prepared_transactions') as "preparedMax",
+  (current_setting('max_slot_wal_keep_size') <> '-1')::text as "isBounded"`
 
 const currentTimelineSql = `select system_identifier || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8) from pg_control_system()`
 

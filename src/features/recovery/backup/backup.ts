@@ -31,6 +31,7 @@ import {
   type BackupOptions,
   type BackupSettings,
   parseTargetTime,
+  requireSecretChoice,
   requireSource,
   resolveSettings,
 } from './options.ts'
@@ -233,6 +234,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
     role: 'worker',
     ...lifecycle.running,
     async start() {
+      requireSecretChoice(node, settings)
       await node.port('leases')
       const [open, { requireOwner }] = await Promise.all([openLazily(), import('./ownership.ts')])
       const { engine, archive } = open
@@ -240,7 +242,7 @@ function createBackupPart(node: HoldfastNode, settings: BackupSettings): Backup 
       const rethrowInvalid = (error: unknown) =>
         outcomeOf(error) === 'invalid' && Promise.reject(error)
       await Promise.all([
-        engine.check().catch(rethrowInvalid),
+        open.checkSource().catch(rethrowInvalid),
         archive.generations().catch(rethrowInvalid),
       ])
       // The archiver reports a database that cannot be identified yet, such as a file that is still to be created.

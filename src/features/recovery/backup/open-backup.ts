@@ -3,6 +3,7 @@
  */
 
 import {
+  ConfigurationError,
   CorruptDataError,
   InvalidArgumentError,
   UnavailableError,
@@ -62,6 +63,8 @@ export interface OpenBackup {
   readonly engine: BackupEngine
   /** The id of the secret that encrypts new objects. */
   readonly keyId: string
+  /** Checks the source. @throws an `invalid` error if it cannot be backed up, or a backup could fill its disk. */
+  checkSource(): Promise<void>
   /** The keys of a generation's base backup and of the end of its log. */
   readKeyIds(generation: CompleteGeneration): Promise<readonly string[]>
   restore(
@@ -104,7 +107,11 @@ export async function openBackup(
   const prefix = `holdfast/backups/${encodeFolder(node.namespace)}/${encodeFolder(name)}`
   const keys = keyring(runtime, node.namespace, settings.secrets)
   const archive = openArchive(await to.objectStore(), prefix, createObjectFormat(keys, name))
-  const unbounded = (setting: string) => observer.event('backupUnbounded', { name, setting })
+  let missingLimit: string | undefined
+  function unbounded(setting: string): void {
+    missingLimit = setting
+    observer.event('backupUnbounded', { name, setting })
+  }
   const onUnlogged = (tables: readonly string[]) =>
     observer.event('backupTablesUnlogged', {
       name,
@@ -183,6 +190,18 @@ export async function openBackup(
     return { ...(await recordDrill(last.plan, reachedMs, last.beganMs)), compared }
   }
 
+  async function checkSource(): Promise<void> {
+    missingLimit = undefined
+    await engine.check()
+    if (missingLimit === undefined || !node.isProduction) return
+    // A failover to a server without the limit must not keep the service from starting.
+    if ((await readNewest(open))?.manifest?.facts.isBounded === 'true') return
+    throw new ConfigurationError(
+      `the backup "${name}" would fill the disk of its server whenever it stops or cannot upload, because ${missingLimit} is not set; ` +
+        'set it on every server, to less than the free space',
+    )
+  }
+
   const open: OpenBackup = {
     node,
     settings,
@@ -190,6 +209,7 @@ export async function openBackup(
     archive,
     engine,
     keyId: keys.keyIds[0] ?? '',
+    checkSource,
     async readKeyIds(generation) {
       const baseKeyId = await archive.read(manifestName(generation)).then(
         ({ keyId }) => keyId,

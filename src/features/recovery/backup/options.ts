@@ -1,7 +1,7 @@
 /**
  * The options of a backup, with their defaults and checks.
  */
-import { InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { ConfigurationError, InvalidArgumentError } from '../../../core/errors/errors.ts'
 import {
   requireInteger,
   requireList,
@@ -11,6 +11,7 @@ import {
 } from '../../../core/options/arguments.ts'
 import type { BackupSource } from '../../../core/ports/data/backup-engine.ts'
 import type { ObjectStorage } from '../../../core/ports/data/object-store.ts'
+import type { HoldfastNode } from '../../../core/ports/node.ts'
 import { requireSecrets } from '../../../core/primitives/encryption/keyring.ts'
 
 export interface BackupOptions {
@@ -42,7 +43,8 @@ export interface BackupOptions {
   readonly unloggedTables?: readonly string[]
   /**
    * Encrypts the archive with AES-256-GCM: 32 to 1_000 random characters. In a list, the first encrypts and all decrypt,
-   * and `'unencrypted'` stands for generations without encryption. A lost secret is a lost backup.
+   * and `'unencrypted'` stands for generations without encryption. A lost secret is a lost backup. Required on a
+   * node with `secrets`.
    */
   readonly secret?: string | readonly string[] | undefined
   /**
@@ -80,6 +82,15 @@ export function resolveSettings(name: string, options: BackupOptions): BackupSet
   const secrets = typeof options.secret === 'string' ? [options.secret] : options.secret
   if (secrets !== undefined) requireSecrets(secrets, `${of.slice(3)}: secret`)
   return { ...options, name, secrets, logEveryMs, ttlMs, unloggedTables: unloggedTables ?? [] }
+}
+
+/** The node's secrets cannot stand in: a rotation retires them as soon as no live value needs them. */
+export function requireSecretChoice(node: HoldfastNode, { name, secrets }: BackupSettings): void {
+  if (secrets !== undefined || !node.encryption.isOn) return
+  throw new ConfigurationError(
+    `the node has secrets, but they do not encrypt the backup "${name}"; give it a secret of its own, ` +
+      "as secret: [NEW, 'unencrypted'] if it has an archive already, or secret: 'unencrypted' to keep it readable",
+  )
 }
 
 export function requireSource(subject: string, source: BackupSource): void {
