@@ -16,6 +16,7 @@ import {
   type TopicConfigs,
   topicResource,
 } from './client.ts'
+import { type RawBroker, readTopicId } from './kafkajs-topic-id.ts'
 
 /** `new Kafka({ brokers })` of KafkaJS. */
 export interface KafkaJs {
@@ -33,7 +34,7 @@ interface Cluster {
 
 type ByPartition<Fields> = { partitions: (Fields & { partition: number })[] }[]
 
-interface Broker {
+interface Broker extends RawBroker {
   apiVersions(): Promise<unknown>
   metadata(
     topics: string[],
@@ -142,9 +143,11 @@ export function kafkaJsClient(kafka: KafkaJs): KafkaClient {
 
   return {
     async metadata(topic) {
-      const [{ partitionMetadata }] = (await (await anyBroker(topic)).metadata([topic]))
-        .topicMetadata
+      const broker = await anyBroker(topic)
+      const [{ partitionMetadata }] = (await broker.metadata([topic])).topicMetadata
+      const id = await readTopicId(broker, topic)
       return {
+        ...(id && { id }),
         leaders: new Map(partitionMetadata.map((entry) => [entry.partitionId, entry.leader])),
       }
     },

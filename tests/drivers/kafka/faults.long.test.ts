@@ -190,6 +190,34 @@ engineSuite('kafka', 'one Kafka', () => {
       await expect.poll(() => admin.listTopics(), patience).not.toContain('test.again')
     }
   })
+
+  test.each([
+    ['kafkajs', 'kafkajs'],
+    ['platformatic', 'kafkajs'],
+  ] as const)('so does a group on an existing topic, over %s and then %s', async (...clients) => {
+    const admin = await adminAt(server.url)
+    const name = `payments-${clients[0]}`.padEnd(200, '-')
+    const [before, after] = clients
+    async function serve(client: typeof before, sent: readonly string[]): Promise<void> {
+      const existing = { [before]: name }
+      const node = nodeOn({ logs: kafkaDrivers[client]([server.url], undefined, { existing }) })
+      const payments = topic<string>(node, before)
+      const got: string[] = []
+      payments.group('ledger').consume((text) => void got.push(text), { concurrency: 1 })
+      for (const text of sent) await payments.send(text)
+      await node.start()
+      await expect.poll(() => got, patience).toEqual(sent)
+      await node.stop()
+    }
+    const create = () => admin.createTopics({ topics: [{ topic: name, numPartitions: 1 }] })
+    await create()
+    await serve(before, ['a', 'b'])
+    await serve(after, ['c'])
+    await admin.deleteTopics({ topics: [name] })
+    await expect.poll(() => admin.listTopics(), patience).not.toContain(name)
+    await create()
+    await serve(after, ['d', 'e', 'f', 'g'])
+  })
 })
 
 engineSuite('kafka', 'three Kafkas', () => {
