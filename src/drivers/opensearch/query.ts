@@ -13,6 +13,7 @@ import type {
 } from '../../core/ports/search/search-store.ts'
 import { isPhrase, isPrefix } from '../../core/ports/search/text-conditions.ts'
 import type { Send } from './client.ts'
+import { notDeleted } from './tombstones.ts'
 import type { EncodeValue } from './values.ts'
 
 export const passagesMapping: object = { type: 'text', analyzer: 'whitespace', norms: false }
@@ -29,7 +30,7 @@ export async function buildQuery(
   const { text, equal, anyOf = [], ranges, phrases = [], optionalWords = [] } = conditions
   const must = wordClauses(conditions)
   const filter: object[] = [
-    text === undefined ? { match_all: {} } : textClause(text),
+    text === undefined ? notDeleted : textClause(text),
     ...anyOf.map(([field, values]) => ({ terms: { [`values.${field}`]: values.map(encode) } })),
     ...equal.map(([field, value]) => ({ term: { [`values.${field}`]: encode(value) } })),
     ...ranges.map(([field, gte, lte]) => ({ range: { [`numbers.${field}`]: { gte, lte } } })),

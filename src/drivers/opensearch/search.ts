@@ -1,8 +1,8 @@
 /**
  * Search in OpenSearch: one index there for each of ours, with the words already cut, so that all engines match alike.
  *
- * Weaker than the port in two ways. A tombstone lasts for `index.gc_deletes`, a minute by default. And Lucene's statistics
- * move with every write and merge, so pages of a text search can overlap or leave gaps while others write.
+ * Weaker than the port in two ways. A deletion without a row's version is remembered for `index.gc_deletes`, a minute by default. And
+ * Lucene's statistics move with every write and merge, so pages of a text search can overlap or leave gaps while others write.
  */
 import type { DriverContext } from '../../core/ports/driver.ts'
 import type {
@@ -19,6 +19,7 @@ import type { Send } from './client.ts'
 import { responseError } from './errors.ts'
 import { dropIndexes, findIndexes, openIndex } from './indexes.ts'
 import { buildQuery, textClause } from './query.ts'
+import { notDeleted } from './tombstones.ts'
 import { decodeValue, type EncodeValue, encoderOf } from './values.ts'
 import { bulkApply } from './writes.ts'
 
@@ -72,6 +73,7 @@ async function countWords(
     path: `/${alias}/_search`,
     querystring: 'allow_partial_search_results=true',
     body: {
+      query: notDeleted,
       size: 0,
       track_total_hits: true,
       aggs: words.length > 0 ? { words: { filters: { filters: words.map(textClause) } } } : {},
@@ -157,9 +159,11 @@ async function scanDocuments(
   afterId: string | undefined,
   limit: number,
 ): Promise<readonly StoredDocument[]> {
+  // The alias hides the tombstones, which a rebuild must copy.
+  const [[index] = [alias]] = await findIndexes(send, alias)
   const { hits } = await send<SearchResponse>({
     method: 'POST',
-    path: `/${alias}/_search`,
+    path: `/${index}/_search`,
     querystring: 'allow_partial_search_results=false',
     body: {
       sort: [{ id: 'asc' }],
@@ -199,6 +203,6 @@ async function fetchDocuments(
   })
   return docs.flatMap(({ _id, _version, _source, error }) => {
     if (error) throw responseError({ error }, false)
-    return _source ? [{ id: _id, version: _version, body: _source.body }] : []
+    return _source?.body ? [{ id: _id, version: _version, body: _source.body }] : []
   })
 }

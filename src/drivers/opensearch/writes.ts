@@ -5,9 +5,12 @@ import { OutcomeUnknownError } from '../../core/errors/errors.ts'
 import { passagesOf } from '../../core/ports/search/phrases.ts'
 import type { IndexedDocument, SearchShard } from '../../core/ports/search/search-store.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
+import { openOnce } from '../../core/runtime/lifecycle/open-once.ts'
 import { batchedApply } from '../shared/search/inverted-index.ts'
 import type { Send } from './client.ts'
 import { failedWith, responseError } from './errors.ts'
+import { findIndexes } from './indexes.ts'
+import { hideTombstones, needsTombstone, tombstoneValues } from './tombstones.ts'
 import type { EncodeValue } from './values.ts'
 
 interface BulkResponse {
@@ -19,6 +22,7 @@ interface BulkResponse {
 
 function toSource(document: IndexedDocument, encode: EncodeValue): Record<string, unknown> {
   const { id, body, words, values } = document
+  if (body === '') return { id, body, values: tombstoneValues }
   const fields = Object.entries(values)
   return {
     id,
@@ -45,18 +49,24 @@ export function bulkApply(
     querystring: `refresh=true&require_alias=${isAlias}`,
   } as const
 
+  const filterAlias = openOnce(async () => {
+    for (const [index] of isAlias ? await findIndexes(send, alias) : [])
+      await hideTombstones(send, alias, index)
+  })
+
   async function write(
     documents: readonly IndexedDocument[],
     newer: Map<string, number>,
   ): Promise<void> {
     const bulkBody = documents.flatMap((document) => {
       const action = { _id: document.id, version: document.version, version_type: 'external_gte' }
-      return document.body === ''
+      return document.body === '' && !needsTombstone(document)
         ? [{ delete: action }]
         : [{ index: action }, toSource(document, encode)]
     })
     let response: BulkResponse
     try {
+      if (documents.some(needsTombstone)) await filterAlias()
       response = await send<BulkResponse>({ ...target, bulkBody })
     } catch (error) {
       if (failedWith(error, 413) && documents.length > 1) {

@@ -1,5 +1,6 @@
 /** What operators do to an index, on a server with the security plugin and exactly the role of the engine's page. */
 import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from '@opensearch-project/opensearch'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { searchIndex } from '../../../src/api/data.ts'
@@ -51,11 +52,11 @@ engineSuiteWith(describe, { controlled: true })(
     afterAll(() => server?.stop())
 
     /** The index in a process that has just started. */
-    function opened(name: string, login = `writer:${password}`) {
+    function opened(name: string, login = `writer:${password}`, generation = 1) {
       const search = opensearch(`http://${login}@${server.host}:${server.port}`)
       const node = holdfast({ namespace: 'shop', search, observe: [] })
       onTestFinished(() => node.stop())
-      return searchIndex(node, name, { fields: { name: 'text', size: 'keyword' } })
+      return searchIndex(node, name, { generation, fields: { name: 'text', size: 'keyword' } })
     }
     const soap = { name: 'kelp soap', size: 'large' }
     const found = async (index: ReturnType<typeof opened>) =>
@@ -190,6 +191,24 @@ engineSuiteWith(describe, { controlled: true })(
       await expect(products.delete('1')).rejects.toMatchObject(
         failure('unavailable', 'not-applied', 'closed'),
       )
+    })
+
+    it('a deletion with a version outlasts gc_deletes and a rebuild, and no search shows it', async () => {
+      const index = opened('versioned')
+      await Promise.all(['1', '2'].map((id) => index.set(id, soap, { version: 1 })))
+      await put('/holdfast-shop-versioned/_settings', { 'index.gc_deletes': '0ms' })
+      await index.delete('1', { version: 3 })
+      await sleep(500) // The server's clock for deletions moves in steps of 200 ms.
+      await index.set('1', soap, { version: 2 })
+      expect(await index.find('')).toMatchObject({ total: 1, hits: [{ id: '2' }] })
+      expect((await admin.count({ index: 'holdfast-shop-versioned' })).body.count).toBe(1)
+
+      const rebuilt = opened('versioned', undefined, 2)
+      await rebuilt.ready()
+      await rebuilt.set('1', soap, { version: 2 })
+      expect(await found(rebuilt)).toEqual(['2'])
+      await rebuilt.set('1', soap, { version: 4 })
+      expect(await found(rebuilt)).toEqual(['1', '2'])
     })
   },
 )
