@@ -78,12 +78,23 @@ export function requireStorable(subject: string, text: string, lengthMax: number
 
 const decimal = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i
 
+/** A filter would take a rounded id for its neighbours. */
+function requireExactInteger(subject: string, value: unknown, number: number): void {
+  if (typeof value === 'number' || Math.abs(number) <= Number.MAX_SAFE_INTEGER) return
+  const digits = /^([+-]?\d+)(?:\.0*)?$/.exec(String(value))?.[1]
+  if (digits === undefined || BigInt(digits) === BigInt(number)) return
+  throw new InvalidArgumentError(
+    `${subject} is an integer that a 64-bit float would round; expected the kind "keyword" for such a field`,
+  )
+}
+
 /** @throws {InvalidArgumentError} */
 export function toNumber(subject: string, kind: FieldKind, value: unknown): number {
   const isDecimal = typeof value === 'string' && value.length <= 400 && decimal.test(value)
   if (kind === 'number') {
     const number = isDecimal || typeof value === 'bigint' ? Number(value) : (value as number)
     requireDataNumber(subject, number, numberMax)
+    requireExactInteger(subject, value, number)
     return number
   }
   const timeMs = toTimeMs(value)

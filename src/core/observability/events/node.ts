@@ -130,6 +130,9 @@ export const node: Section = {
   searchGenerationUnfollowed: warn(
     '{index}: no process keeps generation {generation} in step with its table, so searches may be outdated',
   ),
+  searchChangesLost: warn(
+    '{index}: generation {generation} lacks changes that it had been given, as after a restore of its engine; every row is loaded again',
+  ),
   searchDocumentIncomplete: warn(
     '{index}: the document {id} does not fit generation {generation}[: {error}]; it is found only by its other fields until you write it again',
   ),

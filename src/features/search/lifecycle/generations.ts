@@ -25,7 +25,7 @@ export interface Generation {
 }
 
 /** The registers that belong to a generation, besides its record. */
-export const registerKinds = ['used', 'fill', 'reset', 'failed', 'retried'] as const
+export const registerKinds = ['used', 'fill', 'reset', 'failed', 'retried', 'applied'] as const
 export type RegisterKind = (typeof registerKinds)[number]
 
 /** The register with the number of the generation that follows a table. */

@@ -19,6 +19,8 @@ export interface Register {
 export interface Registers {
   /** Yields those that are not deleted, in pages. */
   pages(): AsyncIterable<readonly Register[]>
+  /** Returns the value, or `undefined` if there is none. */
+  read(id: string): Promise<unknown>
   /** Returns those of the ids that have a value. */
   filter(ids: readonly string[]): Promise<readonly string[]>
   /** Counts those that are not deleted. */
@@ -106,6 +108,11 @@ export function createRegisters(context: IndexContext, index: string): Registers
         if (next === undefined) return
         page = await use((shards) => shards.scan(next, pageLength))
       }
+    },
+    async read(id) {
+      if (!(await exists())) return undefined
+      const stored = (await use((shards) => shards.fetch([id]))).get(id)
+      return stored && JSON.parse(stored.body)
     },
     async filter(ids) {
       if (ids.length === 0 || !(await exists())) return []

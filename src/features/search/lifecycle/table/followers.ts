@@ -16,6 +16,7 @@ import { startLoop } from '../context.ts'
 import { type Generation, registerId } from '../generations.ts'
 import { followerLabel } from '../retirement.ts'
 import { feedOf } from './resets.ts'
+import { createRestoreCheck } from './restores.ts'
 import type { Retries } from './retries.ts'
 import { loadRows, nextVersion, type TableContext } from './row-loader.ts'
 import { idOfKey } from './source-option.ts'
@@ -66,11 +67,13 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
   }
 
   async function followOwn(own: Generation, name: string, stopping: AbortSignal): Promise<void> {
+    const restores = createRestoreCheck(context, own, name, () => requestFill(own))
     async function apply(batch: Batch): Promise<void> {
       if (await otherFeedOf(own)) return
       const position = await (await source.changes.reader()).positionOf(name)
       node.observer.measure('searchLagMs', position?.lagMs ?? 0, { index })
-      if (batch.changes.some(({ kind }) => kind === 'reset')) await requestFill(own)
+      const isReset = batch.changes.some(({ kind }) => kind === 'reset')
+      if (isReset) await requestFill(own)
       const request = {
         generation: own,
         ids: idsOf(batch),
@@ -78,6 +81,7 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
         givesUp: true,
       }
       await retries.add(own, (await retries.load(request)).failed)
+      await restores.afterBatch(batch.number, isReset)
       // The fill of the other feed may have passed these documents.
       const other = await otherFeedOf(own)
       if (other) await requestFill(own, other)
@@ -100,6 +104,7 @@ export function createFollowers(context: TableContext, retries: Retries, onReset
           await requestFill(own)
         return retryMs.min
       }
+      await restores.poll(view)
       // The previous holder may have had another `load`.
       if (!hasReloaded) await retries.reloadRejected(own)
       hasReloaded = true
