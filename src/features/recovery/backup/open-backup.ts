@@ -195,7 +195,12 @@ export async function openBackup(
     await engine.check()
     if (missingLimit === undefined || !node.isProduction) return
     // A failover to a server without the limit must not keep the service from starting.
-    if ((await readNewest(open))?.manifest?.facts.isBounded === 'true') return
+    for (const generation of await listComplete()) {
+      const manifest = await archive
+        .read<Manifest>(manifestName(generation))
+        .catch(ignoreUnreadable)
+      if (manifest?.head.facts.isBounded === 'true') return
+    }
     throw new ConfigurationError(
       `the backup "${name}" would fill the disk of its server whenever it stops or cannot upload, because ${missingLimit} is not set; ` +
         'set it on every server, to less than the free space',
