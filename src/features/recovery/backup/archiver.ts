@@ -6,7 +6,7 @@
  * log from the new primary.
  */
 
-import { CorruptDataError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
+import { CorruptDataError, UnavailableError } from '../../../core/errors/errors.ts'
 import type { LogFollower } from '../../../core/ports/data/backup-engine.ts'
 import { exponentialMs } from '../../../core/runtime/backoff.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
@@ -22,8 +22,9 @@ import {
 import { uploadBase } from './base-upload.ts'
 import { createLogShipper, type LogShipper } from './log-shipper.ts'
 import type { OpenBackup } from './open-backup.ts'
-import { isLogSource, readNewest, requireSoleSource } from './ownership.ts'
+import { readNewest, requireSoleSource } from './ownership.ts'
 import { formatTime } from './recovery-plan.ts'
+import { resumeGeneration } from './resumption.ts'
 import { findExpired } from './retention.ts'
 import type { Step } from './status.ts'
 
@@ -80,26 +81,12 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
     archivedMs = end.untilMs
     status.update({ untilMs: archivedMs })
     measureLag()
-    const follower = await engine.resume(last.number, end.position)
-    if (follower === undefined) return
-    const source = await engine.identify()
-    const isSuccessor = !(await isLogSource(backup, last, source))
-    if (isSuccessor) {
-      // The server already retains its log during this wait, but must not go on doing so if it is refused.
-      await requireSoleSource(backup, source, signal).catch(async (error: unknown) => {
-        await follower.close()
-        if (outcomeOf(error) === 'invalid') await engine.release(last.number)
-        throw error
-      })
-    }
-    await archive.markCompleted(last.number)
-    // After a secret rotation, take a new base backup so that the old secret can be retired soon.
-    const isRotated = (await backup.readKeyIds(last)).some((keyId) => keyId !== backup.keyId)
-    // Release 0.6 cannot restore across a failover.
-    const hasFailedOver = (last.manifest?.source ?? source).branch !== source.branch
-    nextBaseMs = isRotated || hasFailedOver ? 0 : last.sinceMs + everyMs
-    current = { ...last, ...createLogShipper(archive, last.number, follower, end) }
-    if (isSuccessor) await ship() // Otherwise the next generation would take this log for that of another database.
+    const resumed = await resumeGeneration(backup, last, end, signal)
+    if (resumed === undefined) return
+    nextBaseMs = resumed.nextBaseMs
+    current = { ...last, ...resumed.shipper }
+    // Otherwise the next generation would take this log for that of another database.
+    if (resumed.isSuccessor) await ship()
   }
 
   async function ship(): Promise<void> {
@@ -173,15 +160,8 @@ export async function runArchiver(backup: OpenBackup, stopping: AbortSignal): Pr
       }
       await requireStillSole()
       signal.throwIfAborted()
-      const addresses = await engine.addresses?.()
-      const manifest: Manifest = {
-        engine: engine.name,
-        pieces,
-        facts,
-        source,
-        logEveryMs,
-        addresses,
-      }
+      const origin = { engine: engine.name, source, addresses: await engine.addresses?.() }
+      const manifest: Manifest = { ...origin, pieces, facts, logEveryMs }
       const written = archive.write(manifestName({ number, sinceMs }), manifest)
       await written
         .then(() => archive.markCompleted(number))
