@@ -33,6 +33,7 @@ import {
   requireSameRequest,
   type StoredResponse,
 } from './key-record.ts'
+import { createPollTurns, noTurn } from './poll-turns.ts'
 import {
   type AttemptResult,
   type CommittedResponses,
@@ -158,6 +159,7 @@ export function createIdempotentKeys(
   const running = new Set<KeyAttempt>()
   /** Notifies local waiters when an attempt in this process ends. */
   const ended = topicSubscribers()
+  const takePollTurn = createPollTurns(timers)
   let isHeartbeatScheduled = false
   /** No lease can expire before this monotonic time. */
   let nextExpiryMs = 0
@@ -269,11 +271,11 @@ export function createIdempotentKeys(
   async function runOrWait<Response>(
     key: string,
     keyRequest: KeyRequest,
+    untilMs: number,
     work: (attempt: KeyAttempt) => Promise<Response | Refusal>,
     onWork: () => void,
   ): Promise<AttemptResult | undefined> {
     const { waitMs, signal } = keyRequest
-    const untilMs = clock.monotonicMs() + waitMs
     const unanswered: string[] = []
     let failure: unknown
 
@@ -332,13 +334,21 @@ export function createIdempotentKeys(
 
   return {
     async run(key, keyRequest, work) {
+      const { request, waitMs, signal } = keyRequest
+      const untilMs = clock.monotonicMs() + waitMs
+      // Another request with this id waits behind nobody, because it must learn of `id-reused` at once.
+      const turn = waitMs === 0 ? noTurn : takePollTurn(`${request} ${key}`, waitMs, signal)
+      const endTurn = turn instanceof Promise ? await turn : turn
       let hasRun = false
-      const result = await runOrWait(key, keyRequest, work, () => {
+      const result = await runOrWait(key, keyRequest, untilMs, work, () => {
         hasRun = true
+        endTurn(false)
       }).catch((error: unknown) => {
+        endTurn(false)
         // Once the work has begun, no single call's error proves that the request had no effect.
         throw hasRun ? withUnknownOutcome(error) : error
       })
+      endTurn(result !== undefined)
       if (result === undefined)
         return { status: 'in-progress', retryAfterMs: Math.min(holdMs, 1_000) }
       const { status, response, error } = result
