@@ -43,9 +43,14 @@ export const enginesOf = (probe: Probe): readonly Engine[] =>
   probe.engines ?? ['postgres', 'redis', 'mysql']
 const onlyInLongTests: readonly Engine[] = ['rabbitmq', 'kafka']
 
-function enginesFor({ isSimulated, isAudit }: Case, probe: Probe): readonly Engine[] {
+/** Kafka's clients connect to the address that the broker advertises, so no proxy can disturb or count their requests. */
+const needProxy: readonly RuleName[] = ['deadlines', 'cost', 'visibility']
+
+function enginesFor(rule: Rule, { isSimulated, isAudit }: Case, probe: Probe): readonly Engine[] {
   if (isSimulated) return probe.isSimulated ? ['sqlite'] : []
-  return enginesOf(probe).slice(0, isAudit ? 1 : undefined)
+  return enginesOf(probe)
+    .filter((engine) => engine !== 'kafka' || !needProxy.includes(rule.name))
+    .slice(0, isAudit ? 1 : undefined)
 }
 
 export const isRequired = (rule: Rule, probe: Probe) =>
@@ -60,7 +65,7 @@ export function plan(rule: Rule, probe: Probe) {
       .filter(([id]) => id.startsWith(`${rule.name}/`))
       .map(([id, run]): Case & { id: string } => ({ id, run, isSimulated }))
   return [...shared, ...own(probe.cases), ...own(probe.simulatedCases, true)].flatMap((one) =>
-    enginesFor(one, probe).map((engine, index) => {
+    enginesFor(rule, one, probe).map((engine, index) => {
       const selectors = [`${one.id}@${engine}`, one.id, `${rule.name}@${engine}`, rule.name]
       const select = (reasons = {}) => selectors.map((key) => reasons[key]).find(Boolean)
       const isNamed = selectors.some((key) => key.includes('@') && probe.failing?.[key])

@@ -181,11 +181,14 @@ export const probes = [
   probe({
     name: 'caches',
     variant: 'save',
+    failing: { 'overload/refused': 'The saves of one key queue without a limit.' },
+    isSimulated: true,
+    excess: 'refused',
     covers: ['cache'],
     engines: ['redis'],
     callback: 'caller',
     keys: 'repeatable',
-    define: (setup) => saving(setup, 'prices'),
+    define: (setup) => saving(setup, 'prices', setup.scene.tuning),
     run: write,
     cases: {
       async 'shutdown/owed removal'(scene) {
@@ -221,6 +224,8 @@ export const probes = [
   probe({
     name: 'caches',
     variant: 'write-behind',
+    isSimulated: true,
+    excess: 'stored',
     covers: ['cache'],
     engines: ['redis'],
     callback: 'worker',

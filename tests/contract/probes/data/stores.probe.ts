@@ -112,6 +112,7 @@ export const probes = [
   probe({
     name: 'search',
     covers: ['searchIndex'],
+    isSimulated: true,
     engines: ['postgres'],
     hasBackgroundWork: true,
     define: ({ node, version }) => searchIndex(node, 'products', searchLayouts[version]),

@@ -2,6 +2,7 @@ import { allJobs, job } from '../../../../src/api/jobs.ts'
 import { check, names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import {
+  costOfWaiting,
   finishesAtStop,
   first,
   idOf,
@@ -66,6 +67,11 @@ export const probes = [
         discard: (jobs, id) => jobs.discard(id),
       },
       state: (jobs, id) => jobs.find(id).then((found) => [found?.status, found?.priority]),
+    },
+    simulatedCases: costOfWaiting((jobs, id) => jobs.run(id, { id })),
+    exempt: {
+      'cost/waiters':
+        'A process polls the jobs that its callers await, in shared reads, so `run` and `wait` cost more the longer the backlog is.',
     },
     cases: {
       'shutdown/batches': finishesAtStop((jobs) =>

@@ -13,13 +13,16 @@ export const probes = [
   probe({
     name: 'schedules',
     covers: ['schedules'],
+    isSimulated: true,
+    excess: 'stored',
     callback: 'worker',
     hasBackgroundWork: true,
-    define({ node, version, callback }) {
+    define({ node, scene, version, callback }) {
       const to = job(node, 'digest', versioned(version))
       to.consume((input, { signal }) => callback(idOf(version, input), signal), {
         concurrency: 8,
         ttlMs,
+        ...scene.tuning.retries,
       })
       return { ...schedules(node, 'digest', { to }), version }
     },

@@ -2,9 +2,10 @@
  * What the probes of jobs, workflows, schedules, queues and topics share.
  */
 import { setTimeout } from 'node:timers/promises'
-import { check, names, succeeds, watch } from '../../harness/checks.ts'
+import { check, names, succeeds, time, watch } from '../../harness/checks.ts'
 import { meter } from '../../harness/meter.ts'
 import type { Scene } from '../../harness/scene.ts'
+import { checkCostOfCallers } from '../../rules/cost.ts'
 
 export async function first(items) {
   for await (const item of items) return item
@@ -78,4 +79,18 @@ export const tenantOf = (key: string) => (tenants.includes(key) ? key : tenants[
 export function perTenant(define: (tenant: string) => unknown) {
   const defined = new Map(tenants.map((tenant) => [tenant, define(tenant)]))
   return (key: string) => defined.get(tenantOf(key))
+}
+
+/** Cases for callers that wait for a second of stored work: each for its own, or all for the same. */
+export function costOfWaiting(run: (feature, id: string) => Promise<unknown>) {
+  const measure = (isShared: boolean) => async (scene) => {
+    const { feature } = await scene.warm()
+    scene.behave = () => time.sleep(1_000)
+    await checkCostOfCallers(scene, (callers) =>
+      Promise.all(
+        names(`of-${callers}`, callers).map((id) => run(feature, isShared ? `of-${callers}` : id)),
+      ),
+    )
+  }
+  return { 'cost/waiters': measure(false), 'cost/waiters of one id': measure(true) }
 }

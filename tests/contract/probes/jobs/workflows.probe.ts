@@ -1,7 +1,17 @@
 import { workflow } from '../../../../src/api/jobs.ts'
 import { refuse } from '../../../../src/index.ts'
+import { names } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
-import { finishesAtStop, first, inOrder, jobReads, jobWaits, pauseThenResume } from './shared.ts'
+import { checkCostOfCallers } from '../../rules/cost.ts'
+import {
+  costOfWaiting,
+  finishesAtStop,
+  first,
+  inOrder,
+  jobReads,
+  jobWaits,
+  pauseThenResume,
+} from './shared.ts'
 
 const ttlMs = 60_000
 const common = {
@@ -64,6 +74,21 @@ export const probes = [
       async state(orders, id) {
         const found = await orders.find(id)
         return [found?.status, found?.signals.map(({ payload }) => payload)]
+      },
+    },
+    simulatedCases: {
+      ...costOfWaiting((orders, id) => orders.run({ id }, { id })),
+      async 'cost/signals'(scene) {
+        const { node } = await scene.start()
+        const tally = workflow(node, 'tally', { ttlMs }, async (count, flow) => {
+          for (const _ of names('vote', count)) await flow.waitForSignal('vote')
+        })
+        await checkCostOfCallers(scene, async (count) => {
+          const id = `of-${count}`
+          await tally.begin(count, { id })
+          await Promise.all(names('voter', count).map((voter) => tally.signal(id, 'vote', voter)))
+          await tally.wait(id)
+        })
       },
     },
     cases: {

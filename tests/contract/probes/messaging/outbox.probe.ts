@@ -90,5 +90,18 @@ export const probes = [
         check(await billed.first(tx, id), 'a new id is not the first')
         check(!(await billed.first(tx, id)), 'a repeated id is the first')
       }),
+    cases: {
+      async 'visibility/cleanup'(scene) {
+        const { node, link, events } = await scene.define()
+        inbox(node, 'brief', { retainMs: 60_000 })
+        await node.start()
+        link.cut()
+        await eventually(
+          () => events.some(({ name }) => name === 'inboxNotForgotten'),
+          'no warning names the stalled cleanup',
+          45_000,
+        )
+      },
+    },
   }),
 ]

@@ -45,7 +45,7 @@ export const probes = [
   probe({
     ...common,
     covers: ['topic'],
-    engines: ['redis', 'postgres', 'mysql', 'nats'],
+    engines: ['redis', 'postgres', 'mysql', 'nats', 'kafka'],
     keys: 'exclusive',
     failing: {
       'visibility/late start of a new group': 'A new group can miss what is sent after its start.',

@@ -14,6 +14,7 @@ const shared = {
   name: 'key-value stores and their adapters',
   engines: ['redis'],
   keys: 'repeatable',
+  isSimulated: true,
 } as const
 const hourMs = 3_600_000
 

@@ -7,6 +7,7 @@ import {
 import { branchPrefix } from '../../../../src/features/transactions/two-phase-commit/resources.ts'
 import { check, eventually } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
+import { costOfWaiting } from '../jobs/shared.ts'
 import {
   callFromDrainedStep,
   cancelFromAnotherRequest,
@@ -58,6 +59,7 @@ export const probes = [
   probe({
     name: 'TCC',
     variant: 'confirm',
+    simulatedCases: costOfWaiting((bookings, id) => commit(bookings, { id })),
     isSimulated: true,
     excess: 'stored',
     covers: ['tcc'],

@@ -1,5 +1,5 @@
 import { idempotency, participant } from '../../../../src/api/transactions.ts'
-import { check, eventually, pause, succeeds, watch } from '../../harness/checks.ts'
+import { check, eventually, names, pause, succeeds, time, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
 import { databaseOf } from './application.ts'
 
@@ -29,6 +29,27 @@ export const probes = [
     waits: {
       'run: signal': (charges, _, limit) => execute(charges, 'aborted', limit),
       'run: waitMs': (charges, _, limit) => execute(charges, 'limited', limit),
+    },
+    simulatedCases: {
+      async 'isolation/crowded id'(scene) {
+        const own = await scene.start()
+        const proceed = scene.block('first')
+        watch(own.run('first'))
+        await scene.entered('first')
+        const retries = names('retry', 20_000).map(() =>
+          watch(own.feature.run('first', { id: 'first' }, () => {}, { waitMs: 60_000 })),
+        )
+        await time.sleep(1_000)
+        scene.roundTrips = 0
+        await succeeds(own.complete('good'), 'a call with another id', 5_000)
+        await time.sleep(3_000)
+        check(scene.roundTrips < 200, `the waiters of one id made ${scene.roundTrips} round trips`)
+        proceed()
+        await eventually(
+          () => retries.every(({ value }) => value?.status === 'replayed'),
+          'a waiter did not get the response',
+        )
+      },
     },
     cases: {
       async 'shutdown/handover'(scene) {

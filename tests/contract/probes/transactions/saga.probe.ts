@@ -2,7 +2,7 @@ import { findTransactions, saga } from '../../../../src/api/transactions.ts'
 import { refuse } from '../../../../src/index.ts'
 import { check, eventually, watch } from '../../harness/checks.ts'
 import { probe } from '../../probe.ts'
-import { perTenant } from '../jobs/shared.ts'
+import { costOfWaiting, perTenant } from '../jobs/shared.ts'
 import { callFromDrainedStep, cancelFromAnotherRequest, handOverStuckWork } from './application.ts'
 import { begin, cancelInOrder, commit, durable, inVersions, timeoutMs } from './durable.ts'
 
@@ -37,6 +37,7 @@ export const probes = [
     takesPadding: true,
     define,
     run: begin,
+    simulatedCases: costOfWaiting((orders, id) => commit(orders, { id })),
     cases: {
       'order/cancel': cancelInOrder,
       'context/cancel': cancelFromAnotherRequest,
