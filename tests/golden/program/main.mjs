@@ -8,7 +8,7 @@ import { inspect } from 'node:util'
 import { holdfast } from 'holdfast'
 import { nodeRuntime } from 'holdfast/runtime/nodejs'
 import { openEngine } from './engines.mjs'
-import { kindsOf } from './kinds.mjs'
+import { isAtLeast, kindsOf } from './kinds.mjs'
 
 const [mode, file] = process.argv.slice(2)
 const request = readFileSync(file, 'utf8')
@@ -48,11 +48,12 @@ const context = {
   webhookPort,
 }
 
-const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not }]) =>
+const kinds = Object.entries(await kindsOf(release)).filter(([name, { needs, not, lastWriter }]) =>
   mode === 'read'
     ? name in written
     : needs.every((port) => ports.includes(port)) &&
       !not?.includes(engine) &&
+      (lastWriter === undefined || (release !== undefined && isAtLeast(lastWriter, release))) &&
       (only?.includes(name) ?? true),
 )
 // Some kinds leave a transaction open, which holds back the topics of Postgres. A writer that consumes one goes before them.

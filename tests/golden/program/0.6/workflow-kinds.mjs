@@ -41,6 +41,8 @@ export const kinds = {
   // By the rules of 0.5, `push` makes the callback a listener, which would consume the signal.
   'workflows whose rules ignore source text': {
     needs,
+    // In later runs the callback consumes the signal.
+    lastWriter: '0.6',
     expected: { status: 'completed', result: 700 },
     define({ node }) {
       const order = workflow(node, 'racing', options, async (_, flow) => {
