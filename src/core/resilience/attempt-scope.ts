@@ -21,6 +21,7 @@ export class AttemptScope implements Attempt {
   #isFollowing = false
   #state: 'running' | 'finished' | { readonly reason: unknown } = 'running'
   #isHeldBack = false
+  #wasShed = false
   #queuedMs = 0
   /** The scope, this one or an inner one, that a queue has left too little time. */
   #starved: AttemptScope | undefined
@@ -68,6 +69,16 @@ export class AttemptScope implements Attempt {
   holdBack(): void {
     this.#isHeldBack = true
     if (this.#outer?.attempt === this.attempt) this.#outer.holdBack()
+  }
+
+  /** A queue has refused the attempt, because it could not have finished in time. */
+  get wasShed(): boolean {
+    return this.#wasShed
+  }
+
+  shed(): void {
+    this.#wasShed = true
+    if (this.#outer?.attempt === this.attempt) this.#outer.shed()
   }
 
   letThrough(): void {

@@ -201,6 +201,8 @@ export function retryExecutor(
           failures.push(responseError(value, runtime.clock.wallMs()))
         } catch (error) {
           scope.abort(error)
+          // The queue reports its overload once, and another attempt would have even less time.
+          if (scope.wasShed && failures.length === 0) throw error
           failures.push(error)
         }
         const next = decide(failures, pauseMs, caller)

@@ -7,7 +7,7 @@ import { requireInteger, requireOptions } from '../../options/arguments.ts'
 import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import { type Admission, type CallOutcome, withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { Slots } from './slots.ts'
+import { type Slot, Slots } from './slots.ts'
 
 const names = optionNames<AdaptiveLimitOptions>({
   concurrencyMax: true,
@@ -66,6 +66,7 @@ const measureFirstMs = 1_000
 const measureLimit = 3
 
 interface Permit {
+  readonly slot: Slot
   readonly startedMs: number
   readonly taken: number
 }
@@ -93,17 +94,18 @@ class AdaptiveLimit implements Admission<Permit> {
     this.#min = concurrencyMin
     this.#max = concurrencyMax
     this.#limit = Math.min(concurrencyMax, Math.max(concurrencyMin, initialLimit))
-    this.#slots = new Slots(context.runtime, Math.floor(this.#limit), waitMs)
+    this.#slots = new Slots(context, 'adaptiveLimit', Math.floor(this.#limit), waitMs)
     this.#sinceMs = this.#nowMs()
     this.#measureAtMs = this.#sinceMs + measureFirstMs
   }
 
   acquire(attempt: Parameters<Slots['acquire']>[0]): Permit | Promise<Permit> {
-    const waiting = this.#slots.acquire(attempt)
-    return waiting === undefined ? this.#createPermit() : waiting.then(() => this.#createPermit())
+    const slot = this.#slots.acquire(attempt)
+    if (slot instanceof Promise) return slot.then((granted) => this.#createPermit(granted))
+    return this.#createPermit(slot)
   }
 
-  release({ startedMs, taken }: Permit, outcome: CallOutcome): void {
+  release({ slot, startedMs, taken }: Permit, outcome: CallOutcome): void {
     // Skip ignored calls. While measuring the baseline, also skip calls that began earlier and may have queued.
     if (outcome !== 'ignored' && !(this.#isMeasuring && startedMs < this.#sinceMs)) {
       const nowMs = this.#nowMs()
@@ -113,7 +115,7 @@ class AdaptiveLimit implements Admission<Permit> {
       if (outcome !== 'succeeded') this.#failed += 1
       if (this.#samples >= samplesMin) this.#endSampleWindow(nowMs)
     }
-    this.#slots.release(outcome)
+    this.#slots.release(slot, outcome)
   }
 
   adjust({ concurrencyMax = 200, concurrencyMin = 1, waitMs = 0 }: AdaptiveLimitOptions): void {
@@ -124,8 +126,8 @@ class AdaptiveLimit implements Admission<Permit> {
     this.#slots.setWaitMs(waitMs)
   }
 
-  #createPermit(): Permit {
-    return { startedMs: this.#nowMs(), taken: this.#slots.taken }
+  #createPermit(slot: Slot): Permit {
+    return { slot, startedMs: this.#nowMs(), taken: this.#slots.taken }
   }
 
   #endSampleWindow(nowMs: number): void {
@@ -163,9 +165,8 @@ class AdaptiveLimit implements Admission<Permit> {
 
   #apply(): void {
     const limit = Math.floor(this.#limit)
-    this.#slots.limit = this.#isMeasuring ? Math.min(limit, measureLimit) : limit
     this.#context.observer.measure('concurrencyLimit', limit)
-    this.#slots.admit()
+    this.#slots.setLimit(this.#isMeasuring ? Math.min(limit, measureLimit) : limit)
   }
 
   #nowMs(): number {

@@ -6,7 +6,7 @@ import { requireInteger, requireObject } from '../../options/arguments.ts'
 import { optionNames, requireKnownOptions } from '../../options/option-names.ts'
 import { withAdmission } from '../admission.ts'
 import type { Executor, Rule, RuleContext } from '../executor.ts'
-import { Slots } from './slots.ts'
+import { type Slot, Slots } from './slots.ts'
 
 const names = optionNames<BulkheadOptions>(
   { concurrency: true, waitMs: true },
@@ -38,16 +38,15 @@ export function bulkhead(options: BulkheadOptions): Rule {
 }
 
 function createExecutor(
-  { runtime }: RuleContext,
+  context: RuleContext,
   { concurrency, waitMs = 0 }: BulkheadOptions,
 ): Executor {
-  const slots = new Slots(runtime, concurrency, waitMs)
-  return withAdmission<undefined>({
+  const slots = new Slots(context, 'bulkhead', concurrency, waitMs)
+  return withAdmission<Slot>({
     acquire: (attempt) => slots.acquire(attempt),
-    release: (_, outcome) => slots.release(outcome),
+    release: (slot, outcome) => slots.release(slot, outcome),
     adjust(next: BulkheadOptions) {
-      slots.limit = next.concurrency
-      slots.admit()
+      slots.setLimit(next.concurrency)
       slots.setWaitMs(next.waitMs ?? 0)
     },
   })

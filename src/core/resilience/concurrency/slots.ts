@@ -1,7 +1,10 @@
 /**
- * An in-process semaphore with a FIFO wait queue, for bulkheads and adaptive limits.
+ * The slots of a bulkhead or an adaptive limit. Calls wait in FIFO order, and one that could not finish by its deadline is
+ * refused: it would take a slot only to time out in it.
  */
 import { CancelledError, DeadlineExceededError, LimitExceededError } from '../../errors/errors.ts'
+import { FairQueue, type ShedReason } from '../../primitives/calls/fair-queue.ts'
+import type { Ticket } from '../../primitives/calls/lane.ts'
 import type { Timer } from '../../runtime/clock.ts'
 import type { CallOutcome } from '../admission.ts'
 import { type AttemptScope, isAborted } from '../attempt-scope.ts'
@@ -10,74 +13,82 @@ import type { RuleContext } from '../executor.ts'
 const waitersMax = 10_000
 
 interface Waiter {
-  /** Called after a slot has been taken for this waiter. */
-  admit(): void
+  admit(slot: Slot): void
+  shed(reason: ShedReason): void
   /** Sets the timer that ends the wait, again if `waitMs` has changed. */
-  scheduleEnd(waitedMs: number): void
-  readonly sinceMs: number
+  scheduleEnd(): void
 }
 
+export type Slot = Ticket<Waiter | undefined>
+
+const noDeadline = {}
+
 export class Slots {
-  /** The number of slots in use. */
-  taken = 0
-  /** Lowering it does not affect calls in flight. */
-  limit: number
   readonly #runtime: RuleContext['runtime']
+  readonly #queue: FairQueue<Waiter | undefined>
+  readonly #waiters = new Set<Waiter>()
+  #limit: number
   #waitMs: number
   #successes = 0
-  readonly #waiters = new Set<Waiter>()
 
-  constructor(runtime: RuleContext['runtime'], limit: number, waitMs: number) {
+  constructor({ runtime, observer }: RuleContext, rule: string, limit: number, waitMs: number) {
     this.#runtime = runtime
-    this.limit = limit
+    this.#limit = limit
     this.#waitMs = waitMs
+    // A rule has no end at which it could remove a gauge.
+    const withoutGauge = { event: observer.event, count: observer.count, snapshot: () => () => {} }
+    this.#queue = new FairQueue(
+      { runtime, observer: withoutGauge },
+      {
+        name: rule,
+        concurrency: limit,
+        waitingMax: waitersMax,
+        isOrdered: true,
+        start: (slot) => slot.item?.admit(slot),
+        shed: ({ item }, reason) => item?.shed(reason),
+      },
+    )
+  }
+
+  /** The number of slots in use. */
+  get taken(): number {
+    return this.#queue.running
   }
 
   /** @throws {LimitExceededError} no slot was free for `waitMs`. */
-  acquire(attempt: AttemptScope): undefined | Promise<undefined> {
-    if (this.taken < this.limit && this.#waiters.size === 0) {
-      this.taken += 1
-      return undefined
-    }
-    if (this.#waitMs === 0) throw limitError(this.limit, 0)
-    if (this.#waiters.size >= waitersMax) {
-      throw new LimitExceededError(
-        `${waitersMax} calls are already waiting for a slot; this one was not made`,
-      )
-    }
+  acquire(attempt: AttemptScope): Slot | Promise<Slot> {
+    const queue = this.#queue
+    if (queue.running < this.#limit && queue.waiting === 0)
+      return queue.offer(undefined, noDeadline)
+    if (this.#waitMs === 0) throw limitError(this.#limit, 0)
     if (isAborted(attempt)) throw cancelledError(attempt.signal)
     return this.#wait(attempt)
   }
 
-  release(outcome: CallOutcome): void {
+  release(slot: Slot, outcome: CallOutcome): void {
     if (outcome === 'succeeded') this.#successes += 1
-    this.taken -= 1
-    this.admit()
+    this.#queue.leave(slot, outcome === 'ignored' ? 'untimed' : 'answered')
   }
 
-  /** Gives free slots to waiters. Also call it after raising the limit. */
-  admit(): void {
-    for (const waiter of this.#waiters) {
-      if (this.taken >= this.limit) return
-      this.#waiters.delete(waiter)
-      this.taken += 1
-      waiter.admit()
-    }
+  /** Lowering it does not affect calls in flight. */
+  setLimit(limit: number): void {
+    this.#limit = limit
+    this.#queue.setConcurrency(limit)
   }
 
   /** It applies to the calls that are waiting, too. */
   setWaitMs(waitMs: number): void {
     if (waitMs === this.#waitMs) return
     this.#waitMs = waitMs
-    const nowMs = this.#runtime.clock.monotonicMs()
-    for (const waiter of this.#waiters) waiter.scheduleEnd(nowMs - waiter.sinceMs)
+    for (const waiter of this.#waiters) waiter.scheduleEnd()
   }
 
-  #wait(attempt: AttemptScope): Promise<undefined> {
+  #wait(attempt: AttemptScope): Promise<Slot> {
     const { signal, remainingMs } = attempt
     const successesBefore = this.#successes
     const leftMs = remainingMs() ?? Number.POSITIVE_INFINITY
     const { clock, timers } = this.#runtime
+    const sinceMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined
       const cleanUp = (): void => {
@@ -85,32 +96,38 @@ export class Slots {
         signal.removeEventListener('abort', onAbort)
         this.#waiters.delete(waiter)
       }
-      const onAbort = (): void => {
+      const giveUp = (error: Error): void => {
         cleanUp()
-        reject(cancelledError(signal))
+        this.#queue.leave(slot)
+        reject(error)
       }
+      const onAbort = (): void => giveUp(cancelledError(signal))
       const waiter: Waiter = {
-        admit: () => {
+        admit: (granted) => {
           cleanUp()
-          const waitedMs = clock.monotonicMs() - waiter.sinceMs
+          const waitedMs = clock.monotonicMs() - sinceMs
           // Behind a service that hangs, every call waits that long. Those calls must still count, or no circuit would open.
           const isServiceAnswering = this.#successes > successesBefore
           attempt.addQueueTime(waitedMs, waitedMs > leftMs / 2 && isServiceAnswering)
-          resolve(undefined)
+          resolve(granted)
         },
-        scheduleEnd: (waitedMs) => {
+        shed(reason) {
+          cleanUp()
+          if (reason === 'late') attempt.shed()
+          reject(shedError(reason))
+        },
+        scheduleEnd: () => {
           const waitMs = Math.min(this.#waitMs, leftMs)
           timer?.cancel()
-          timer = timers.schedule(Math.max(0, waitMs - waitedMs), () => {
-            cleanUp()
-            reject(leftMs > waitMs ? limitError(this.limit, waitMs) : deadlineError())
-          })
+          timer = timers.schedule(Math.max(0, sinceMs + waitMs - clock.monotonicMs()), () =>
+            giveUp(leftMs > waitMs ? limitError(this.#limit, waitMs) : deadlineError()),
+          )
         },
-        sinceMs: clock.monotonicMs(),
       }
-      waiter.scheduleEnd(0)
+      waiter.scheduleEnd()
       signal.addEventListener('abort', onAbort, { once: true })
       this.#waiters.add(waiter)
+      const slot = this.#queue.offer(waiter, { deadlineMs: sinceMs + leftMs })
     })
   }
 }
@@ -120,6 +137,16 @@ function limitError(limit: number, waitMs: number): LimitExceededError {
   return new LimitExceededError(
     `${limit} calls were in flight${waited}, as many as are allowed; this one was not made`,
     { details: { limit } },
+  )
+}
+
+function shedError(reason: ShedReason): Error {
+  if (reason === 'late') {
+    const message = 'no slot would be free in time to finish by the deadline; the call was not made'
+    return new DeadlineExceededError('not-applied', message)
+  }
+  return new LimitExceededError(
+    `${waitersMax} calls are already waiting for a slot; this one was not made`,
   )
 }
 

@@ -195,3 +195,28 @@ describe('load shedding', () => {
     }),
   )
 })
+
+it.for([
+  bulkhead({ concurrency: 8, waitMs: 60_000 }),
+  adaptiveLimit({ concurrencyMax: 8, waitMs: 60_000 }),
+])('at twice its capacity, a $rule under a timeout keeps completing calls', (rule) =>
+  withNode(async ({ node }) => {
+    const { timers } = node.runtime
+    const bank = policy(node, 'bank', [timeout({ timeoutMs: 300 }), rule])
+    const calls = []
+    for (let call = 0; call < 480; call += 1) {
+      calls.push(
+        bank
+          .run(() => sleep(timers, 100))
+          .then(
+            () => 'ok',
+            ({ outcome }) => outcome,
+          ),
+      )
+      await sleep(timers, 6.25)
+    }
+    const ends = (await Promise.all(calls)).slice(240)
+    expect(ends.filter((end) => end === 'ok').length).toBeGreaterThan(100)
+    expect(ends).not.toContain('unknown')
+  })(),
+)
