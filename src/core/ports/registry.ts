@@ -25,8 +25,9 @@ export interface Registry {
   /**
    * Yields the current entries and then their changes, and ends normally when `signal` aborts. If the registry is unavailable,
    * it reports that, retries, and continues with a new snapshot. Changes are coalesced for a slow reader.
+   * @param silentAfterMs asks the registry this often, and reports `silence` when a request has taken this long. Default: when it fails.
    */
-  watch(prefix: string, signal: AbortSignal): AsyncIterable<RegistryNews>
+  watch(prefix: string, signal: AbortSignal, silentAfterMs?: number): AsyncIterable<RegistryNews>
 }
 
 export type RegistryNews =

@@ -1,6 +1,7 @@
 /**
  * Registry in etcd: a session is an etcd lease, and its entries are keys that live on it. Watches are those of etcd.
  */
+
 import { isHoldfastError, outcomeOf } from '../../core/errors/errors.ts'
 import { requireLength } from '../../core/options/arguments.ts'
 import type {
@@ -13,6 +14,7 @@ import { notifier } from '../../core/runtime/notifier.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { requireNoNul } from '../shared/names.ts'
 import { registrySession, requireSession } from '../shared/registry-session.ts'
+import { isLate } from '../shared/registry-watch.ts'
 import type { EtcdClient } from './client.ts'
 import type { EtcdStoreOptions } from './leases.ts'
 import { keyPrefix, numberBase } from './names.ts'
@@ -101,9 +103,9 @@ export function etcdRegistry(
 
     list: async (keyPrefix) => (await list(rangeOf(keyPrefix))).entries,
 
-    watch(keyPrefix, signal) {
+    watch(keyPrefix, signal, silentAfterMs) {
       const keys = rangeOf(keyPrefix)
-      return watchEntries(runtime, { client, keys, prefix, entryOf, list, signal })
+      return watchEntries(runtime, { client, keys, prefix, entryOf, list, signal, silentAfterMs })
     },
   }
 }
@@ -113,6 +115,7 @@ interface WatchOptions {
   readonly keys: KeyRange
   readonly prefix: string
   readonly signal: AbortSignal
+  readonly silentAfterMs: number | undefined
   entryOf(stored: KeyValue): RegistryEntry
   list(keys: KeyRange): Promise<{ entries: RegistryEntry[]; revision: bigint }>
 }
@@ -146,7 +149,7 @@ async function* watchEntries(
 /** Yields changes until the watch fails. Changes that arrive while the reader is busy are merged. */
 async function* changesSince(
   { tasks, timers }: Runtime,
-  { client, keys, prefix, entryOf, signal }: WatchOptions,
+  { client, keys, prefix, entryOf, list, signal, silentAfterMs }: WatchOptions,
   revision: bigint,
 ): AsyncGenerator<RegistryNews> {
   const put = new Map<string, RegistryEntry>()
@@ -185,8 +188,15 @@ async function* changesSince(
         yield { kind: 'changes', ...news }
       } else if (hasEnded) {
         return
-      } else {
+      } else if (silentAfterMs === undefined) {
         await changed.wait({ signal })
+      } else {
+        await changed.wait({ signal, timeoutMs: silentAfterMs, background: true })
+        if (signal.aborted || hasEnded || put.size + gone.size > 0) continue
+        // A watch without changes looks the same as a silent server.
+        if (!(await isLate(timers, list(keys), silentAfterMs, signal))) continue
+        yield { kind: 'silence' }
+        return
       }
     }
   } finally {

@@ -63,11 +63,17 @@ export function createRegistry(
       )
     },
     list,
-    watch(prefix, signal) {
+    watch(prefix, signal, silentAfterMs) {
       requireLength('prefix', prefix, 512)
       const poll = (): Promise<readonly RegistryEntry[]> => list(prefix)
       const { subscribe } = engine
-      return watchRegistry(runtime, { poll, subscribe, everyMs: pollEveryMs, signal })
+      return watchRegistry(runtime, {
+        poll,
+        subscribe,
+        everyMs: pollEveryMs,
+        signal,
+        silentAfterMs,
+      })
     },
   }
 }

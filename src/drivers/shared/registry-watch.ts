@@ -5,8 +5,11 @@
 import { outcomeOf } from '../../core/errors/errors.ts'
 import type { RegistryEntry, RegistryNews } from '../../core/ports/registry.ts'
 import { withJitterMs } from '../../core/runtime/backoff.ts'
+import type { Timers } from '../../core/runtime/clock.ts'
+import { onAbort } from '../../core/runtime/lifecycle/shared-signal.ts'
 import { notifier } from '../../core/runtime/notifier.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
+import { scheduleTimeout } from '../../core/runtime/sleep.ts'
 
 export interface RegistryWatchOptions {
   /** @throws if the engine is unreachable. */
@@ -16,13 +19,15 @@ export interface RegistryWatchOptions {
   /** The poll interval. It is needed because sessions expire without a notification. */
   readonly everyMs: number
   readonly signal: AbortSignal
+  /** Caps `everyMs`. A poll that takes longer is reported as `silence`, and goes on. */
+  readonly silentAfterMs?: number | undefined
 }
 
 const retryMs = 200
 
 export async function* watchRegistry(
   { random, timers }: Pick<Runtime, 'random' | 'timers'>,
-  { poll, subscribe, everyMs, signal }: RegistryWatchOptions,
+  { poll, subscribe, everyMs, signal, silentAfterMs }: RegistryWatchOptions,
 ): AsyncGenerator<RegistryNews> {
   const changed = notifier(timers)
   const stop = subscribe(changed.notify)
@@ -31,7 +36,13 @@ export async function* watchRegistry(
   try {
     while (!signal.aborted) {
       changed.clear()
-      const entries = await poll().catch(rethrowIfPermanent)
+      const polling = poll().catch(rethrowIfPermanent)
+      if (previous && silentAfterMs && (await isLate(timers, polling, silentAfterMs, signal))) {
+        yield { kind: 'silence' }
+        isUnreachable = true
+        previous = undefined
+      }
+      const entries = await polling
       if (signal.aborted) return
       if (entries === undefined) {
         if (!isUnreachable) yield { kind: 'silence' }
@@ -45,12 +56,32 @@ export async function* watchRegistry(
       }
       const timeoutMs = isUnreachable
         ? retryMs
-        : withJitterMs(everyMs, 0.2, random, 'registry-watch')
+        : withJitterMs(Math.min(everyMs, silentAfterMs ?? everyMs), 0.2, random, 'registry-watch')
       await changed.wait({ timeoutMs, signal, background: true })
     }
   } finally {
     stop()
   }
+}
+
+/** Resolves to `false` as soon as the call has settled or the signal has aborted. */
+export function isLate(
+  timers: Timers,
+  call: Promise<unknown>,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = scheduleTimeout(timers, timeoutMs, () => end(true), { background: true })
+    const onSettled = (): void => end(false)
+    const unlisten = onAbort(signal, onSettled)
+    function end(result: boolean): void {
+      timer.cancel()
+      unlisten()
+      resolve(result)
+    }
+    call.then(onSettled, onSettled)
+  })
 }
 
 /** The reader gets an outage as `silence` and reports it. A permanent error would recur on every poll. */

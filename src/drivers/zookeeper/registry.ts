@@ -103,10 +103,16 @@ export function zookeeperRegistry(
       return nodes.flatMap((node, index) => (node ? [parseEntry(matching[index] ?? '', node)] : []))
     },
 
-    watch(prefix, signal) {
+    watch(prefix, signal, silentAfterMs) {
       requirePrefix(prefix)
       const { poll, subscribe } = registryCache(sessions, root, prefix)
-      return watchRegistry(runtime, { poll, subscribe, everyMs: pollEveryMs, signal })
+      return watchRegistry(runtime, {
+        poll,
+        subscribe,
+        everyMs: pollEveryMs,
+        signal,
+        silentAfterMs,
+      })
     },
   }
 }

@@ -127,8 +127,8 @@ function offsetRegistry(inner: Registry, offset: bigint): Registry {
       return { ...session, incarnation: session.incarnation + offset }
     },
     list: async (prefix) => addOffset(await inner.list(prefix)),
-    async *watch(prefix, signal) {
-      for await (const update of inner.watch(prefix, signal)) {
+    async *watch(prefix, signal, silentAfterMs) {
+      for await (const update of inner.watch(prefix, signal, silentAfterMs)) {
         if (update.kind === 'snapshot') yield { ...update, entries: addOffset(update.entries) }
         else yield update.kind === 'changes' ? { ...update, put: addOffset(update.put) } : update
       }

@@ -23,6 +23,8 @@ export interface RegistryWatchOptions {
   onUpdate(update: RegistryUpdate): void
   /** Called once for each outage of the registry. */
   silent?(reason: string): void
+  /** How soon a silent registry must be noticed. Default: at the driver's timeout. */
+  readonly silentAfterMs?: number
   /** Called when the registry rejects the watch, for example because its tables are missing. The watch is retried. */
   onRejected?(): void
   /** Whether a rejection only means that nothing has registered yet, and so is no failure. */
@@ -43,7 +45,7 @@ const retryBackoff = { baseMs: 200, capMs: 5_000, jitter: 'equal' } as const
 export function watchRegistry(
   runtime: Runtime,
   registry: Pick<Registry, 'watch'>,
-  { prefix, report, onUpdate, silent, onRejected, isUnused }: RegistryWatchOptions,
+  { prefix, report, onUpdate, silent, silentAfterMs, onRejected, isUnused }: RegistryWatchOptions,
 ): RegistryWatch {
   const { clock, timers, random, tasks } = runtime
   const closing = new AbortController()
@@ -74,7 +76,7 @@ export function watchRegistry(
   async function follow(): Promise<void> {
     for (let failures = 1; !closing.signal.aborted; failures++) {
       try {
-        for await (const update of registry.watch(prefix, closing.signal)) {
+        for await (const update of registry.watch(prefix, closing.signal, silentAfterMs)) {
           if (closing.signal.aborted) return
           if (update.kind === 'silence') {
             onFailure('the registry is silent')

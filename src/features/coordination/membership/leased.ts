@@ -40,6 +40,8 @@ export interface LeasedOptions {
 /** Bumped when an older reader could misread what a newer writer wrote; extra fields do not count. */
 const formatVersion = 1
 const registrationsMax = 1_000
+/** A shorter delay of the registry would make all members flap. */
+const silentAfterMsMin = 1_000
 
 /**
  * A failure detector for `membership`: a member is alive while its session in the registry is, so all processes
@@ -148,6 +150,7 @@ function leasedGroup(node: HoldfastNode, name: string, ttlMs: number): MemberGro
             observer.event(anomaly, { service: name })
           publish('alive')
         },
+        silentAfterMs: Math.max(silentAfterMsMin, ttlMs / 2),
         silent: () => publish('suspect'),
       })
       return {

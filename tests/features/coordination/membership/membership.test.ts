@@ -131,3 +131,25 @@ describe('membership', () => {
     }),
   )
 })
+
+it(
+  'members are suspect soon after the registry has gone silent, before its calls fail',
+  withNode(async ({ node, another }) => {
+    const { timers, sql } = node.runtime
+    let silence: Promise<void> | undefined
+    async function open(options) {
+      const file = await sql.open(options)
+      const run = async (batch) => Promise.resolve(silence).then(() => file.run(batch))
+      return { run, listen: (topic, wake) => file.listen(topic, wake), close: () => file.close() }
+    }
+    const observer = another({ runtime: { ...node.runtime, sql: { open } } })
+    await tillsOf(node).join()
+    const tills = tillsOf(observer)
+    await observer.start()
+    silence = sleep(timers, 8_000)
+    await sleep(timers, 1.5 * ttlMs)
+    expect(tills.current()).toMatchObject([{ state: 'suspect' }])
+    await sleep(timers, 8_000)
+    expect(tills.current()).toMatchObject([{ state: 'alive' }])
+  }),
+)
