@@ -27,7 +27,7 @@ const directMax = 8
 const pageSize = 1_000
 const watchersByStore = new WeakMap<RecordStore, Watchers>()
 
-const pathOf = ({ space, key }: RecordAddress): string => `${space}/${key}`
+export const pathOf = ({ space, key }: RecordAddress): string => `${space}/${key}`
 
 /** Call it after a write with `wakes`. Never rejects. */
 export async function writeHint(

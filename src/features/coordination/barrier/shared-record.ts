@@ -1,6 +1,6 @@
 /**
  * A record that several processes update and wait on. Updates use compare-and-set, and resolve an unknown outcome by reading
- * again. Waiters read after each notification, and also poll in case one is lost.
+ * again. A process writes its concurrent updates of a record together, so that they do not conflict with each other. Waiters read after each notification, and also poll in case one is lost.
  */
 
 import {
@@ -17,7 +17,8 @@ import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { type RecordAddress, watchKey, writeHint } from './keyed-wakes.ts'
+import { createKeyQueues, type KeyQueues } from '../../stores/store/key-queues.ts'
+import { pathOf, type RecordAddress, watchKey, writeHint } from './keyed-wakes.ts'
 
 export interface Change<Value> {
   readonly value: Value
@@ -35,46 +36,119 @@ const backoff = { baseMs: 5, capMs: 1_000 }
 /** The number of consecutive store failures, about ten seconds' worth, after which the caller gets the error. */
 const failuresMax = 14
 
+interface PendingChange {
+  change(before: object | undefined): Change<object> | undefined
+  readonly stopped: AbortSignal | undefined
+  resolve(value: object | undefined): void
+  reject(error: unknown): void
+  failures: number
+  /** A later error must not say that nothing happened. */
+  unknownError?: unknown
+}
+
+interface SharedCalls {
+  readonly changes: Map<string, Set<PendingChange>>
+  readonly reads: KeyQueues
+}
+
+const callsByStore = new WeakMap<RecordStore, SharedCalls>()
+
+function callsOf({ clock }: Runtime, records: RecordStore): SharedCalls {
+  const calls = callsByStore.get(records) ?? { changes: new Map(), reads: createKeyQueues(clock) }
+  callsByStore.set(records, calls)
+  return calls
+}
+
 /**
  * @param change returns the next value, or `undefined` if nothing is left to do. It must be idempotent, because it is called
  * again after an unknown outcome.
  * @param stopped ends the retries.
- * @returns the current value.
+ * @returns the value after this change.
  */
-export async function changeRecord<Value extends object>(
+export function changeRecord<Value extends object>(
   runtime: Runtime,
   records: RecordStore,
   address: RecordAddress,
   change: (before: Value | undefined) => Change<Value> | undefined,
   stopped?: AbortSignal,
 ): Promise<Value | undefined> {
-  /** A later error must not say that nothing happened. */
-  let unknownError: unknown
-  for (let tries = 1, failures = 0; ; tries += 1) {
-    try {
-      stopped?.throwIfAborted()
-      const record = await records.get(address.space, address.key)
-      const before = record && parseRecord<Value>(address, record.value)
-      const next = change(before)
-      if (next === undefined) return before
-      const { value, isAwaited, ...settings } = next
-      const expected: RecordWrite['expected'] = record?.version ?? 'absent'
-      const write = { ...address, ...settings, expected, value: encodeRecord(value) }
-      if ((await records.put(write)) !== undefined) {
-        if (next.wakes && isAwaited) await writeHint(runtime, records, address)
-        return value
-      }
-      failures = 0
-    } catch (error) {
-      failures += 1
-      if (!isTransient(error)) throw unknownError === undefined ? error : withUnknownOutcome(error)
-      if (outcomeOf(error) === 'unknown') unknownError = error
-      if (failures >= failuresMax) throw unknownError ?? error
+  const { changes } = callsOf(runtime, records)
+  const path = pathOf(address)
+  async function applyAll(pending: Set<PendingChange>): Promise<void> {
+    changes.set(path, pending)
+    for (let tries = 1; pending.size > 0; tries += 1) {
+      if (await tryChanges(runtime, records, address, pending)) tries = 0
+      const [next] = pending
+      if (tries === 0 || next === undefined) continue
+      // Back off after a conflict or a store failure.
+      const pauseMs = backoffMs(backoff, runtime.random, 'meeting-retry', tries)
+      await sleep(runtime.timers, pauseMs, { signal: next.stopped }).catch(() => {})
     }
-    // Back off after a conflict or a store failure.
-    const pauseMs = backoffMs(backoff, runtime.random, 'meeting-retry', tries)
-    await sleep(runtime.timers, pauseMs, { signal: stopped }).catch(() => {})
+    changes.delete(path)
   }
+  return new Promise((resolve, reject) => {
+    const call = { change, stopped, resolve, reject, failures: 0 } as PendingChange
+    if (!changes.get(path)?.add(call)) void applyAll(new Set([call]))
+  })
+}
+
+/**
+ * Applies pending changes in one write, and removes those that it settles. It never rejects.
+ * @returns `false` after a conflict or a failure.
+ */
+async function tryChanges(
+  runtime: Runtime,
+  records: RecordStore,
+  address: RecordAddress,
+  pending: Set<PendingChange>,
+): Promise<boolean> {
+  function fail(call: PendingChange, error: unknown): void {
+    call.failures += 1
+    if (isTransient(error) && call.failures < failuresMax) return
+    pending.delete(call)
+    if (call.unknownError === undefined) call.reject(error)
+    else call.reject(isTransient(error) ? call.unknownError : withUnknownOutcome(error))
+  }
+  for (const call of pending) if (call.stopped?.aborted) fail(call, call.stopped.reason)
+  // A call that comes after the read has begun could see an outdated value.
+  const calls = [...pending]
+  if (calls.length === 0) return true
+  const results = new Map<PendingChange, object | undefined>()
+  try {
+    const record = await records.get(address.space, address.key)
+    let value = record && parseRecord<object>(address, record.value)
+    let last: Change<object> | undefined
+    for (const call of calls) {
+      try {
+        last = call.change(value) ?? last
+      } catch (error) {
+        fail(call, error)
+        continue
+      }
+      value = last?.value ?? value
+      results.set(call, value)
+      // A state that others wait for must be stored, not passed through.
+      if (last?.wakes) break
+    }
+    if (last !== undefined) {
+      const { isAwaited, ...settings } = last
+      const expected: RecordWrite['expected'] = record?.version ?? 'absent'
+      const write = { ...address, ...settings, expected, value: encodeRecord(last.value) }
+      const version = await records.put(write)
+      for (const call of calls) call.failures = 0
+      if (version === undefined) return false
+      if (last.wakes && isAwaited) await writeHint(runtime, records, address)
+    }
+  } catch (error) {
+    if (outcomeOf(error) === 'unknown') for (const call of results.keys()) call.unknownError = error
+    for (const call of calls) fail(call, error)
+    return false
+  }
+  for (const [call, value] of results) {
+    pending.delete(call)
+    call.resolve(value)
+  }
+  return true
 }
 
 export interface AwaitOptions<Value> {
@@ -99,6 +173,8 @@ export async function awaitRecord<Value extends object>(
   { pollMs, outage, signal, onPoll, waitsLong }: AwaitOptions<Value>,
 ): Promise<void> {
   const { timers, random } = runtime
+  const { reads } = callsOf(runtime, records)
+  const read = async () => records.get(address.space, address.key)
   const changes = notifier(timers)
   const stopListening = watchKey(runtime, records, address, changes.notify)
   const longWaitTimer = waitsLong && timers.schedule(longWaitMs, waitsLong, { background: true })
@@ -108,7 +184,7 @@ export async function awaitRecord<Value extends object>(
       changes.clear()
       let pauseMs = withJitterMs(pollMs, 0.2, random, 'meeting-poll')
       try {
-        const record = await outage.watch(records.get(address.space, address.key))
+        const record = await outage.watch(reads.run(pathOf(address), 'read', read))
         outage.recovered()
         const value = record && parseRecord<Value>(address, record.value)
         if (isDone(value)) return

@@ -172,3 +172,31 @@ describe('latch', () => {
     }),
   )
 })
+
+describe('many callers in one process', () => {
+  it(
+    'share the reads and writes of a latch',
+    withNode(async ({ node }) => {
+      const records = await node.port('records')
+      const [get, put] = [vi.spyOn(records, 'get'), vi.spyOn(records, 'put')]
+      const imported = latch(node, 'imported', { parties: 200 })
+      const ids = Array.from({ length: 200 }, (_, index) => `file-${index}`)
+      await Promise.all([
+        ...ids.map(() => imported.wait('monday')),
+        ...ids.map((id) => imported.countDown('monday', { id })),
+      ])
+      expect(get.mock.calls.length + put.mock.calls.length).toBeLessThan(20)
+    }),
+  )
+
+  it(
+    'pass a barrier in whole rounds, without conflicts',
+    withNode(async ({ node }) => {
+      const put = vi.spyOn(await node.port('records'), 'put')
+      const stocktake = barrier(node, 'stocktake', { parties: 10, ttlMs: 60_000 })
+      await Promise.all(Array.from({ length: 100 }, () => stocktake.enter('2026')))
+      const versions = await Promise.all(put.mock.results.map(({ value }) => value))
+      expect(versions).not.toContain(undefined)
+    }),
+  )
+})
