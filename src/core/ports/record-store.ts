@@ -35,6 +35,7 @@ export interface RecordStore {
   /**
    * Atomically adds to a number on the engine, so that concurrent callers need no retries. The value is a decimal integer of
    * magnitude below 2^63, and a missing record counts as 0. The record gets a new version, and keeps its due time and expiry.
+   * One process's additions to a record apply in the order of the calls, even if they are not awaited.
    * @returns the new number, or `undefined` if it would leave the range. Then nothing changes, and the `id` is not remembered.
    * @throws {InvalidArgumentError} the value is not a number.
    */

@@ -12,6 +12,7 @@ import type {
   Taken,
 } from '../../core/ports/record-store.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
+import { orderByKey } from '../../core/runtime/lifecycle/calls/key-order.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { polledChanges } from '../shared/polling/polled-changes.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
@@ -87,6 +88,7 @@ export function mysqlRecords(
     const [rows = []] = await statements.call(procedure, values)
     return (rows[0] as { readonly answer: string | null }).answer
   }
+  const inOrder = orderByKey()
 
   return {
     capabilities,
@@ -125,7 +127,7 @@ export function mysqlRecords(
       const { by, min = null, max = null, id = null, retainMs = retainMsDefault } = addition
       const values = [scope(space), key, by, min, max, id, retainMs]
       scheduleSweep()
-      const sum = await write('holdfast_record_add', values)
+      const sum = await inOrder(`${space}\0${key}`, () => write('holdfast_record_add', values))
       if (sum === '') {
         throw new InvalidArgumentError(
           `the record ${shownValue(key)} of ${space} does not hold a number`,

@@ -11,7 +11,7 @@ import type {
   StoredRecord,
   Taken,
 } from '../../core/ports/record-store.ts'
-import { createBatcher } from '../../core/primitives/calls/batcher.ts'
+import { createBatcher, orderBatches } from '../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
 import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
@@ -66,7 +66,7 @@ export function postgresRecords(
   )
   const putOne = createWriteBatcher(connection, timers, putStatement)
   const touchOne = createWriteBatcher(connection.urgent, timers, putStatement)
-  const addOne = createWriteBatcher(connection, timers, addStatement)
+  const addOne = createWriteBatcher(connection, timers, addStatement, { isOrdered: true })
 
   return {
     capabilities,
@@ -153,6 +153,7 @@ function createWriteBatcher(
   connection: PostgresStatements,
   timers: Timers,
   statement: string,
+  { isOrdered = false } = {},
 ): (values: WriteValues) => Promise<WriteResult> {
   async function send(rows: readonly WriteValues[], lockTimeoutMs: number): Promise<WriteResult[]> {
     const columns = (rows[0] ?? []).map((_, column) => rows.map((row) => row[column] ?? null))
@@ -166,13 +167,12 @@ function createWriteBatcher(
     }
     return results
   }
-  const sendBatch = isolateBlocked({
-    timers,
-    send,
-    isLockTimeout,
-    keyOf: ([space, key]) => `${space} ${key}`,
+  const keyOf = ([space, key]: WriteValues): string => `${space} ${key}`
+  const sendBatch = isolateBlocked({ timers, send, isLockTimeout, keyOf })
+  const enqueue = createBatcher({
+    ...batchOptions,
+    send: isOrdered ? orderBatches(sendBatch, keyOf) : sendBatch,
   })
-  const enqueue = createBatcher({ ...batchOptions, send: sendBatch })
   return async (values) => {
     const isLarge = values.some(
       (value) => typeof value === 'string' && value.length > batchedLengthMax,

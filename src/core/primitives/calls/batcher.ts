@@ -137,6 +137,24 @@ export function createBatcher<Request, Response>(
   }
 }
 
+/** Batches on different connections can overtake each other, so one waits for those in flight that share a key with it. */
+export function orderBatches<Request, Response>(
+  sendBatch: SendBatch<Request, Response>,
+  keysOf: (request: Request) => string | readonly string[],
+): SendBatch<Request, Response> {
+  const inFlight = new Map<Promise<unknown>, ReadonlySet<string>>()
+  return (requests) => {
+    const keys = requests.flatMap(keysOf)
+    const earlier = [...inFlight]
+      .filter(([, others]) => keys.some((key) => others.has(key)))
+      .map(([batch]) => batch)
+    const send = () => sendBatch(requests)
+    const sent = earlier.length === 0 ? send() : Promise.allSettled(earlier).then(send)
+    inFlight.set(sent, new Set(keys))
+    return sent.finally(() => inFlight.delete(sent))
+  }
+}
+
 /** The server has refused a value, so sending it again would fail too. */
 export function isRefusedValue(error: unknown): boolean {
   if (!isHoldfastError(error) || error.code !== 'invalid-argument') return false

@@ -6,7 +6,7 @@ import type { RateAsk, RateStore } from '../../../core/ports/rate-store.ts'
 import { splitOnRefusal } from '../../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
+import { orderTakes, type RateEngine, rateStore } from '../../shared/rates/rate-store.ts'
 import { capacityOf } from '../../shared/rates/remaining.ts'
 import { blockKeyOf, lastResults, type StepResult } from '../../shared/rates/steps.ts'
 import type { MysqlConnection } from '../client.ts'
@@ -61,6 +61,7 @@ export function mysqlRates(
       return lastResults(requests, (index) => results[index])
     }),
   }
+  const store = rateStore({ ...engine, take: orderTakes(engine.take) }, timers)
   const { queueProgress } = connection.connections
-  return { ...rateStore(engine, timers), prepare: connection.prepare, queueProgress }
+  return { ...store, prepare: connection.prepare, queueProgress }
 }

@@ -7,7 +7,12 @@ import type { RateAsk, RateCapabilities, RateStore } from '../../../core/ports/r
 import type { Timers } from '../../../core/runtime/clock.ts'
 import { isolateBlocked } from '../../shared/connection/blocked-requests.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { type RateEngine, type RateTakeResult, rateStore } from '../../shared/rates/rate-store.ts'
+import {
+  orderTakes,
+  type RateEngine,
+  type RateTakeResult,
+  rateStore,
+} from '../../shared/rates/rate-store.ts'
 import { capacityOf } from '../../shared/rates/remaining.ts'
 import {
   blockKeyOf,
@@ -83,7 +88,7 @@ export function postgresRates(
   const keyOf = (limits: readonly RateAsk[]): string => limits.map(({ key }) => key).join(' ')
   const engine: RateEngine = {
     capabilities,
-    take: isolateBlocked({ timers, send, isLockTimeout, keyOf }),
+    take: orderTakes(isolateBlocked({ timers, send, isLockTimeout, keyOf })),
     apply: isolateBlocked({
       timers,
       send: apply,

@@ -9,7 +9,11 @@ import type {
   RateCapabilities,
   RateStore,
 } from '../../../core/ports/rate-store.ts'
-import { createBatcher, type SendBatch } from '../../../core/primitives/calls/batcher.ts'
+import {
+  createBatcher,
+  orderBatches,
+  type SendBatch,
+} from '../../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
 import { requireName } from '../names.ts'
 import { capacityOf, computeRemaining, type RateState } from './remaining.ts'
@@ -80,6 +84,11 @@ export function rateStore(
     },
     count: async (request) => toHitCount(await apply([counterStep(request)])),
   }
+}
+
+/** For an engine with a pool of connections: keeps the takes of each key in order. */
+export function orderTakes(take: RateEngine['take']): RateEngine['take'] {
+  return orderBatches(take, (limits) => limits.map(({ key }) => key))
 }
 
 function toRateResult(rules: readonly RateAsk[], result: RateTakeResult | undefined): RateAnswer {

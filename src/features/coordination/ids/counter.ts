@@ -15,6 +15,7 @@ import { checkOptionNames, optionNames } from '../../../core/options/option-name
 import { checkCallOptions } from '../../../core/options/signal-option.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import type { Addition, RecordStore } from '../../../core/ports/record-store.ts'
+import { orderByKey } from '../../../core/runtime/lifecycle/calls/key-order.ts'
 import { trackCalls } from '../../../core/runtime/lifecycle/calls/running-calls.ts'
 import { recordAmount } from './counter-amounts.ts'
 import { createToolPart, scopedKey } from './tool-part.ts'
@@ -49,7 +50,7 @@ export interface TryAddOptions extends AddOptions {
   readonly max?: number
 }
 
-/** Atomic counters by key. Keys have 1 to 200 characters and start at 0. */
+/** Atomic counters by key. Keys have 1 to 200 characters and start at 0. A process's changes of a key apply in the order of the calls. */
 export interface Counter {
   /**
    * Adds `by`, which may be negative.
@@ -91,6 +92,7 @@ export function counter(node: HoldfastNode, name: string, options: CounterOption
 
 function createCounter(node: HoldfastNode, name: string, retainMs: number): Counter & Part {
   const calls = trackCalls(node, `the counter "${name}"`)
+  const [inKeyOrder, inIdOrder] = [orderByKey(), orderByKey()]
   const subjects = {
     add: `add() of the counter "${name}"`,
     tryAdd: `tryAdd() of the counter "${name}"`,
@@ -116,18 +118,28 @@ function createCounter(node: HoldfastNode, name: string, retainMs: number): Coun
     if (id !== undefined) requireText('id', id, 200)
     const bounds = { ...(min === undefined ? {} : { min }), ...(max === undefined ? {} : { max }) }
     const once = id === undefined ? {} : { id, retainMs }
-    const end = calls.begin()
-    try {
+    async function prepare() {
       const records = await node.port('records')
-      const addition = { by, ...bounds, ...once }
-      if (id === undefined) return await addWithRetries(records, recordKey, addition)
+      if (id === undefined) return { records }
       const onRejected = await recordAmount(
         { records, timers: node.runtime.timers, signal },
         `the key "${key}" of the counter "${name}"`,
         { space, key: recordKey, by, id, retainMs },
       )
-      const number = await addWithRetries(records, recordKey, addition)
-      if (number === undefined) await onRejected()
+      return { records, onRejected }
+    }
+    const end = calls.begin()
+    try {
+      // Of two calls with one id, the earlier must record its amount first, since the later cannot be sent before it.
+      const prepared = id === undefined ? prepare() : inIdOrder(scopedKey(id, key), prepare)
+      prepared.catch(() => {}) // awaited in its turn
+      // The store keeps additions in order, so a turn ends as soon as its addition is sent.
+      const { sent, onRejected } = await inKeyOrder(key, async () => {
+        const { records, onRejected } = await prepared
+        return { sent: addWithRetries(records, recordKey, { by, ...bounds, ...once }), onRejected }
+      })
+      const number = await sent
+      if (number === undefined) await onRejected?.()
       return number
     } finally {
       end()

@@ -20,7 +20,7 @@ const names = optionNames<SequenceOptions>({ step: true }, { cache: 'step', bloc
 
 export interface SequenceOptions {
   /**
-   * How many numbers a process reserves at a time. A larger value means fewer calls to the engine and larger gaps when
+   * How many numbers a process reserves at a time, or a multiple if more callers wait. A larger value means fewer calls to the engine and larger gaps when
    * a process exits. 1 to 1_000_000.
    * @defaultValue 100
    */
@@ -85,6 +85,7 @@ function createSequence(node: HoldfastNode, name: string, step: number): Sequenc
     task: `the prefetch of the ${title}`,
     signal: node.signal,
   })
+  let waiting = 0
   let reserving: Promise<void> | undefined
   /** No number up to it may be issued. A store that has lost commits can be behind it. */
   let floor: bigint | undefined
@@ -94,12 +95,14 @@ function createSequence(node: HoldfastNode, name: string, step: number): Sequenc
     for (let [tries, behind] = [1, 0]; ; tries += 1) {
       try {
         floor ??= BigInt((await records.get(space, floorKey))?.value ?? 0)
-        const last = await records.add(space, scopedKey(name, ''), { by: behind + step })
+        // Enough for all who wait, since each segment wakes all of them.
+        const size = step * Math.max(1, Math.ceil(waiting / step))
+        const last = await records.add(space, scopedKey(name, ''), { by: behind + size })
         if (last === undefined) throw new LimitExceededError(`the ${title} is exhausted at 2^63`)
-        behind = Math.min(Number(floor - last) + step, Number.MAX_SAFE_INTEGER - step)
+        behind = Math.min(Number(floor - last) + size, Number.MAX_SAFE_INTEGER - 2 * size)
         if (behind > 0) continue
         floor = last
-        segments.push({ next: last - BigInt(step) + 1n, last })
+        segments.push({ next: last - BigInt(size) + 1n, last })
         return prefetchOutage.recovered()
       } catch (error) {
         // An unknown outcome is safe to retry, because at worst it leaves a gap.
@@ -133,7 +136,10 @@ function createSequence(node: HoldfastNode, name: string, step: number): Sequenc
         for (;;) {
           const [segment] = segments
           if (segment === undefined) {
-            await calls.run(reserve)
+            waiting += 1
+            await calls.run(reserve).finally(() => {
+              waiting -= 1
+            })
             continue
           }
           const number = segment.next

@@ -6,12 +6,13 @@
  * They are bigints below 2^63. Sent as JSON numbers they would lose their last digits: send them as text.
  */
 
-import { UnavailableError } from '../../../core/errors/errors.ts'
+import { ClosedError, UnavailableError } from '../../../core/errors/errors.ts'
 import { requireNode, requireText } from '../../../core/options/arguments.ts'
 import type { HoldfastNode, Part } from '../../../core/ports/node.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
 import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
+import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { createToolPart, requireDurableRecords, scopedKey } from './tool-part.ts'
 import { createWorkerReservations, type WorkerReservation } from './worker-reservations.ts'
 
@@ -34,6 +35,8 @@ const perMsMax = 4_096
 const aheadMaxMs = 60_000
 /** Callers do not notice a store outage of up to half this time. */
 const reserveMsDefault = 60_000
+/** A stop waits no longer for the release of its worker number, which also expires by itself. */
+const releaseMs = 1_000
 
 /**
  * Defines a generator of snowflake ids: 64-bit ids that sort by time and need no round trip for each id.
@@ -52,8 +55,8 @@ export function snowflake(node: HoldfastNode, name: string): Snowflake {
 
 function createSnowflake(node: HoldfastNode, name: string): Snowflake & Part {
   const title = `snowflake "${name}"`
-  let ids: Snowflake | undefined
-  async function open(): Promise<Snowflake> {
+  let ids: SnowflakeIds | undefined
+  async function open(): Promise<SnowflakeIds> {
     const records = await requireDurableRecords(node, title)
     ids ??= snowflakeIds(node.runtime, records, {
       name,
@@ -70,7 +73,18 @@ function createSnowflake(node: HoldfastNode, name: string): Snowflake & Part {
       },
     }),
     open,
+    {
+      async drain(drainMs) {
+        if (ids === undefined) return
+        await settledWithin(node.runtime.timers, Math.min(drainMs, releaseMs), ids.close())
+      },
+    },
   )
+}
+
+export interface SnowflakeIds extends Snowflake {
+  /** Frees the worker number. No id is issued afterwards. */
+  close(): Promise<void>
 }
 
 export interface SnowflakeIdsOptions {
@@ -87,7 +101,7 @@ export function snowflakeIds(
   { clock, random, tasks }: Pick<Runtime, 'clock' | 'random' | 'tasks'>,
   records: RecordStore,
   { name, workers = workersMax, reserveMs = reserveMsDefault, outage }: SnowflakeIdsOptions,
-): Snowflake {
+): SnowflakeIds {
   const times = createWorkerReservations({
     records,
     random,
@@ -100,6 +114,7 @@ export function snowflakeIds(
   /** The next number in the last millisecond. */
   let used = perMsMax
   let reserving: Promise<void> | undefined
+  let isClosed = false
 
   async function reserveTime(nowMs: number): Promise<void> {
     const before = reservation
@@ -128,8 +143,16 @@ export function snowflakeIds(
   }
 
   return {
+    async close() {
+      // The callers that wait for this reservation resume first, and get their ids.
+      await Promise.allSettled([reserving])
+      isClosed = true
+      await Promise.allSettled([reserving])
+      if (reservation !== undefined) await times.release(reservation, lastMs)
+    },
     async next() {
       for (;;) {
+        if (isClosed) throw new ClosedError(`the snowflake "${name}" was stopped`)
         const clockMs = Math.floor(clock.wallMs())
         const ms = Math.max(clockMs, used < perMsMax ? lastMs : lastMs + 1)
         requireSaneClock(clockMs, ms)

@@ -18,7 +18,7 @@ export function createToolPart<Methods extends object>(
   title: string,
   createMethods: (requireOpen: () => void, closed: AbortSignal) => Methods,
   start: () => Promise<unknown> = async () => {},
-  calls?: RunningCalls,
+  calls?: Pick<RunningCalls, 'drain'>,
 ): Methods & Part {
   const { running, stopping, signal } = createLifecycle(
     `the ${title}`,

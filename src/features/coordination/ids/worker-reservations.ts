@@ -32,6 +32,8 @@ export interface WorkerReservationsOptions {
 export interface WorkerReservations {
   /** Reserves time from `nowMs` on, under the same number if no other process has taken it meanwhile. */
   reserve(nowMs: number, current: WorkerReservation | undefined): Promise<WorkerReservation>
+  /** Gives back the time after `usedMs`, unless another process has taken the number. */
+  release(current: WorkerReservation, usedMs: number): Promise<void>
 }
 
 const space = 'snowflake'
@@ -98,6 +100,9 @@ export function createWorkerReservations(options: WorkerReservationsOptions): Wo
       const untilMs = Math.max(nowMs + reserveMs, current.untilMs)
       const version = await put(current.number, untilMs, current.version)
       return version === undefined ? reserveFreeNumber(nowMs) : { ...current, untilMs, version }
+    },
+    async release({ number, version }, usedMs) {
+      await put(number, usedMs, version)
     },
   }
 }

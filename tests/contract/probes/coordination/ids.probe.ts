@@ -14,7 +14,6 @@ export const probes = [
   probe({
     name,
     covers: ['counter'],
-    failing: { 'order/pairs': 'A change overtakes an earlier one.' },
     isSimulated: true,
     keys: 'repeatable',
     define: ({ node, version }) => counter(node, 'stock', { retainMs: 600_000 * version }),
@@ -44,7 +43,6 @@ export const probes = [
     name,
     variant: 'sequence',
     covers: ['sequence'],
-    failing: { 'cost/callers': 'Each block of a sequence wakes all callers.' },
     isSimulated: true,
     engines: ['postgres'],
     define: ({ node, version }) => sequence(node, 'customer', { step: version === 1 ? 1 : 10 }),

@@ -66,7 +66,6 @@ export const probes = [
     ...policies,
     isSimulated: true,
     excess: 'refused',
-    failing: { 'overload/refused': 'Above capacity, calls start too late to finish.' },
     define: ({ node, scene, version }) =>
       policy(node, 'bank', [
         timeout({ timeoutMs: 120_000 * version, ...scene.tuning }),

@@ -1,7 +1,7 @@
 /**
  * Sequences and counters as a user writes them, over a node.
  */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { sqlite } from '../../../../src/api/drivers/sqlite.ts'
 import { counter } from '../../../../src/features/coordination/ids/counter.ts'
 import {
@@ -132,3 +132,23 @@ describe('gapless sequence', () => {
     }),
   )
 })
+
+it(
+  'a burst on a sequence costs few calls, and keeps its order',
+  withNode(async ({ node }) => {
+    const add = vi.spyOn(await node.port('records'), 'add')
+    const customerIds = sequence(node, 'customer', { step: 10 })
+    const numbers = await Promise.all(Array.from({ length: 2_000 }, () => customerIds.next()))
+    expect(numbers).toEqual(numbers.map((_, index) => BigInt(index + 1)))
+    expect(add.mock.calls.length).toBeLessThan(5)
+  }),
+)
+
+it(
+  'a change of a counter does not overtake an earlier one with an id',
+  withNode(async ({ node }) => {
+    const stock = counter(node, 'stock')
+    const changes = [stock.add('soap', 1, { id: 'delivery' }), stock.tryAdd('soap', -1, { min: 0 })]
+    expect(await Promise.all(changes)).toEqual([1n, 0n])
+  }),
+)

@@ -162,3 +162,14 @@ it.each([1, 64, 1_000])('spreads ids over partitions at one id in %i ms', (every
     }
   })(),
 )
+
+it(
+  'SQ-3: a stop frees the worker number, and the next process repeats no id',
+  withNode(async ({ node, another }) => {
+    const stopping = another()
+    const last = (await take(snowflake(stopping, 'order'), 5)).at(-1) as bigint
+    await stopping.stop()
+    const [record] = await (await node.port('records')).list('snowflake', { limit: 10 })
+    expect(JSON.parse(record?.value ?? '').untilMs).toBe(timeOf(last))
+  }),
+)
