@@ -12,12 +12,12 @@ import {
 } from '../../../core/errors/errors.ts'
 import { withUnknownOutcome } from '../../../core/errors/inner-outcome.ts'
 import type { RecordStore, RecordWrite } from '../../../core/ports/record-store.ts'
+import { createKeyQueues, type KeyQueues } from '../../../core/primitives/calls/key-queues.ts'
 import { backoffMs, withJitterMs } from '../../../core/runtime/backoff.ts'
 import type { Outage } from '../../../core/runtime/lifecycle/outage.ts'
 import { notifier } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
-import { createKeyQueues, type KeyQueues } from '../../stores/store/key-queues.ts'
 import { pathOf, type RecordAddress, watchKey, writeHint } from './keyed-wakes.ts'
 
 export interface Change<Value> {

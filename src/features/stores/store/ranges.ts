@@ -3,11 +3,11 @@
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError, outcomeOf } from '../../../core/errors/errors.ts'
+import type { KeyQueues } from '../../../core/primitives/calls/key-queues.ts'
 import { abortedWaitError, untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import { utf8SortKey } from '../../../core/runtime/text/utf8-order.ts'
 import type { Entries } from './entries.ts'
 import { type EntryFormat, rangeOf, toStoredKey } from './format.ts'
-import type { KeyQueues } from './key-queues.ts'
 import type { StoreListOptions } from './types.ts'
 
 export interface RangeContext<Value> {

@@ -2,12 +2,8 @@
  * Runs the calls on each key one at a time, in order. Consecutive waiting calls of one kind share a request, so that a hot key
  * does not cost a round trip for each caller.
  */
-import {
-  OutcomeUnknownError,
-  StoreBusyError,
-  UnavailableError,
-} from '../../../core/errors/errors.ts'
-import type { Clock } from '../../../core/runtime/clock.ts'
+import { OutcomeUnknownError, StoreBusyError, UnavailableError } from '../../errors/errors.ts'
+import type { Clock } from '../../runtime/clock.ts'
 
 export interface KeyQueues {
   /**
