@@ -48,7 +48,7 @@ export interface Latch {
 
 interface LatchRecord {
   /** The parties that have counted down. It is emptied when the latch opens. */
-  readonly ids: readonly string[]
+  readonly ids: string[]
   readonly isOpen: boolean
   /** How many had counted down when it opened. Absent in 0.2. */
   readonly count?: number
@@ -100,10 +100,13 @@ export function latch(node: HoldfastNode, name: string, options: LatchOptions): 
         part.signal.throwIfAborted()
         function addParty(before: LatchRecord | undefined): Change<LatchRecord> | undefined {
           const { ids = [], isOpen = false } = before ?? {}
-          const count = new Set([...ids, id]).size
+          const isNew = !ids.includes(id)
+          const count = ids.length + Number(isNew)
           const isLast = count >= parties
-          if (isOpen || (ids.includes(id) && !isLast)) return undefined
-          const value = isLast ? { ids: [], isOpen: true, count } : { ids: [...ids, id], isOpen }
+          if (isOpen || (!isNew && !isLast)) return undefined
+          // Each attempt parses the record anew, and a copy for each of its callers would cost their square.
+          if (isNew) ids.push(id)
+          const value = isLast ? { ids: [], isOpen: true, count } : { ids, isOpen }
           return { value, expiresInMs: retainMs, wakes: isLast, isAwaited: true }
         }
         await calls.run(async () =>

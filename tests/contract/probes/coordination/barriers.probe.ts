@@ -49,7 +49,6 @@ export const probes = [
     name: 'barriers',
     variant: 'latch',
     covers: ['latch'],
-    failing: { 'cost/parties': 'Each count of a latch writes all earlier ones.' },
     isSimulated: true,
     engines: ['redis'],
     define: ({ node, version }) =>
