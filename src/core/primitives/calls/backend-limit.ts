@@ -3,8 +3,9 @@
  * which is first in, first out and knows no deadlines. Once that is longer than the timeout, every call fails. So calls are held
  * back in our queue, where they can be shed.
  *
- * There is no limit until calls show such a queue: they pile up, and none is fast any more (as in CoDel). Calls that hang, or are
- * slow at any concurrency, are no reason for one. The limit then moves with each call, as a congestion window does.
+ * There is no limit until calls show such a queue: they pile up, and none is fast any more (as in CoDel). A backend that gets slower
+ * at any concurrency looks the same, so at first the limit only keeps a flood from doubling more than once a round trip. It falls
+ * when calls time out behind each other, and then moves with each call, as a congestion window does.
  */
 
 export interface TimedCall {
@@ -12,11 +13,8 @@ export interface TimedCall {
   /** When it started. */
   readonly sinceMs: number
   readonly deadlineMs: number
-}
-
-export interface Load {
-  readonly running: number
-  readonly waiting: number
+  /** It includes the call itself. */
+  readonly runningAtStart: number
 }
 
 const limitMin = 2
@@ -33,6 +31,8 @@ const noiseMs = 20
 const queueingShare = 0.25
 /** The limit is lifted when it has not been needed for this long, and for two timeouts. */
 const unusedMsMin = 5_000
+/** So many timeouts confirm that the backend is overloaded. */
+const missesMin = 4
 /** How many answers must show that a lower limit has not made calls faster. */
 const proofCalls = 16
 
@@ -48,6 +48,8 @@ export class BackendLimit {
   /** How many calls run while they are fast. */
   #usualRunning = 0
   #fastAtMs: number | undefined
+  /** How many calls have run at the limit and met the target. */
+  #provenRunning = 0
   /** Since the last fast answer. */
   #slowAnswers = 0
   #slowCalls = 0
@@ -58,6 +60,8 @@ export class BackendLimit {
   #missedAtMs = Number.NEGATIVE_INFINITY
   /** The latest start among the calls that were answered within the target. */
   #timelyStartMs = Number.NEGATIVE_INFINITY
+  /** Timeouts that no later call has passed, since the limit was set or has proved useless. */
+  #misses = 0
   /** The limit is falling, because no answer has met the target since this began. */
   #descent: Descent | undefined
 
@@ -67,12 +71,16 @@ export class BackendLimit {
     return clock.monotonicMs() - this.#lastStartMs > Math.max(100, 4 * this.#baseMs)
   }
 
-  onStarted(nowMs: number): void {
+  onStarted(call: TimedCall, nowMs: number): void {
+    // After a pause, whatever had lowered the limit is over.
+    if (call.runningAtStart === 1 && nowMs - this.#lastStartMs > this.#budgetMs(call)) {
+      this.#limit = Math.max(this.#limit, this.#provenRunning)
+    }
     this.#lastStartMs = nowMs
   }
 
-  /** @param load includes this call. */
-  onAnswered(call: TimedCall, load: Load, nowMs: number): void {
+  /** @param running includes this call. */
+  onAnswered(call: TimedCall, running: number, nowMs: number): void {
     const tookMs = nowMs - call.sinceMs
     this.#answers += 1
     this.#meanMs += (tookMs - this.#meanMs) / Math.min(this.#answers, 16)
@@ -81,32 +89,36 @@ export class BackendLimit {
     const isFast = this.#answers < 4 || tookMs <= Math.min(2 * this.#baseMs + noiseMs, targetMs)
     if (this.#limit === Number.POSITIVE_INFINITY) {
       // In a queue, all calls wait about equally long.
-      if (isFast) this.#onFast(load, nowMs)
+      if (isFast) this.#onFast(running, nowMs)
       else if (2 * tookMs < this.#slowestMs) this.#forgetSlowCalls()
-      else this.#onSlow(load, nowMs, tookMs)
+      else this.#onSlow(running, nowMs, tookMs)
       return
     }
     const ageMs = nowMs - call.arrivedMs
     if (ageMs > this.patienceMs) this.patienceMs += (ageMs - this.patienceMs) / 8
-    const isReached = load.waiting > 0 || load.running + 1 > this.#limit
+    const isReached = running + 1 > this.#limit
     if (isReached) this.#neededAtMs = nowMs
-    if (tookMs <= targetMs) this.#onTimely(call, load, targetMs - tookMs, targetMs)
-    else if (!this.#wasOvertaken(call, load, nowMs) && isReached) this.#onUntimely(call, nowMs)
-    if (nowMs - this.#neededAtMs > Math.max(unusedMsMin, 2 * this.#budgetMs(call))) this.#lift(load)
+    if (this.#misses < missesMin) this.#onUnconfirmed(call, running, tookMs)
+    else if (tookMs <= targetMs) this.#onTimely(call, running, targetMs - tookMs, targetMs)
+    else if (!this.#wasOvertaken(call, running, nowMs) && isReached) this.#onUntimely(call, nowMs)
+    if (nowMs - this.#neededAtMs > Math.max(unusedMsMin, 2 * this.#budgetMs(call)))
+      this.#lift(running)
   }
 
   /** The caller of a running call has gone, or its deadline has passed. */
-  onAbandoned(call: TimedCall, load: Load, nowMs: number): void {
+  onAbandoned(call: TimedCall, running: number, nowMs: number): void {
     if (this.#limit === Number.POSITIVE_INFINITY) {
-      if (nowMs - call.sinceMs > this.#baseMs) this.#onSlow(load, nowMs)
+      if (nowMs - call.sinceMs > this.#baseMs) this.#onSlow(running, nowMs)
       return
     }
-    // It has not had the time that a call needs anyway.
-    if (nowMs - call.sinceMs <= this.#baseMs || this.#wasOvertaken(call, load, nowMs)) return
+    if (this.#wasOvertaken(call, running, nowMs)) return
     this.onLeft(call, nowMs)
+    // It has started too late, which says nothing of the other queue.
+    if (nowMs - call.sinceMs <= this.#targetMs(call)) return
     this.#neededAtMs = nowMs
     this.#missedAtMs = nowMs
-    this.#limit = Math.max(limitMin, Math.min(this.#limit, load.running) - 1)
+    this.#misses += 1
+    this.#limit = Math.max(limitMin, Math.min(this.#limit, running) - 1)
   }
 
   /** A caller has given up. */
@@ -126,7 +138,7 @@ export class BackendLimit {
     return this.#baseMs + queueingShare * Math.max(0, this.#budgetMs(call) - this.#baseMs)
   }
 
-  #onFast({ running }: Load, nowMs: number): void {
+  #onFast(running: number, nowMs: number): void {
     const weight = Math.min(0.25, (nowMs - (this.#fastAtMs ?? nowMs)) / usualOverMs)
     this.#usualRunning += (running - this.#usualRunning) * weight
     this.#fastAtMs = nowMs
@@ -140,7 +152,7 @@ export class BackendLimit {
     this.#runningMax = 0
   }
 
-  #onSlow({ running }: Load, nowMs: number, answerMs?: number): void {
+  #onSlow(running: number, nowMs: number, answerMs?: number): void {
     // A growing queue shows in slow answers before it does in timeouts. Timeouts alone are an outage.
     if (answerMs === undefined && this.#slowAnswers < 2) return
     if (answerMs !== undefined) this.#slowAnswers += 1
@@ -150,51 +162,75 @@ export class BackendLimit {
     if (this.#slowCalls < slowCallsMin) return
     if (running < Math.max(runningMin, 2 * this.#usualRunning)) return
     this.#limit = headroom * this.#runningMax
+    this.#provenRunning = this.#usualRunning
     this.#neededAtMs = nowMs
   }
 
   /** A call that a later one has passed was slow by itself. If that was much later, it has kept others waiting for nothing. */
-  #wasOvertaken({ sinceMs }: TimedCall, load: Load, nowMs: number): boolean {
-    if (this.#timelyStartMs > (sinceMs + nowMs) / 2) this.#grow(load, 1)
+  #wasOvertaken({ sinceMs }: TimedCall, running: number, nowMs: number): boolean {
+    if (this.#timelyStartMs > (sinceMs + nowMs) / 2) this.#grow(running, 1)
     return this.#timelyStartMs > sinceMs
   }
 
-  /** The limit doubles in each round trip while nothing queues, and grows ever more slowly towards the target. */
-  #onTimely(call: TimedCall, load: Load, spareMs: number, targetMs: number): void {
+  /** Any answer is good enough until calls time out. */
+  #onUnconfirmed(call: TimedCall, running: number, tookMs: number): void {
     this.#timelyStartMs = Math.max(this.#timelyStartMs, call.sinceMs)
-    this.#descent = undefined
-    this.#grow(load, Math.min(1, spareMs / Math.max(1, targetMs - this.#baseMs)) ** 2)
+    if (call.sinceMs > this.#missedAtMs) this.#misses = 0
+    this.#grow(running, Math.max(0.1, 1 - tookMs / this.#budgetMs(call)))
   }
 
-  #grow({ running, waiting }: Load, slots: number): void {
-    if (waiting > 0 || headroom * running + 1 > this.#limit) this.#limit += slots
+  /** The limit doubles in each round trip while nothing queues, and grows ever more slowly towards the target. */
+  #onTimely(call: TimedCall, running: number, spareMs: number, targetMs: number): void {
+    this.#timelyStartMs = Math.max(this.#timelyStartMs, call.sinceMs)
+    this.#descent = undefined
+    if (this.#limit < this.#provenRunning / 2) {
+      // It need not climb all the way back after an outage. If the capacity has fallen, each try is smaller.
+      this.#provenRunning /= 2
+      this.#limit = this.#provenRunning
+    } else if (running + 1 > this.#limit)
+      this.#provenRunning += (call.runningAtStart - this.#provenRunning) / 16
+    this.#grow(running, Math.min(1, spareMs / Math.max(1, targetMs - this.#baseMs)) ** 2)
+  }
+
+  #grow(running: number, slots: number): void {
+    if (headroom * running + 1 > this.#limit) this.#limit += slots
   }
 
   /** Lowers the limit. If half of it brings no faster answers, they are slow for another reason, and it is restored. */
   #onUntimely(call: TimedCall, nowMs: number): void {
-    this.#descent ??= { fromLimit: this.#limit, slowestMs: 0, halvedAtMs: undefined, answers: 0 }
+    this.#descent ??= descentFrom(this.#limit, 0)
     const descent = this.#descent
-    descent.slowestMs = Math.max(descent.slowestMs, this.#meanMs)
     this.#limit = Math.max(limitMin, this.#limit - 0.25)
-    if (this.#limit > Math.max(limitMin, descent.fromLimit / 2)) return
-    descent.halvedAtMs ??= nowMs
+    if (descent.halvedAtMs === undefined) {
+      descent.slowestMs = Math.max(descent.slowestMs, this.#meanMs)
+      if (this.#limit <= Math.max(limitMin, descent.fromLimit / 2)) descent.halvedAtMs = nowMs
+      return
+    }
     // Abandoned calls may still be in the other queue.
     const isClean = this.#limit === limitMin || call.sinceMs > this.#missedAtMs
     if (call.sinceMs < descent.halvedAtMs || !isClean) return
     descent.answers += 1
-    if (descent.answers < proofCalls) return
+    descent.meanMs += (nowMs - call.sinceMs - descent.meanMs) / descent.answers
+    if (descent.answers < Math.min(proofCalls, 2 * this.#limit)) return
+    if (descent.meanMs < 0.8 * descent.slowestMs) {
+      this.#descent = descentFrom(this.#limit, descent.meanMs)
+      if (this.#limit === limitMin) this.#descent.halvedAtMs = nowMs
+      return
+    }
     this.#descent = undefined
-    if (this.#meanMs < 0.8 * descent.slowestMs) return
-    this.#baseMs = this.#meanMs
-    this.#limit = descent.fromLimit
+    this.#misses = 0
+    this.#meanMs = descent.meanMs
+    this.#baseMs = descent.meanMs
+    this.#limit = Math.max(descent.fromLimit, this.#provenRunning, runningMin)
   }
 
-  #lift(load: Load): void {
+  #lift(running: number): void {
     this.#limit = Number.POSITIVE_INFINITY
     this.patienceMs = Number.POSITIVE_INFINITY
+    this.#misses = 0
     this.#descent = undefined
     this.#baseMs = this.#meanMs
-    this.#usualRunning = load.running
+    this.#usualRunning = running
     this.#forgetSlowCalls()
   }
 }
@@ -203,5 +239,11 @@ interface Descent {
   readonly fromLimit: number
   slowestMs: number
   halvedAtMs: number | undefined
+  /** Of the calls that have started since then. */
   answers: number
+  meanMs: number
+}
+
+function descentFrom(fromLimit: number, slowestMs: number): Descent {
+  return { fromLimit, slowestMs, halvedAtMs: undefined, answers: 0, meanMs: 0 }
 }

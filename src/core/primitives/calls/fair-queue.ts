@@ -9,7 +9,7 @@
 import type { Observer } from '../../observability/observer.ts'
 import type { Clock } from '../../runtime/clock.ts'
 import { BackendLimit } from './backend-limit.ts'
-import { type CallRequest, Lane, Ticket } from './lane.ts'
+import { type CallRequest, Lane, standingAfterMs, Ticket } from './lane.ts'
 
 /** `full`: the queue has no room for it. `late`: it could not finish by its deadline. */
 export type ShedReason = 'full' | 'late'
@@ -74,6 +74,12 @@ class Tier<Item> {
   sweepAtSize = rememberedKeys
 }
 
+/** The slots to reserve so that keys which hang cannot stop the others. Over a tenth would cost a single busy key too much. */
+export function reservedFor(concurrency: number, keys: number): number {
+  if (keys < 2) return 0
+  return Math.floor(Math.min(concurrency / 10, Math.max(concurrency / 16, keys - 1)))
+}
+
 export class FairQueue<Item> {
   readonly #context: QueueContext
   readonly #options: FairQueueOptions<Item>
@@ -134,16 +140,19 @@ export class FairQueue<Item> {
     const { lane, sinceMs } = ticket
     const nowMs = this.#nowMs()
     if (ticket.state === 'waiting') {
+      // Its caller may have a deadline that we cannot see, and the next in line is about to reach it.
+      const hasOutwaited = lane.oldest === ticket && nowMs - sinceMs > standingAfterMs + lane.meanMs
+      if (hasOutwaited && !this.#options.isOrdered) lane.isNewestFirst = true
       this.#dequeue(ticket)
       lane.backend?.onLeft(ticket, nowMs)
       if (this.#noteTimeout(ticket, nowMs)) this.#report(lane, 'late')
       return
     }
     ticket.state = 'ended'
-    if (end !== 'untimed') lane.record(nowMs - sinceMs)
-    if (end === 'answered') lane.backend?.onAnswered(ticket, lane, nowMs)
+    if (end !== 'untimed') lane.record(sinceMs, nowMs - sinceMs)
+    if (end === 'answered') lane.backend?.onAnswered(ticket, lane.running, nowMs)
     if (end === 'abandoned') {
-      lane.backend?.onAbandoned(ticket, lane, nowMs)
+      lane.backend?.onAbandoned(ticket, lane.running, nowMs)
       this.#noteTimeout(ticket, nowMs)
     }
     lane.running -= 1
@@ -229,12 +238,13 @@ export class FairQueue<Item> {
     const { lane } = ticket
     ticket.state = 'running'
     ticket.sinceMs = nowMs
-    lane.backend?.onStarted(nowMs)
     ticket.isSlow = this.#isSlow(lane)
     if (ticket.isSlow) this.#runningSlow += 1
     if (lane.running === 0) this.#busyKeys += 1
     lane.running += 1
     this.#running += 1
+    ticket.runningAtStart = lane.running
+    lane.backend?.onStarted(ticket, nowMs)
     // The key goes to the back of the round.
     const { ready } = this.#tierOf(lane)
     if (lane.waiting > 0) ready.delete(lane)
@@ -296,11 +306,14 @@ export class FairQueue<Item> {
   #serve(lane: Lane<Item>): void {
     const nowMs = this.#nowMs()
     const ticket = (lane.isNewestFirst ? lane.newest : lane.oldest) as Ticket<Item>
-    // The only waiter takes the slot from no one, so it may try its luck.
-    const neededMs = this.#waiting > 1 ? lane.neededMs(ticket) : 0
-    if (nowMs + neededMs >= lane.dueMs(ticket)) {
-      lane.isNewestFirst = !this.#options.isOrdered
-      this.#shed(ticket, 'late')
+    const dueMs = lane.dueMs(ticket)
+    // The only waiter takes the slot from no one, so it may try its luck. So may the newest, with half of its time left.
+    let neededMs = this.#waiting > 1 ? lane.neededMs(ticket) : 0
+    if (lane.isNewestFirst) neededMs = Math.min(neededMs, (dueMs - ticket.arrivedMs) / 2)
+    if (nowMs + neededMs >= dueMs) {
+      if (lane.isNewestFirst || this.#options.isOrdered || nowMs >= dueMs)
+        this.#shed(ticket, 'late')
+      lane.isNewestFirst = !this.#options.isOrdered && lane.waiting > 0
       return
     }
     this.#dequeue(ticket)

@@ -24,6 +24,8 @@ export class Ticket<Item> {
   sinceMs: number
   /** Its key was slow when it started. */
   isSlow = false
+  /** The running calls of its key, with itself. */
+  runningAtStart = 0
   older: Ticket<Item> | undefined
   newer: Ticket<Item> | undefined
 
@@ -40,7 +42,7 @@ export class Ticket<Item> {
 /** Fewer samples, such as the first calls on a new connection, would refuse a burst that can be served. */
 const samplesMin = 8
 /** For the same reason, only a backlog of this age is judged by its length. */
-const standingAfterMs = 100
+export const standingAfterMs: number = 100
 
 export class Lane<Item> {
   readonly key: string
@@ -58,6 +60,8 @@ export class Lane<Item> {
   #deviationMs = 0
   #samples = 0
   #backlogSinceMs = 0
+  /** The latest start of a call that has ended. Calls from before a backlog may have caused it, as with a slow first connection. */
+  #lastStartMs = 0
 
   constructor(key: string, isUrgent: boolean, backend: BackendLimit | undefined) {
     this.key = key
@@ -89,11 +93,12 @@ export class Lane<Item> {
     if (this.waiting === 0) this.isNewestFirst = false
   }
 
-  /** Keeps a moving mean and deviation, as TCP does for round trips. */
-  record(tookMs: number): void {
+  /** Keeps a moving mean and deviation, as TCP does for round trips. They span several calls of each slot, so that one straggler moves them little. */
+  record(startMs: number, tookMs: number): void {
+    this.#lastStartMs = Math.max(this.#lastStartMs, startMs)
     this.lastTookMs = tookMs
     this.#samples += 1
-    const weight = 1 / Math.min(this.#samples, samplesMin)
+    const weight = 1 / Math.min(this.#samples, Math.max(samplesMin, 4 * this.running))
     if (this.#samples > 1) {
       this.#deviationMs += (Math.abs(tookMs - this.meanMs) - this.#deviationMs) * weight
     }
@@ -134,6 +139,7 @@ export class Lane<Item> {
   /** Whether this waiter would miss its deadline if all others of the key went first. */
   isTooLateAsLast(ticket: Ticket<Item>, nowMs: number): boolean {
     if (!this.#hasEstimate || nowMs - this.#backlogSinceMs < standingAfterMs) return false
+    if (this.#lastStartMs <= this.#backlogSinceMs) return false
     return nowMs + this.backlogMs + this.neededMs(ticket) > this.dueMs(ticket)
   }
 }

@@ -6,7 +6,13 @@ import { world } from './world.ts'
  * Callers, an adaptive queue, and behind it a pool of workers with a queue of its own. The pool does not notice a caller that leaves.
  * Callers leave after `timeoutMs`, and the queue is told `deadlineMs`.
  */
-function system({ workers = Number.POSITIVE_INFINITY, timeoutMs = 1_000, deadlineMs = timeoutMs }) {
+function system({
+  workers = Number.POSITIVE_INFINITY,
+  timeoutMs = 1_000,
+  deadlineMs = timeoutMs,
+  slots = Number.POSITIVE_INFINITY,
+  readyAtMs = 0,
+}) {
   const time = world()
   const { clock, timers } = time.runtime
   const calls = []
@@ -22,7 +28,8 @@ function system({ workers = Number.POSITIVE_INFINITY, timeoutMs = 1_000, deadlin
     while (busy < workers && pooled.length > 0) {
       const ticket = pooled.shift()
       busy += 1
-      timers.schedule(Math.max(1, Math.round(ticket.item.takesMs)), () => {
+      const warmUpMs = Math.max(0, readyAtMs - clock.monotonicMs())
+      timers.schedule(Math.max(1, Math.round(warmUpMs + ticket.item.takesMs)), () => {
         busy -= 1
         ticket.item.end ??= 'ok'
         work()
@@ -34,7 +41,7 @@ function system({ workers = Number.POSITIVE_INFINITY, timeoutMs = 1_000, deadlin
   function addQueue() {
     const queue = new FairQueue(time, {
       name: 'test',
-      concurrency: Number.POSITIVE_INFINITY,
+      concurrency: slots,
       waitingMax: 10_000,
       isAdaptive: true,
       start(ticket) {
@@ -134,5 +141,48 @@ test('full service returns after an outage that began with slow answers', () => 
   load(500, 1_500, () => 20)
   const calls = load(500, 2_000, () => 20)
   pass(1_000)
+  expect(answered(calls)).toBe(calls.length)
+})
+
+test.each([0, 5_000])(
+  'slots that were overloaded serve all calls again (pause: %i ms)',
+  (pauseMs) => {
+    const { load, pass } = system({ slots: 256, timeoutMs: 3_000 })
+    load(100, 1_000, () => 1)
+    load(512, 30_000, () => 1_000)
+    pass(pauseMs)
+    load(128, pauseMs === 0 ? 3_000 : 0, () => 1_000)
+    const calls = load(128, 3_000, () => 1_000)
+    pass(3_000)
+    expect(answered(calls)).toBe(calls.length)
+  },
+)
+
+test.each([0, 0.2])(
+  'a backend that gets slower by degrees loses no call (spread: %d)',
+  (spread) => {
+    const { load, pass, random, runtime } = system({ slots: 256, timeoutMs: 3_000 })
+    load(80, 2_000, () => 200)
+    const meanMs = () => Math.min(2_000, 200 + 0.16 * (runtime.clock.monotonicMs() - 2_000))
+    const calls = load(80, 30_000, () => meanMs() * (1 + spread * (2 * random() - 1)))
+    pass(3_000)
+    expect(answered(calls)).toBe(calls.length)
+  },
+)
+
+test('one that was too slow for a while gets its calls back, though it stays slow', () => {
+  const { load, pass } = system({})
+  load(200, 2_000, () => 20)
+  for (const takesMs of [200, 500, 800, 1_200, 1_200]) load(200, 1_000, () => takesMs)
+  load(200, 12_000, () => 600)
+  const calls = load(200, 2_000, () => 600)
+  pass(1_000)
+  expect(answered(calls)).toBe(calls.length)
+})
+
+test('calls that wait for a slow start are all served', () => {
+  const { load, pass } = system({ slots: 256, timeoutMs: 5_000, readyAtMs: 4_000 })
+  const calls = load(150, 8_000, () => 20)
+  pass(5_000)
   expect(answered(calls)).toBe(calls.length)
 })

@@ -100,6 +100,17 @@ test('times that vary widely do not refuse a burst', () => {
   expect(ended(waiters, 'ok')).toHaveLength(16)
 })
 
+test('nor does one straggler', () => {
+  const { burst, call, pass } = server({ concurrency: 32 })
+  call(2_000)
+  const calls = burst(1_000, 50, { timeoutMs: 5_000 })
+  pass(
+    4_000,
+    (nowMs) => calls.length < 2_000 && nowMs > 1_000 && calls.push(call(50, { timeoutMs: 3_000 })),
+  )
+  expect(ended(calls, 'late')).toEqual([])
+})
+
 test('ten keys that hang one after the other leave slots for a healthy one', () => {
   const { burst, pass } = server({ concurrency: 128, reserved: 96, keyConcurrency: 48 })
   for (let index = 0; index < 10; index++) burst(80, 1e6, { key: `silent-${index}` })
