@@ -2,7 +2,11 @@
  * The calls of one service on a server. Each service has its own queue and concurrency limit, and can stop while others continue.
  */
 import { OutcomeUnknownError, UnavailableError } from '../../../../core/errors/errors.ts'
-import { FairQueue, type QueueContext } from '../../../../core/primitives/calls/fair-queue.ts'
+import {
+  FairQueue,
+  type QueueContext,
+  reservedFor,
+} from '../../../../core/primitives/calls/fair-queue.ts'
 import type { Timers } from '../../../../core/runtime/clock.ts'
 import { captureContinuation } from '../../../../core/runtime/lifecycle/continuation.ts'
 import { notifier } from '../../../../core/runtime/notifier.ts'
@@ -24,15 +28,6 @@ export interface GroupOptions {
   shed(call: ServerCall, retryAfterMs: number): void
 }
 
-/**
- * The slots that one procedure leaves for the others, in case it hangs: a sixteenth, or one for each other procedure. More than
- * a tenth would cost a service with one busy procedure too much of its capacity.
- */
-function reservedSlots({ procedures, concurrencyMax }: GroupOptions): number {
-  if (procedures < 2) return 0
-  return Math.floor(Math.min(concurrencyMax / 10, Math.max(concurrencyMax / 16, procedures - 1)))
-}
-
 export function servedGroup(
   context: QueueContext & { readonly runtime: { readonly timers: Timers } },
   options: GroupOptions,
@@ -40,7 +35,7 @@ export function servedGroup(
   const queue: FairQueue<ServerCall> = new FairQueue(context, {
     name: `service/${options.service}`,
     concurrency: options.concurrencyMax,
-    reserved: reservedSlots(options),
+    reserved: reservedFor(options.concurrencyMax, options.procedures),
     waitingMax: options.queueMax,
     waitingBytesMax,
     isAdaptive: true,
