@@ -83,7 +83,7 @@ export interface GatewayOptions {
    */
   readonly proxyHops?: number
   /**
-   * The limit of requests and WebSockets in flight. Further ones get 503. 1 to 1_000_000.
+   * The limit of requests and WebSockets in flight. Further ones get 503. A route leaves a sixteenth of it to the others. 1 to 1_000_000.
    * @defaultValue 4_096
    */
   readonly requestsMax?: number

@@ -6,6 +6,7 @@ import { errorFields } from '../../../core/errors/describe-error.ts'
 import { ClosedError } from '../../../core/errors/errors.ts'
 import { httpServerSpan } from '../../../core/observability/tracing/conventions.ts'
 import { type TraceHeaders, traceHeaders } from '../../../core/observability/tracing/propagation.ts'
+import { FairQueue, reservedFor } from '../../../core/primitives/calls/fair-queue.ts'
 import type { Limiter } from '../../../core/resilience/limiter/limiter.ts'
 import { rateLimitHeaders } from '../../../core/resilience/limiter/rate-headers.ts'
 import type {
@@ -23,8 +24,15 @@ import { type Problem, type ProblemDocument, problem, problemOf } from '../http/
 import { gatewayFailures } from './failures.ts'
 import { type Origin, originOf } from './forwarding.ts'
 import type { GatewayOptions } from './gateway-options.ts'
+import { overloaded } from './proxy-results.ts'
 import type { Routes } from './route-options.ts'
-import { type Handler, noRoutes, openRouteSet, type RouteTargets } from './route-set.ts'
+import {
+  closeRouteSet,
+  type Handler,
+  noRoutes,
+  openRouteSet,
+  type RouteTargets,
+} from './route-set.ts'
 import { pathOf } from './route-table.ts'
 
 export interface GatewayServer {
@@ -46,11 +54,28 @@ export interface GatewayContext extends RouteTargets {
 const forbiddenHost = problem(403, 'forbidden', 'not-applied', 'This host is not served here.')
 const ambiguous = problem(400, 'invalid-argument', 'invalid', 'The path is ambiguous.')
 const notFound = problem(404, 'not-found', 'invalid', 'No route has this path.')
-const overloaded = problem(503, 'limit-exceeded', 'not-applied')
 const limited = problem(429, 'limit-exceeded', 'not-applied')
 const routesShownMax = 100
 /** At a shutdown, a busy client uses each of its connections within this time, and is told to close it. */
 const idleGraceMs = 500
+
+/** The routes share `requestsMax`, so that those whose services hang cannot take it all. No request waits for it. */
+function requestSlots(
+  context: RouteTargets,
+  name: string,
+  requestsMax: number,
+): FairQueue<undefined> {
+  return new FairQueue(context, {
+    name: `gateway/${name}`,
+    concurrency: requestsMax,
+    // A reload can add routes.
+    reserved: reservedFor(requestsMax, 4),
+    waitingMax: 0,
+    showsKeys: true,
+    start() {},
+    shed() {},
+  })
+}
 
 export async function gatewayServer(
   context: GatewayContext,
@@ -61,6 +86,7 @@ export async function gatewayServer(
   const { listen, tls, proxyHops = 0, requestsMax = 4_096 } = options
   const { connectionsMax = 10_000, bodyBytesMax = 16_777_216 } = options
   const requests = trackCalls(context, `the gateway "${name}"`)
+  const slots = requestSlots(context, name, requestsMax)
   const tooLarge = problem(413, 'too-large', 'invalid', `The body is over ${bodyBytesMax} bytes.`)
   const failures = gatewayFailures(observer, name, context.documentOf)
   const { fail } = failures
@@ -107,11 +133,9 @@ export async function gatewayServer(
   /** @returns the handler, or why the request is refused. */
   function admit(exchange: HttpExchange, match: Handler | Problem): Handler | Problem {
     if (isServed?.(exchange.host.replace(/:\d*$/, '').toLowerCase()) === false) return forbiddenHost
-    if (requests.count > requestsMax) {
-      const error = `${requestsMax} requests are in flight, which is its requestsMax`
-      observer.event('gatewayRequestFailed', { gateway: name, route: routeOf(match), error })
-      return overloaded
-    }
+    const slot = slots.offer(undefined, { key: routeOf(match) })
+    if (slot.state !== 'running') return overloaded
+    exchange.onOver(() => slots.leave(slot, 'untimed'))
     return Number(exchange.header('content-length')) > bodyBytesMax ? tooLarge : match
   }
 
@@ -161,6 +185,7 @@ export async function gatewayServer(
       const shared = { name, bodyBytesMax, proxyHops, cors: options.cors, failures, health }
       const next = await openRouteSet(context, routes, shared, current)
       requireRunning()
+      closeRouteSet(current, next)
       current = next
       health.changes.notify()
     } finally {
@@ -204,6 +229,8 @@ export async function gatewayServer(
       }
       await server.close()
       withdraw()
+      slots.close()
+      closeRouteSet(current, noRoutes)
       current = noRoutes
       backends.keepOnly([])
     },

@@ -6,6 +6,7 @@ import type { HttpExchange, HttpUpstream } from '../../../core/runtime/http/exch
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { Preference } from '../health/preference.ts'
 import type { Problem } from '../http/problem.ts'
+import type { ServiceQueue } from '../retries/service-queue.ts'
 import type { StickyPool } from './sticky-pool.ts'
 
 export interface ReverseProxyOptions {
@@ -14,6 +15,7 @@ export interface ReverseProxyOptions {
   /** For metrics. */
   readonly route: string
   readonly pool: StickyPool
+  readonly queue: ServiceQueue
   readonly preference?: Preference | undefined
   readonly upstream?: HttpUpstream | undefined
   readonly namespace?: string | undefined

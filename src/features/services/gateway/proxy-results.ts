@@ -13,6 +13,7 @@ export const tooLarge: Problem = problem(
 )
 export const broken: Problem = problem(502, 'outcome-unknown', 'unknown')
 export const timedOut: Problem = problem(504, 'deadline-exceeded', 'unknown')
+export const overloaded: Problem = problem(503, 'limit-exceeded', 'not-applied')
 export const unavailable: Problem = problem(503, 'unavailable', 'not-applied')
 
 export const grpcTrailers = (end: ForwardEnd): HttpHeaders =>

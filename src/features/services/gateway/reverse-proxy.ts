@@ -35,7 +35,14 @@ import {
 import { slowEndpoints } from '../retries/slow-endpoints.ts'
 import { forwardingHeaders, type Origin } from './forwarding.ts'
 import type { ReverseProxyOptions, UpstreamFailure } from './proxy-options.ts'
-import { broken, grpcTrailers, timedOut, tooLarge, unavailable } from './proxy-results.ts'
+import {
+  broken,
+  grpcTrailers,
+  overloaded,
+  timedOut,
+  tooLarge,
+  unavailable,
+} from './proxy-results.ts'
 
 interface ProxyContext extends ReverseProxyOptions, Pick<RetryContext, 'budget' | 'slow'> {
   readonly deadlines: Deadlines
@@ -122,7 +129,9 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
 
   begin(): void {
     this.#exchange.onOver(() => this.#onOver())
-    this.start()
+    const { beganMs, deadlineMs } = this.state
+    const callerMs = this.#isRpc ? beganMs + rpcTimeoutMs(this.#exchange) : Number.NaN
+    this.start(callerMs < deadlineMs ? callerMs : deadlineMs)
   }
 
   protected wakeAt(atMs: number | undefined): void {
@@ -285,6 +294,26 @@ class ProxiedRequest extends RetryHost<ProxyContext, ProxyAttempt> implements De
   protected report(attempt: Attempt): void {
     const { cause = silenceOf(attempt, this.nowMs()), isRefused } = this.hosted(attempt)
     if (!isRefused) this.#report([attempt], cause, 'retried')
+  }
+
+  protected refuse(): void {
+    this.context.fail(this.#exchange, overloaded)
+  }
+
+  protected isServed(winner: Attempt): boolean {
+    const { result, cause } =
+      this.hosted(winner).response?.result ?? resultOfHttpStatus(this.#status)
+    return result === 'succeeded' && cause === undefined
+  }
+
+  /** A user's own balancer can throw. */
+  protected guarded(action: () => void): void {
+    try {
+      action()
+    } catch (error) {
+      this.dispatch({ type: 'left', departure: 'abort' })
+      this.#respondWith(broken, error, [])
+    }
   }
 
   protected deliver(attempt: Attempt): void {

@@ -12,6 +12,7 @@ import type { ServiceRoute } from '../api-endpoints/service-route.ts'
 import { noEndpoint } from '../endpoint.ts'
 import { preference } from '../health/preference.ts'
 import { type CorsOptions, type CorsPolicy, corsPolicy } from '../http/cors.ts'
+import { type ServiceQueue, serviceQueue } from '../retries/service-queue.ts'
 import type { Failures } from './failures.ts'
 import type { Origin } from './forwarding.ts'
 import { defaultTimeoutMs } from './gateway-options.ts'
@@ -59,6 +60,8 @@ export interface Handler {
   /** The name of the registration or service. */
   readonly to: string | undefined
   readonly pool?: StickyPool
+  /** It outlives a reload that keeps the path, and so does what it has learnt of the service. */
+  readonly queue?: ServiceQueue
   readonly isServed?: EndpointHandler['isServed']
   readonly limiter: Limiter | undefined
   readonly cors: CorsPolicy | undefined
@@ -85,8 +88,8 @@ export async function openRouteSet(
 ): Promise<RouteSet> {
   const { runtime, observer, backends } = targets
   const { fail, report, markFailed } = options.failures
-  const earlier = new Map(before.handlers.map(({ path, counts }) => [path, counts]))
-  const countsOf = (path: string) => earlier.get(path) ?? { requests: 0, failures: 0 }
+  const earlier = new Map(before.handlers.map((handler) => [handler.path, handler]))
+  const countsOf = (path: string) => earlier.get(path)?.counts ?? { requests: 0, failures: 0 }
   const corsOf = (route?: Pick<Route, 'cors'>): CorsOptions | false =>
     route?.cors ?? options.cors ?? false
   const policyOf = (cors: CorsOptions | false) => (cors ? corsPolicy(cors) : undefined)
@@ -96,11 +99,14 @@ export async function openRouteSet(
     const { timeoutMs = defaultTimeoutMs, attemptsMax = 3, idempotent = false } = route
     const { pool, upstream, origin, namespace } = await backends.open(route)
     const cors = policyOf(corsOf(route))
+    const queue =
+      earlier.get(path)?.queue ?? serviceQueue(targets, `gateway/${options.name}${path}`)
     const forward = reverseProxy({
       runtime,
       observer,
       route: path,
       pool,
+      queue,
       preference: preference(observer, to, route.prefer),
       upstream,
       namespace,
@@ -118,7 +124,7 @@ export async function openRouteSet(
       isForged(exchange, exchange.host, origins) && !cors?.admits(exchange)
         ? fail(exchange, forbiddenOrigin)
         : forward(exchange, origin)
-    return { path, to, pool, limiter, cors, counts: countsOf(path), handle }
+    return { path, to, pool, queue, limiter, cors, counts: countsOf(path), handle }
   }
 
   async function openServiceRoutes(): Promise<readonly Handler[]> {
@@ -164,6 +170,12 @@ export async function openRouteSet(
         : handler
     },
   }
+}
+
+/** Closes the queues that the next set does not take over. */
+export function closeRouteSet({ handlers }: RouteSet, next: RouteSet): void {
+  const kept = new Set(next.handlers.map(({ queue }) => queue))
+  for (const { queue } of handlers) if (!kept.has(queue)) queue?.close()
 }
 
 /** Finds the route that an endpoint may take a path for, so that its limit holds. `undefined`: none has a limit. */

@@ -2,7 +2,10 @@
  * Runs the retry machine for one call: it supplies the time, the endpoints and the budget, and carries out the actions. A subclass
  * sends the attempts and answers the caller.
  */
+import type { CallEnd } from '../../../core/primitives/calls/fair-queue.ts'
+import type { Ticket } from '../../../core/primitives/calls/lane.ts'
 import type { RetryBudget } from '../../../core/resilience/retry-budget.ts'
+import { captureContinuation } from '../../../core/runtime/lifecycle/continuation.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import type { Choice } from '../balancing/picker.ts'
 import type { EndpointPool } from '../health/endpoint-pool.ts'
@@ -15,6 +18,7 @@ import type {
   RetryEvent,
   RetryState,
 } from './retry-protocol.ts'
+import type { QueuedCall, ServiceQueue } from './service-queue.ts'
 import type { SlowEndpoints } from './slow-endpoints.ts'
 
 /** What the calls to one service share. */
@@ -23,6 +27,7 @@ export interface RetryContext {
   readonly pool: Pick<EndpointPool, 'stateOf' | 'reasonOf'>
   readonly budget: RetryBudget
   readonly slow: SlowEndpoints
+  readonly queue: ServiceQueue
 }
 
 export interface HostedAttempt {
@@ -40,6 +45,9 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
   readonly #attempts: Hosted[] = []
   /** The candidate of the latest pick, until it is sent to. */
   #choice: Choice | undefined
+  /** Its slot lasts until the response begins. */
+  #ticket: Ticket<QueuedCall> | undefined
+  #hasBegun = false
 
   constructor(context: Context, state: RetryState) {
     this.context = context
@@ -54,6 +62,12 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
   protected abstract report(attempt: Attempt, isRetried: boolean): void
   protected abstract deliver(attempt: Attempt): void
   protected abstract fail(isTimeout: boolean, silent: readonly Attempt[]): void
+  /** The service is overloaded, and nothing was sent. */
+  protected abstract refuse(retryAfterMs: number): void
+  /** Whether the time of the winner shows how busy the service is. That of an error or a rejection does not. */
+  protected abstract isServed(winner: Attempt): boolean
+  /** Runs a step that no caller waits for. */
+  protected abstract guarded(action: () => void): void
   protected onBudgetDenied(): void {}
 
   protected nowMs(): number {
@@ -64,9 +78,35 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
     return this.#attempts[number] as Hosted
   }
 
-  protected start(): void {
+  /** @param deadlineMs when the caller leaves, if it has said so. */
+  protected start(deadlineMs: number = this.state.deadlineMs): void {
+    const ticket = this.context.queue.offer({ onDecided: undefined }, { deadlineMs })
+    this.#ticket = ticket
+    if (ticket.state === 'running') return void this.#begin(this.state.beganMs)
+    if (ticket.state === 'ended') return void this.#refuse(ticket)
+    // The call that makes room for it must not pass on its async context.
+    const resume = captureContinuation()
+    ticket.item.onDecided = (hasSlot) =>
+      resume(() => this.guarded(() => (hasSlot ? this.#begin(this.nowMs()) : this.#refuse(ticket))))
+    this.wakeAt(this.state.deadlineMs)
+  }
+
+  #begin(nowMs: number): void {
+    this.#hasBegun = true
     this.context.budget.requested()
-    this.dispatch({ type: 'began' }, this.state.beganMs)
+    this.dispatch({ type: 'began' }, nowMs)
+  }
+
+  #refuse(ticket: Ticket<QueuedCall>): void {
+    if (this.state.phase === 'over') return
+    this.dispatch({ type: 'left', departure: 'abort' })
+    this.refuse(this.context.queue.retryAfterMs(ticket))
+  }
+
+  #endOf(event: RetryEvent, nowMs: number): CallEnd {
+    const { winner, deadlineMs } = this.state
+    if (winner !== undefined) return this.isServed(winner) ? 'answered' : 'failed'
+    return event.type === 'left' || nowMs >= deadlineMs ? 'abandoned' : 'failed'
   }
 
   /** Tells the machine how far the running attempts have got. */
@@ -82,12 +122,15 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
 
   protected dispatch(event: RetryEvent, nowMs: number = this.nowMs()): void {
     const { state } = this
+    const ticket = this.#ticket
+    if (event.type === 'woke' && !this.#hasBegun && ticket) return void this.#refuse(ticket)
     const wasOver = state.phase === 'over'
     this.observe(nowMs)
     const actions = step(state, event, nowMs)
     if (!wasOver && state.phase === 'over') {
       this.wakeAt(undefined)
       if (state.winner !== undefined) this.context.slow.onAnswered(state.winner, nowMs)
+      if (ticket !== undefined) this.context.queue.leave(ticket, this.#endOf(event, nowMs))
     }
     if (event.type === 'picked' && !actions.some(({ type }) => type === 'send'))
       this.#choice?.finish('cancelled', 0)
@@ -151,10 +194,12 @@ export abstract class RetryHost<Context extends RetryContext, Hosted extends Hos
     // A first attempt needs neither, and is by far the most common.
     const state = attempts > 0 && id !== undefined ? pool.stateOf(id) : undefined
     const health = state === 'ejected' || state === 'unhealthy' ? state : 'usable'
+    // A hedged attempt would take the place of a call that waits.
+    const isWaste = purpose === 'hedge' && this.context.queue.waiting > 0
     return {
       type: 'picked',
       candidate: id === undefined ? undefined : { id, health },
-      hasBudget: attempts === 0 || budget.balance() >= 1,
+      hasBudget: attempts === 0 || (budget.balance() >= 1 && !isWaste),
       isBestFailing: best !== undefined && pool.reasonOf(best.attempt.endpoint) !== undefined,
       slow: slow.ids,
     }

@@ -2,7 +2,11 @@
  * One call of an upstream. The retry machine decides on its attempts, and the plan makes them.
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
-import { DeadlineExceededError, UnavailableError } from '../../../core/errors/errors.ts'
+import {
+  DeadlineExceededError,
+  LimitExceededError,
+  UnavailableError,
+} from '../../../core/errors/errors.ts'
 import { afterPossibleEffect } from '../../../core/errors/inner-outcome.ts'
 import type { Observer, Span } from '../../../core/observability/observer.ts'
 import type { Repeats } from '../../../core/resilience/executor.ts'
@@ -132,11 +136,11 @@ class BalancedCall<Result> extends RetryHost<CallContext, SentAttempt<Result>> {
     this.#subscriptions.push(onAbort(stopped, () => this.#leave(() => stopped.reason)))
     if (signal !== undefined)
       this.#subscriptions.push(onAbort(signal, () => this.#leave(abortError, isTimeout(signal))))
-    this.#guarded(() => this.start())
+    this.guarded(() => this.start())
   }
 
   /** A user's own balancer can throw. */
-  #guarded(action: () => void): void {
+  protected guarded(action: () => void): void {
     try {
       action()
     } catch (error) {
@@ -159,7 +163,7 @@ class BalancedCall<Result> extends RetryHost<CallContext, SentAttempt<Result>> {
 
   protected send(choice: Choice, attempt: Attempt): SentAttempt<Result> {
     const sending = this.#plan.begin(choice, attempt.number + 1, (end) =>
-      this.#guarded(() => this.#onEnd(attempt, end)),
+      this.guarded(() => this.#onEnd(attempt, end)),
     )
     return new SentAttempt(choice, sending, this)
   }
@@ -169,7 +173,7 @@ class BalancedCall<Result> extends RetryHost<CallContext, SentAttempt<Result>> {
     if (atMs === undefined) return
     this.#timer = this.context.runtime.timers.schedule(
       Math.max(0, Math.ceil(atMs - this.nowMs())),
-      () => this.#guarded(() => this.dispatch({ type: 'woke' }, Math.max(atMs, this.nowMs()))),
+      () => this.guarded(() => this.dispatch({ type: 'woke' }, Math.max(atMs, this.nowMs()))),
     )
   }
 
@@ -197,6 +201,16 @@ class BalancedCall<Result> extends RetryHost<CallContext, SentAttempt<Result>> {
 
   protected override onBudgetDenied(): void {
     this.context.observer.count('upstreamRetriesDenied', { service: this.context.service })
+  }
+
+  protected refuse(retryAfterMs: number): void {
+    const message = `"${this.context.service}" is overloaded, and this call could not finish in time`
+    this.#reject(new LimitExceededError(message, { details: { retryAfterMs } }))
+  }
+
+  protected isServed(winner: Attempt): boolean {
+    const { end } = this.hosted(winner)
+    return end?.result === 'succeeded' && end.cause === undefined
   }
 
   protected deliver(attempt: Attempt): void {

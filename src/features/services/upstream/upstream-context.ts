@@ -8,6 +8,7 @@ import type { Subset } from '../discovery/subset.ts'
 import { healthChecks } from '../gateway/health-checks.ts'
 import { endpointPool } from '../health/endpoint-pool.ts'
 import { preference } from '../health/preference.ts'
+import { serviceQueue } from '../retries/service-queue.ts'
 import { slowEndpoints } from '../retries/slow-endpoints.ts'
 import { isKeyed } from '../service/client-endpoints.ts'
 import type { CallContext } from './balanced-call.ts'
@@ -48,7 +49,9 @@ export async function openContext(
     balancer: pool.name,
     endpoints: pool.states(),
   }))
+  const queue = serviceQueue({ runtime, observer }, `upstream/${service}`)
   stopped.addEventListener('abort', () => {
+    queue.close()
     unsubscribe()
     withdraw()
     pool.close()
@@ -69,6 +72,7 @@ export async function openContext(
     // The burst is for a crashed endpoint, which fails all its calls at once.
     budget: retryBudget(runtime, { ratio: 0.2, minPerSecond: 10, burstMax: 100 }),
     slow: slowEndpoints(),
+    queue,
     recheck: () => source.recheck?.(),
   }
 }

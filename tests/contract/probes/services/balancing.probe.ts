@@ -158,10 +158,6 @@ export const probes = [
   }),
   probe({
     name: 'gateway',
-    failing: {
-      'isolation/three silent services': 'Silent services take all of `requestsMax`.',
-      'overload/requests': 'Each refused request raises a warning.',
-    },
     covers: ['gateway'],
     engines: ['redis'],
     hasBackgroundWork: true,

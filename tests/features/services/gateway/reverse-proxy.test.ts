@@ -13,6 +13,7 @@ import type { Picker } from '../../../../src/features/services/balancing/picker.
 import { endpointAt } from '../../../../src/features/services/endpoint.ts'
 import { reverseProxy } from '../../../../src/features/services/gateway/reverse-proxy.ts'
 import { stickyPool } from '../../../../src/features/services/gateway/sticky-pool.ts'
+import { serviceQueue } from '../../../../src/features/services/retries/service-queue.ts'
 import { inVirtualTime } from '../../../../src/testing/world.ts'
 
 /** When the request arrives and when the attempt ends, in milliseconds of 3_000. */
@@ -110,6 +111,7 @@ async function run(
     runtime,
     observer,
     pool,
+    queue: serviceQueue({ runtime, observer }, 'web'),
     route: '/*',
     noEndpoint: 'no endpoint',
     timeoutMs: 3_000,

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { client, procedure, serve, service, streamOf } from '../../../../src/api/services.ts'
 import { sleep } from '../../../../src/core/runtime/sleep.ts'
 import { withNode } from '../../../../src/testing/with-node.ts'
-import { arrivals, count, workerPool } from '../open-load.ts'
+import { count, overload, workerPool } from '../open-load.ts'
 
 const timeoutMs = 1_000
 const shop = service('shop', { procedures: { work: procedure() } })
@@ -34,17 +34,6 @@ const withServers = (body) =>
       await Promise.all(nodes.map((one) => one.stop()))
     }
   })
-
-/** @returns the share of the capacity that was used once the overload had settled. */
-async function overload(runtime, capacity, times, call) {
-  const before = await arrivals(runtime, capacity / 2, 2_000, call)
-  await arrivals(runtime, times * capacity, 5_000, call)
-  const during = await arrivals(runtime, times * capacity, 5_000, call)
-  await arrivals(runtime, capacity / 2, 2_000, call)
-  const after = await arrivals(runtime, capacity / 2, 2_000, call)
-  expect(await count([...before, ...after], 'ok')).toBe(before.length + after.length)
-  return (await count(during, 'ok')) / (5 * capacity)
-}
 
 describe.each([2, 10])('RP-9: at %i times its capacity', (times) => {
   it(
