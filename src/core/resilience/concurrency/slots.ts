@@ -19,7 +19,8 @@ interface Waiter {
   scheduleEnd(): void
 }
 
-export type Slot = Ticket<Waiter | undefined>
+/** `undefined` if it was taken while no call could wait. */
+export type Slot = Ticket<Waiter | undefined> | undefined
 
 const noDeadline = {}
 
@@ -30,6 +31,8 @@ export class Slots {
   #limit: number
   #waitMs: number
   #successes = 0
+  /** The slots that bypass the queue, whose timing of each call is wasted if `waitMs` is 0. */
+  #unqueued = 0
 
   constructor({ runtime, observer }: RuleContext, rule: string, limit: number, waitMs: number) {
     this.#runtime = runtime
@@ -52,14 +55,16 @@ export class Slots {
 
   /** The number of slots in use. */
   get taken(): number {
-    return this.#queue.running
+    return this.#queue.running + this.#unqueued
   }
 
   /** @throws {LimitExceededError} no slot was free for `waitMs`. */
   acquire(attempt: AttemptScope): Slot | Promise<Slot> {
-    const queue = this.#queue
-    if (queue.running < this.#limit && queue.waiting === 0)
-      return queue.offer(undefined, noDeadline)
+    if (this.taken < this.#limit && this.#queue.waiting === 0) {
+      if (this.#waitMs > 0) return this.#queue.offer(undefined, noDeadline)
+      this.#addUnqueued(1)
+      return undefined
+    }
     if (this.#waitMs === 0) throw limitError(this.#limit, 0)
     if (isAborted(attempt)) throw cancelledError(attempt.signal)
     return this.#wait(attempt)
@@ -67,13 +72,14 @@ export class Slots {
 
   release(slot: Slot, outcome: CallOutcome): void {
     if (outcome === 'succeeded') this.#successes += 1
-    this.#queue.leave(slot, outcome === 'ignored' ? 'untimed' : 'answered')
+    if (slot === undefined) this.#addUnqueued(-1)
+    else this.#queue.leave(slot, outcome === 'ignored' ? 'untimed' : 'answered')
   }
 
   /** Lowering it does not affect calls in flight. */
   setLimit(limit: number): void {
     this.#limit = limit
-    this.#queue.setConcurrency(limit)
+    this.#queue.setConcurrency(limit - this.#unqueued)
   }
 
   /** It applies to the calls that are waiting, too. */
@@ -81,6 +87,11 @@ export class Slots {
     if (waitMs === this.#waitMs) return
     this.#waitMs = waitMs
     for (const waiter of this.#waiters) waiter.scheduleEnd()
+  }
+
+  #addUnqueued(count: number): void {
+    this.#unqueued += count
+    this.setLimit(this.#limit)
   }
 
   #wait(attempt: AttemptScope): Promise<Slot> {
