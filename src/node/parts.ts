@@ -103,6 +103,7 @@ export function createPartRegistry(
   }
 
   function startLate(entry: Entry, key: string): void {
+    entry.part.onLateStart?.()
     const first = entry.start()
     const isWanted = (): boolean => !stopped && (!singleton || entries.get(key) === entry)
     async function attempt(failures: number): Promise<void> {

@@ -178,6 +178,11 @@ export interface JoinOptions {
   /** Where a new group begins; a `Date` as `at` finds it. Default `oldest`. */
   readonly begin?: 'oldest' | 'newest' | Date
   /**
+   * For a caller that cannot wait for `joined` without limit. If the store has not found the end of the log by `untilMs`, a
+   * group with `begin: 'newest'` begins where the end was at `sinceMs`. Both are times of the monotonic clock.
+   */
+  readonly waiting?: { readonly sinceMs: number; readonly untilMs: number }
+  /**
    * Keeps what the group has not read beyond `retainMs`, up to `lengthMax`, also while it has no members. The latest member to
    * join decides. A broker applies its retention regardless. Default `false`.
    */

@@ -30,6 +30,8 @@ export interface StopOptions {
 export interface Part extends Running {
   /** Opens the ports that it needs, checks their capabilities, and starts its background work. */
   start?(): Promise<void>
+  /** Called before `start` if the part was defined after `node.start()`, so that no caller waits for its start. */
+  onLateStart?(): void
   /** Takes no new work, and resolves when the work in flight has ended. A singleton node awaits it before it stops a replaced part. */
   quiesce?(): Promise<unknown>
   /**

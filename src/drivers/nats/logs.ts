@@ -40,6 +40,10 @@ export function toBounds({ state: { messages, first_seq, last_seq } }: StreamInf
   return { first: messages === 0 ? last_seq : first_seq - 1, end: last_seq }
 }
 
+/** The server's time. Servers before 2.10 do not report it. */
+export const serverTimeOf = ({ ts }: StreamInfo): number | undefined =>
+  ts === undefined ? undefined : Date.parse(ts)
+
 /** Binary search for the first message from this time on. */
 export async function offsetAt(
   streams: NatsStreams,
@@ -168,6 +172,7 @@ export function natsLogs(
     read: (log, requests) => Promise.all(requests.map((request) => readPage(log, request))),
     bounds: (log, partitions) =>
       Promise.all(partitions.map((partition) => readBounds(streamFor(log, partition)))),
+    nowMs: async (log, partition) => serverTimeOf(await streams.info(streamFor(log, partition))),
     async offsetAt(log, partition, timeMs) {
       const stream = streamFor(log, partition)
       return offsetAt(streams, stream, await readBounds(stream), timeMs)

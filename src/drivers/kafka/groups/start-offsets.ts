@@ -4,7 +4,7 @@
  */
 import type { DriverContext } from '../../../core/ports/driver.ts'
 import type { JoinOptions, LogStore } from '../../../core/ports/log-store.ts'
-import type { OffsetLog } from '../../shared/logs/offset-log.ts'
+import { findNewestOffsets, type OffsetLog } from '../../shared/logs/offset-log.ts'
 import { partitionNumbers } from '../../shared/logs/record-groups.ts'
 import type { GroupCoordinator } from './coordinator.ts'
 import type { GroupAddress, GroupClient, GroupOffsets } from './group-client.ts'
@@ -52,14 +52,14 @@ export function startOffsets(plan: MemberContext): StartOffsets {
   let ends: GroupOffsets | undefined
   let mayBeNew = begin === 'newest' || plan.expectsOffsets
 
-  async function readBounds(numbers: readonly number[], side: 'first' | 'end') {
+  async function firstOffsets(numbers: readonly number[]) {
     const bounds = numbers.length === 0 ? [] : await broker.bounds(log, numbers)
-    return new Map(numbers.map((number, index) => [number, bounds[index]?.[side] ?? 0]))
+    return new Map(numbers.map((number, index) => [number, bounds[index]?.first ?? 0]))
   }
 
   /** Even with `newest`, a partition that was added later is read from its start. */
   async function initialOffsets(numbers: readonly number[]): Promise<GroupOffsets> {
-    if (!(begin instanceof Date)) return readBounds(numbers, 'first')
+    if (!(begin instanceof Date)) return firstOffsets(numbers)
     const timeMs = Math.max(0, begin.getTime())
     const at = async (number: number) =>
       [number, await broker.offsetAt(log, number, timeMs)] as const
@@ -69,8 +69,10 @@ export function startOffsets(plan: MemberContext): StartOffsets {
   return {
     async prepare() {
       declaredCount ||= (await store.declare(log, {})).partitions
-      if (mayBeNew && begin === 'newest')
-        ends ??= await readBounds(partitionNumbers(declaredCount), 'end')
+      if (!mayBeNew || begin !== 'newest' || ends !== undefined) return
+      const { clock } = plan.context.runtime
+      const offsets = await findNewestOffsets(broker, log, declaredCount, clock, plan.join)
+      ends = new Map(offsets.entries())
     },
     async find(partitions, commit) {
       const identity = await broker.identity(log)

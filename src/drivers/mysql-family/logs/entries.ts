@@ -36,6 +36,7 @@ interface EntryRow {
 
 const fromPartition = 'from holdfast_log_partition where log = ? and part = ?'
 const newestStatement = `select newest as seq ${fromPartition}`
+const nowStatement = `select timestampdiff(microsecond, '1970-01-01', utc_timestamp(6)) as now_us`
 const atStatement = `select ${numberBefore('?', '?', 'cast(? as signed)', 'newest')} as seq ${fromPartition}`
 
 export function mysqlLogEntries({
@@ -131,6 +132,10 @@ export function mysqlLogEntries({
     newest: (log, partition) => queryPosition(log, newestStatement, (id) => [id, partition]),
     at: (log, partition, timeMs) =>
       queryPosition(log, atStatement, (id) => [id, partition, timeMs * 1_000, id, partition]),
+    async nowMs() {
+      const [row] = await connection.query<{ now_us: NumericColumn }>(nowStatement, [])
+      return Number(row?.now_us) / 1_000
+    },
     async sweep(log) {
       for (let hasMore = true; hasMore; ) {
         const [rows] = await connection.sized([`log ${log}`], (bytes) =>

@@ -51,13 +51,14 @@ const currentClaims = <Claim extends PartitionClaim>(
 export function mysqlLogGroups({ connection, logs, notify }: LogAccess): LogGroups {
   const { urgent } = connection
   return {
-    heartbeat: (log, group, { member, ttlMs, begin, keeps, ends }) =>
+    heartbeat: (log, group, { member, ttlMs, begin, starts = [], keeps, ends }) =>
       logs.use(log, async (handle) => {
         const values = [
           group,
           member,
           ttlMs,
           Number(begin === 'newest'),
+          JSON.stringify(starts.map(Number)),
           encodeClaims(currentClaims(handle, group, keeps)),
           encodeClaims(currentClaims(handle, group, [...keeps, ...ends])),
         ]

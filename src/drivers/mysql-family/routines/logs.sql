@@ -226,6 +226,7 @@ create procedure if not exists holdfast_log_attend(
   in_member varchar(64) character set ascii collate ascii_bin,
   in_ttl_ms bigint,
   in_is_newest boolean,
+  in_starts longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_keeps longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_held longtext character set utf8mb4 collate utf8mb4_0900_bin
 ) modifies sql data sql security invoker
@@ -241,7 +242,8 @@ begin
     insert ignore into holdfast_log_group (log, name) values (in_log, in_group);
     if row_count() > 0 then
       insert into holdfast_log_claim (group_id, part, seq)
-        select last_insert_id(), part, if(in_is_newest, newest, null)
+        select last_insert_id(), part,
+          if(in_is_newest, coalesce(cast(json_extract(in_starts, concat('$[', part, ']')) as signed), newest), null)
         from holdfast_log_partition
         where log = in_log;
     end if;
@@ -554,6 +556,7 @@ create procedure if not exists holdfast_log_attend_verified(
   in_member varchar(64) character set ascii collate ascii_bin,
   in_ttl_ms bigint,
   in_is_newest boolean,
+  in_starts longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_keeps longtext character set utf8mb4 collate utf8mb4_0900_bin,
   in_held longtext character set utf8mb4 collate utf8mb4_0900_bin
 ) modifies sql data sql security invoker
@@ -568,7 +571,7 @@ begin
   if matches = 0 then
     signal sqlstate '40001' set mysql_errno = 45001, message_text = 'the store was emptied, restored or failed over';
   end if;
-  call holdfast_log_attend(in_log, in_group, in_member, in_ttl_ms, in_is_newest, in_keeps, in_held);
+  call holdfast_log_attend(in_log, in_group, in_member, in_ttl_ms, in_is_newest, in_starts, in_keeps, in_held);
   select e.part, e.seq, e.appended
     from holdfast_log_partition p
     straight_join holdfast_log_entry e on e.log = p.log and e.part = p.part and e.seq = p.newest

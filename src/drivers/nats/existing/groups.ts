@@ -14,6 +14,7 @@ import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
 import { requireGroup, requireJoin } from '../../shared/logs/log-arguments.ts'
 import type { ClosableLogStore } from '../../shared/logs/log-engine.ts'
 import {
+  findNewestOffsets,
   type OffsetLog,
   offsetLogStore,
   offsetOf,
@@ -53,12 +54,14 @@ async function openDurable(
   external: Destination,
   group: string,
   begin: JoinOptions['begin'],
+  findNewest: () => Promise<number>,
 ): Promise<ConsumerInfo> {
   const config: Partial<ConsumerConfig> = { headers_only: true }
   const isLater = begin === 'newest' || begin instanceof Date
   if (isLater && (await external.info()).config.retention !== 'workqueue') {
-    config.deliver_policy = begin === 'newest' ? 'new' : 'by_start_time'
-    if (begin instanceof Date) config.opt_start_time = begin.toISOString()
+    config.deliver_policy = begin === 'newest' ? 'by_start_sequence' : 'by_start_time'
+    if (begin === 'newest') config.opt_start_seq = (await findNewest()) + 1
+    else config.opt_start_time = begin.toISOString()
   }
   return external.open(group, ackWaitMs, config)
 }
@@ -83,6 +86,7 @@ export function logsWithExisting(
     read: (log, requests) => logFor(log).read(log, requests),
     bounds: (log, partitions) => logFor(log).bounds(log, partitions),
     offsetAt: (log, partition, timeMs) => logFor(log).offsetAt(log, partition, timeMs),
+    nowMs: async (log, partition) => logFor(log).nowMs?.(log, partition),
     listen: (log, listener) => logFor(log).listen(log, listener),
   }
   const store = offsetLogStore(broker, context)
@@ -106,7 +110,17 @@ export function logsWithExisting(
     const outage = client.outages(
       `consumer ${durable.name} of the NATS stream ${external.stream.name}`,
     )
-    const open = () => openDurable(external, group, join.begin)
+    let hasOpened = false
+    async function findNewest(): Promise<number> {
+      // A consumer that is created again may belong to a new stream.
+      const asked = hasOpened ? { ttlMs: join.ttlMs } : join
+      return (await findNewestOffsets(broker, log, 1, runtime.clock, asked))[0] ?? 0
+    }
+    async function open(): Promise<ConsumerInfo> {
+      const info = await openDurable(external, group, join.begin, findNewest)
+      hasOpened = true
+      return info
+    }
 
     async function findStart(part: Partition): Promise<Start> {
       const seenMs = (await broker.identity(log)).span?.endMs

@@ -15,7 +15,7 @@ import {
 import type { LogSpan } from '../../shared/logs/record-groups.ts'
 import { decodeWithSubject } from '../envelope.ts'
 import { ifPermitted } from '../errors.ts'
-import { offsetAt, toBounds } from '../logs.ts'
+import { offsetAt, serverTimeOf, toBounds } from '../logs.ts'
 import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
 import type { Destination } from './destination.ts'
 import { covers } from './subjects.ts'
@@ -106,6 +106,7 @@ export function existingLog(
     },
     read: (log, requests) => Promise.all(requests.map((request) => readPage(log, request))),
     bounds: (_, partitions) => Promise.all(partitions.map(() => external.info().then(toBounds))),
+    nowMs: async () => serverTimeOf(await external.info()),
     offsetAt: async (_, __, timeMs) =>
       offsetAt(streams, stream, toBounds(await external.info()), timeMs),
     listen(_, listener) {

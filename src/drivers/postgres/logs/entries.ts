@@ -69,6 +69,10 @@ export function postgresLogEntries(
     },
     newest: (log) => queryPosition(log, logStatements.newest, []),
     at: (log, partition, timeMs) => queryPosition(log, logStatements.at, [partition, timeMs]),
+    async nowMs(log) {
+      const [row] = await names.query<{ now_ms: number }>(log, logStatements.now, [])
+      return row?.now_ms
+    },
     async sweep(log) {
       await names.query(log, logStatements.sweep, [])
     },

@@ -13,8 +13,9 @@ export function postgresLogGroups(names: PostgresLogNames): LogGroups {
     return JSON.parse(row?.answer || 'null') as Result
   }
   return {
-    async heartbeat(log, group, { member, ttlMs, begin, keeps, ends }) {
-      const memberValues = [group, member + memberSuffix, ttlMs, begin === 'newest']
+    async heartbeat(log, group, { member, ttlMs, begin, starts = [], keeps, ends }) {
+      const startsJson = JSON.stringify(begin === 'newest' ? starts : null)
+      const memberValues = [group, member + memberSuffix, ttlMs, startsJson]
       const values = [...memberValues, encodeClaims(keeps), encodeClaims(ends)]
       const [share, kept, taken] = await queryUrgent<HeartbeatRow>(
         log,

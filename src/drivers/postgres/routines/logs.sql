@@ -149,10 +149,9 @@ end $sweep$
 
 -- A member's heartbeat: it renews the claims in `keeps`, and claims free partitions up to the member's share. `ends`
 -- lists those that it is giving up. Returns the share, the numbers of the partitions that it keeps, and `[number,
--- epoch, position]` for each new one.
+-- epoch, position]` for each new one. If `starts` is an array, a new group begins at its positions, or else at the end.
 create or replace function holdfast_log_attend(
-  in_log int, in_group text, me text, ttl_ms float8, is_newest boolean, keeps json, ends json, channel text,
-  shift bigint
+  in_log int, in_group text, me text, ttl_ms float8, starts json, keeps json, ends json, channel text, shift bigint
 ) returns json
 language plpgsql set enable_seqscan = off set jit = off as $attend$
 declare
@@ -177,9 +176,10 @@ begin
     insert into holdfast_log_claim (group_id, partition, position)
       select own.id, p,
         case
-          when is_newest
-            then lpad(((pg_snapshot_xmin(pg_current_snapshot()))::text::bigint + shift)::text::xid8::text, 20, '0')
-              || '-' || repeat('0', 19)
+          when json_typeof(starts) = 'array' then coalesce(
+            starts ->> p,
+            lpad(((pg_snapshot_xmin(pg_current_snapshot()))::text::bigint + shift)::text::xid8::text, 20, '0')
+              || '-' || repeat('0', 19))
         end
       from generate_series(0, partitions - 1) p;
   end if;

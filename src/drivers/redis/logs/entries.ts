@@ -18,7 +18,7 @@ import { subscribeWithRetry } from '../../shared/subscribe-with-retry.ts'
 import type { RedisConnection } from '../client.ts'
 import { decodeMessage, encodeMessage } from '../queue/message.ts'
 import type { RedisLogKeys } from './keys.ts'
-import { appendScript, newestScript, positionAtScript, readScript } from './scripts.ts'
+import { appendScript, newestScript, positionAtScript, readScript, timeScript } from './scripts.ts'
 
 const partitionBatchMax = 400
 
@@ -100,6 +100,9 @@ export function redisLogEntries(
       const scriptKeys = [keys.counts(log, partition), keys.stream(log, partition)]
       const reply = await script(positionAtScript, scriptKeys, [partition, Math.floor(timeMs)])
       return positionBefore(...(reply as [number, number]))
+    },
+    async nowMs(log, partition) {
+      return (await script(timeScript, [keys.counts(log, partition)], [])) as number
     },
     listen(log, listener) {
       const { anything, message } = parseNotifications(listener)

@@ -43,10 +43,13 @@ export function redisLogGroups(
   }
 
   return {
-    async heartbeat(log, group, { member, ttlMs, begin: requestedStart, keeps, ends }) {
+    async heartbeat(log, group, { member, ttlMs, begin: requestedStart, starts, keeps, ends }) {
       const { partitions } = await keys.readShape(log)
       const key = keys.key(log, `group:${group}`)
-      const begin = groupStarts.get(key) ?? (await resolveStart(log, partitions, requestedStart))
+      const begin =
+        groupStarts.get(key) ??
+        starts?.join(',') ??
+        (await resolveStart(log, partitions, requestedStart))
       const request = [member, ttlMs, partitions, begin, keys.channel(log), group, keeps.length]
       const scriptKeys = [key, keys.key(log, `members:${group}`)]
       const reply = await script(heartbeatScript, scriptKeys, [

@@ -4,8 +4,8 @@
  * - `settings` (hash): partitions, retainMs, lengthMax, and `spread` if each partition has its own slot and counts.
  * - `counts` (hash): the number of entries ever appended to each partition.
  * - `entries:N` (stream): partition N. Each entry has its number `n` and its text `e`.
- * - `group:G` (hash): where the group started, and the epoch, owner, lease expiry (`until`) and position of each partition. In
- *   a sharded log, the start is a comma-separated list with a position for each partition.
+ * - `group:G` (hash): where the group started, and the epoch, owner, lease expiry (`until`) and position of each partition. The
+ *   start is one position for all partitions, or a comma-separated list with one for each.
  * - `members:G` (sorted set): the group's members by expiry time.
  * - `holders` (hash): its fields are the groups whose unread entries outlive `retainMs`.
  */
@@ -53,6 +53,10 @@ export const newestScript: string = `${readClock}
 local count = tonumber(call('HGET', KEYS[1], ARGV[1]) or 0)
 local last = call('XREVRANGE', KEYS[2], '+', '-', 'COUNT', 1)[1]
 return { last and last[1] or '', now, count }`
+
+/** KEYS: any key of the server whose time is wanted. */
+export const timeScript: string = `${readClock}
+return now`
 
 /**
  * Renews a member and its partitions, and assigns it free partitions up to its share.

@@ -45,6 +45,8 @@ export interface LogEntries {
   /** @returns the position of the last entry. Later appends come after it. */
   newest(log: string, partition: number): Promise<Position>
   at(log: string, partition: number, timeMs: number): Promise<Position>
+  /** Reads the clock by which the entries of a partition get their times. Absent where senders set them. */
+  nowMs?(log: string, partition: number): Promise<number | undefined>
   /** Deletes entries beyond the retention limits, or some of them if there are many. Age spares what a holder has not read. */
   sweep(log: string): Promise<void>
   /**
@@ -123,6 +125,8 @@ export interface HeartbeatRequest {
   readonly member: string
   readonly ttlMs: number
   readonly begin: 'oldest' | 'newest'
+  /** With `newest`: the start of each partition, in place of its present end. */
+  readonly starts?: readonly Position[]
   /** The partitions to renew. */
   readonly keeps: readonly PartitionClaim[]
   /** The partitions that the member is still working on but will release. They are not renewed. */

@@ -32,6 +32,7 @@ import { type ClosableLogStore, type LogEngine, oldestPosition } from './log-eng
 import { type ClosableMembership, joinGroup } from './log-membership.ts'
 import { type LogNotifications, logNotifications } from './log-notifications.ts'
 import { createLogReader, type ReadPartition } from './log-reader.ts'
+import { findNewestStart, type StartLookups } from './newest-start.ts'
 
 const batchMax = 400
 const sweepEveryMsMin = 1_000
@@ -125,13 +126,26 @@ export function logStore(engine: LogEngine, runtime: Runtime): ClosableLogStore 
       requireJoin(join, engine.capabilities, work)
       const isHolder = join.keepUnread === true
       const register = holderRegistration(engine, runtime.clock, { log: name, group, isHolder })
+      const findStarts = openOnce(async () => {
+        const lookups: StartLookups<Position> = {
+          end: (partition) => engine.newest(name, partition),
+          at: (partition, timeMs) => engine.at(name, partition, timeMs),
+          nowMs: (partition) => engine.nowMs?.(name, partition),
+        }
+        return findNewestStart(lookups, (await shape()).partitions, runtime.clock, join.waiting)
+      })
+      // Later the positions may be wrong, because an engine that has lost the group may have lost the log too.
+      let needsStarts = join.begin === 'newest' && join.waiting !== undefined
       const groupEngine: LogEngine = {
         ...engine,
-        async heartbeat(...values) {
+        async heartbeat(_log, _group, request) {
           await shape()
+          const starts = needsStarts && { starts: await findStarts() }
           await register()
           sweep()
-          return engine.heartbeat(...values)
+          const response = await engine.heartbeat(name, group, { ...request, ...starts })
+          needsStarts = false
+          return response
         },
       }
       const options = {

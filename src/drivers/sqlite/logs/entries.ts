@@ -3,9 +3,9 @@
  * entries commit in the order of their numbers. A position is the entry's number.
  */
 import type { Position, StoredEntry } from '../../../core/ports/log-store.ts'
-import type { SqlFile, SqlRow } from '../../../core/runtime/sql.ts'
+import type { SqlFile, SqlRow, SqlValue } from '../../../core/runtime/sql.ts'
 import type { LogEntries } from '../../shared/logs/log-engine.ts'
-import { advanceCounter, type ClockReading } from '../due-clock.ts'
+import { advanceCounter, type ClockReading, clockParameters, nowForReads } from '../due-clock.ts'
 import {
   atSql,
   buildAppendBatch,
@@ -26,7 +26,7 @@ export function sqliteLogEntries(
 ): LogEntries {
   async function queryNumber(
     sql: string,
-    parameters: readonly number[],
+    parameters: readonly SqlValue[],
   ): Promise<number | undefined> {
     const { results } = await file.run({ statements: [{ sql, parameters }], mode: 'read' })
     const value = results[0]?.rows[0]?.number
@@ -76,6 +76,7 @@ export function sqliteLogEntries(
       const { id } = await names.resolve(log)
       return formatPosition((await queryNumber(atSql, [id, partition, Math.floor(timeMs)])) ?? 0)
     },
+    nowMs: () => queryNumber(`SELECT ${nowForReads} AS number`, clockParameters(readClock())),
     async sweep(log) {
       const { id, partitions } = await names.resolve(log)
       for (let first = 0; first < partitions; first += partitionsPerSweep) {

@@ -11,13 +11,13 @@ const GROUP = '(SELECT id FROM holdfast_log_group WHERE log = ?1 AND name = ?2)'
 const CREATE_GROUP = `
   INSERT INTO holdfast_log_group (log, name) VALUES (?1, ?2) ON CONFLICT (log, name) DO NOTHING`
 
-/** ?3 is 1 if a new group starts at the end of the log. */
+/** ?3 is 1 if a new group starts at the end of the log, or at the positions that ?4 lists. */
 const CREATE_CLAIMS = `
   WITH RECURSIVE series (partition) AS (
     SELECT 0 UNION ALL SELECT partition + 1 FROM series
     WHERE partition + 1 < (SELECT partitions FROM holdfast_log WHERE id = ?1))
   INSERT INTO holdfast_log_claim (group_id, partition, position)
-  SELECT ${GROUP}, s.partition, CASE WHEN ?3 = 1 THEN coalesce((
+  SELECT ${GROUP}, s.partition, CASE WHEN ?3 = 1 THEN coalesce(json_extract(?4, '$[' || s.partition || ']'), (
     SELECT p.last FROM holdfast_log_partition p WHERE p.log = ?1 AND p.partition = s.partition), 0) END
   FROM series s WHERE NOT EXISTS (SELECT 1 FROM holdfast_log_claim WHERE group_id = ${GROUP})`
 
@@ -111,7 +111,7 @@ const encodeClaims = (claims: readonly PartitionClaim[]): string =>
 export function heartbeatStatements(
   log: number,
   group: string,
-  { member, ttlMs, begin, keeps, ends }: HeartbeatRequest,
+  { member, ttlMs, begin, starts = [], keeps, ends }: HeartbeatRequest,
   { monotonicMs, bootId }: ClockReading,
 ): readonly SqlStatement[] {
   const key = [log, group]
@@ -120,7 +120,10 @@ export function heartbeatStatements(
   const all = encodeClaims([...keeps, ...ends])
   return [
     { sql: CREATE_GROUP, parameters: key },
-    { sql: CREATE_CLAIMS, parameters: [...key, begin === 'newest' ? 1 : 0] },
+    {
+      sql: CREATE_CLAIMS,
+      parameters: [...key, begin === 'newest' ? 1 : 0, JSON.stringify(starts.map(Number))],
+    },
     { sql: DELETE_EXPIRED_MEMBERS, parameters: [...key, bootId, monotonicMs, member] },
     { sql: RENEW_MEMBER, parameters: [...key, member, bootId, untilMs] },
     { sql: RENEW_CLAIMS, parameters: [...key, bootId, untilMs, kept] },

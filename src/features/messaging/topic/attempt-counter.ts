@@ -1,16 +1,27 @@
 /**
  * Counts the attempts at a partition's current message, to detect one that crashes its consumers. Logs do not count
  * deliveries, and a write for every message would cost too much. So only retries and the first message of a new owner are
- * recorded.
+ * recorded. The record also has the time of the next attempt, so that a new owner keeps to the backoff.
  */
 import type { StoredEntry } from '../../../core/ports/log-store.ts'
 import type { RecordStore } from '../../../core/ports/record-store.ts'
+import type { Clock } from '../../../core/runtime/clock.ts'
+import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
+
+export interface Attempts {
+  /** How many have started. */
+  readonly count: number
+  /** What remains of the backoff after the last one. */
+  readonly waitMs: number
+}
+
+export const noAttempts: Attempts = { count: 0, waitMs: 0 }
 
 export interface AttemptCounter {
-  /** Returns how many attempts earlier owners have started. */
-  previousAttempts(entry: StoredEntry): Promise<number>
-  /** Records an attempt. Call it before the handler. */
-  write(entry: StoredEntry, attempt: number): Promise<void>
+  /** Returns the attempts of earlier owners. */
+  previousAttempts(entry: StoredEntry): Promise<Attempts>
+  /** Records an attempt. Call it before the handler, and again with the backoff if the handler has failed. */
+  write(entry: StoredEntry, attempt: number, backoffMs?: number): Promise<void>
 }
 
 /** The format of what is stored. */
@@ -18,6 +29,8 @@ interface AttemptRecord {
   readonly v: 1
   readonly position: string
   readonly attempts: number
+  /** Absent while an attempt runs, and in the records of 0.6. `atMs` is wall time. */
+  readonly retry?: { readonly atMs: number; readonly backoffMs: number }
 }
 
 const space = 'topic-attempts'
@@ -25,6 +38,7 @@ const retainMs = 30 * 86_400_000
 
 export function createAttemptCounter(
   records: () => Promise<RecordStore>,
+  clock: Clock,
   group: string,
   partition: number,
 ): AttemptCounter {
@@ -40,12 +54,14 @@ export function createAttemptCounter(
   return {
     async previousAttempts({ position, formerPositions = [] }) {
       const { stored } = await read()
-      return stored && [position, ...formerPositions].includes(stored.position)
-        ? stored.attempts
-        : 0
+      if (!stored || ![position, ...formerPositions].includes(stored.position)) return noAttempts
+      const { attempts: count, retry } = stored
+      const waitMs = retry ? clampRemainingMs(retry.atMs - clock.wallMs(), retry.backoffMs) : 0
+      return { count, waitMs: Math.max(0, waitMs) }
     },
-    async write({ position }, attempts) {
-      const value = JSON.stringify({ v: 1, position, attempts } satisfies AttemptRecord)
+    async write({ position }, attempts, backoffMs = 0) {
+      const retry = backoffMs > 0 && { retry: { atMs: clock.wallMs() + backoffMs, backoffMs } }
+      const value = JSON.stringify({ v: 1, position, attempts, ...retry } satisfies AttemptRecord)
       for (let isWritten = false; !isWritten; ) {
         const { expected } = await read()
         const write = { space, key, value, expected, expiresInMs: retainMs, evenIfFull: true }

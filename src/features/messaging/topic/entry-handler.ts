@@ -12,7 +12,7 @@ import { formatReason } from '../dispatch/failure-reason.ts'
 import { attemptsExhaustedError, handleFailure, type RetryPolicy } from '../queue/failure.ts'
 import { type CallResult, createInvoker, type Failure } from '../queue/handler.ts'
 import { HandlerCall } from '../queue/handler-call.ts'
-import type { AttemptCounter } from './attempt-counter.ts'
+import { type AttemptCounter, noAttempts } from './attempt-counter.ts'
 import type { AttemptGuard } from './attempt-guard.ts'
 import { PartitionKeys } from './dead-letters/held-keys.ts'
 import type { EntryFailure, GroupConsumerConfig } from './types.ts'
@@ -62,7 +62,7 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
 
   /** @returns `revoked` if the partition was revoked before the handler could start. */
   async function runInSlot(entry: StoredEntry, attempt: number): Promise<CallResult | 'revoked'> {
-    await slots.acquire()
+    if (!(await slots.acquire(revoked))) return 'revoked'
     try {
       return await new Promise((resolve) => {
         schedule(() => resolve(revoked.aborted ? 'revoked' : runAttempt(entry, attempt)))
@@ -84,19 +84,37 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
     return false
   }
 
+  /** The result of a handler that has ended after the revocation still gets one try, or the next owner would call it at once. */
+  async function storeResult(call: () => Promise<true>): Promise<boolean> {
+    if (lost.aborted) return false
+    if (!revoked.aborted) return (await withRetries(call)) === true
+    return untilAborted(call(), lost).catch(() => false)
+  }
+
+  /** Waits for the next attempt, which may be another owner's. */
+  async function backOff(entry: StoredEntry, attempt: number, delayMs: number): Promise<void> {
+    const waited = pause(delayMs)
+    // The record counts only for the first entry after the checkpoint.
+    await commit()
+    await storeResult(() => counter.write(entry, attempt, delayMs).then(() => true))
+    await waited
+  }
+
+  const pause = (delayMs: number): Promise<void> =>
+    sleep(timers, delayMs, { signal: revoked }).catch(() => {})
+
   /** @returns `false` if the partition was revoked first. */
   async function moveToQueue(entry: StoredEntry, failure?: EntryFailure): Promise<boolean> {
     const isHeld = holdsKey(entry)
     // After a crash, an earlier message of the key would be read again and queue up behind this one.
     if (isHeld) await commit()
-    if (lost.aborted) return false
-    const isMoved = await withRetries(async () => {
+    const isMoved = await storeResult(async () => {
       if (isHeld || failure === undefined) await dead.hold(entry, partition, failure)
       else await dead.add(entry, partition, failure)
       return true
     })
     if (isHeld) heldKeys.add(entry.key as string)
-    return isMoved === true
+    return isMoved
   }
 
   return async (entry, isFirst) => {
@@ -106,9 +124,10 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
       if (isHeld === undefined) return false
       if (isHeld) return moveToQueue(entry)
     }
-    const previous = isFirst ? await withRetries(() => counter.previousAttempts(entry)) : 0
+    const previous = isFirst ? await withRetries(() => counter.previousAttempts(entry)) : noAttempts
     if (previous === undefined) return false
-    for (let attempt = previous + 1; !revoked.aborted; attempt += 1) {
+    if (previous.waitMs > 0) await pause(previous.waitMs)
+    for (let attempt = previous.count + 1; !revoked.aborted; attempt += 1) {
       const isRecorded = attempt <= attemptsMax && (isFirst || attempt > 1)
       if (isRecorded) await withRetries(() => counter.write(entry, attempt))
       if (revoked.aborted) return undoAttempt(entry, attempt, isRecorded)
@@ -132,7 +151,7 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
         const retryAfterMs = retryAfterMsOf(error)
         return moveToQueue(entry, { reason: formatReason(error), attempts, retryAfterMs })
       }
-      await sleep(timers, settlement.delayMs, { signal: revoked }).catch(() => {})
+      await backOff(entry, attempt, settlement.delayMs)
     }
     return false
   }

@@ -18,6 +18,8 @@ const openBackoff = { baseMs: 200, capMs: 60_000, jitter: 'equal' } as const
 const lastCommitsMs = 2_000
 /** How long `node.start()` waits for a consumer with `start: 'newest'` to join its group. */
 const joinTimeoutMs = 5_000
+/** A timer may fire a little before the clock reaches its time. */
+const timerSlackMs = 100
 /** How long a consumer that cannot read a message stays out of its group, and how often it checks that others remain. */
 const absence = { durationMs: 60_000, checkEveryMs: 5_000 } as const
 
@@ -27,7 +29,7 @@ export function createGroupConsumer<Payload>(
 ): Running & Part {
   const { log, name, label, ttlMs, start: begin = 'oldest', keepUnread = true } = config
   const { runtime, observer } = log.node
-  const { timers } = runtime
+  const { clock, timers } = runtime
   const task = `the consumer of group "${label}"`
   const lifecycle = createLifecycle(task, { drain })
   const leaving = new AbortController()
@@ -43,7 +45,12 @@ export function createGroupConsumer<Payload>(
   let removeSnapshot = (): void => {}
   let runningHandlers = (): number => 0
 
-  async function join(): Promise<void> {
+  /** From when a new group with `start: 'newest'` must get every message, however late it is created. */
+  let askedAtMs = clock.monotonicMs()
+  let isLate = false
+
+  /** @param isAwaited the user sends nothing that the group must get until this has resolved. */
+  async function join(isAwaited: boolean): Promise<void> {
     const store = await log.open()
     // A replaced consumer must not replace the redrive consumer of its successor.
     if (stopping.aborted && redriveConsumer === undefined) return
@@ -58,10 +65,12 @@ export function createGroupConsumer<Payload>(
         isHandingOver = false
       })
     })
-    const enter = (): Membership =>
-      store.join(log.name, name, { ttlMs, begin, keepUnread, outage: groupOutage }, worker.work)
+    const options = { ttlMs, begin, keepUnread, outage: groupOutage }
+    const enter = (): Membership => store.join(log.name, name, options, worker.work)
+    const untilMs = isAwaited ? clock.monotonicMs() + joinTimeoutMs - timerSlackMs : askedAtMs
+    const waiting = { sinceMs: askedAtMs, untilMs }
     runningHandlers = worker.running
-    membership = enter()
+    membership = store.join(log.name, name, { ...options, waiting }, worker.work)
     removeSnapshot = observer.snapshot(`groups/${resources.label}`, async () => {
       const inLog = await store.stats(log.name, name)
       // The queue's snapshot reports its dead letters, and its engine's failures.
@@ -93,7 +102,9 @@ export function createGroupConsumer<Payload>(
   async function joinWhenOpen(): Promise<void> {
     const retry = { signal: stopping, backoff: openBackoff, stream: 'topic-open', background: true }
     // It rejects only when the consumer stops.
-    await retryUntilDone(runtime, { ...retry, outage: openOutage }, join).catch(() => {})
+    await retryUntilDone(runtime, { ...retry, outage: openOutage }, () => join(false)).catch(
+      () => {},
+    )
   }
 
   async function drain(drainMs: number, reason: Error): Promise<void> {
@@ -114,12 +125,16 @@ export function createGroupConsumer<Payload>(
       left ??= membership?.leave()
       return Promise.allSettled([left, (redriveConsumer as Part | undefined)?.quiesce?.()])
     },
+    onLateStart() {
+      isLate = true
+    },
     async start() {
+      if (!isLate) askedAtMs = clock.monotonicMs()
       const { capabilities } = await log.node.port('logs')
       requireInteger(`ttlMs of group "${label}"`, ttlMs, capabilities.ttlMinMs, 86_400_000)
       await log.node.port('records')
       await log.start()
-      await join().catch((error: unknown) => {
+      await join(!isLate).catch((error: unknown) => {
         openOutage.failed(error)
         runtime.tasks.spawn(`join group ${label}`, joinWhenOpen)
       })

@@ -64,7 +64,7 @@ export function createPartitionWorker<Payload>(
   async function workOn(partition: Partition): Promise<void> {
     const { number, revoked } = partition
     const lost = anySignal([partition.lost, halted])
-    const counter = createAttemptCounter(() => node.port('records'), label, number)
+    const counter = createAttemptCounter(() => node.port('records'), runtime.clock, label, number)
     const task = `partition ${number} of group "${label}"`
     const fields = { group: label, partition: number }
     const storeOutage = trackOutage(node, {

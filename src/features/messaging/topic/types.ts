@@ -15,7 +15,8 @@ import type { LocalSemaphore } from './local-semaphore.ts'
 
 export interface GroupOptions {
   /**
-   * Where a new group starts reading; a `Date` in the past replays from that time. An existing group continues at its checkpoint.
+   * Where a new group starts reading; a `Date` in the past replays from that time. With `newest` it gets what is sent after
+   * `node.start()` has resolved, or after `consume` on a running node. An existing group continues at its checkpoint.
    * @defaultValue 'oldest'
    */
   readonly start?: 'oldest' | 'newest' | Date

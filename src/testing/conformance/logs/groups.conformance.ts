@@ -81,6 +81,21 @@ export const groupCases: readonly LogCase[] = [
     }),
   },
   {
+    name: 'a group that is created after its caller has stopped waiting begins where the end was',
+    shows: [],
+    run: onLog(async ({ append, join, until }, { passMs, runtime }) => {
+      await append(...spread(8, 'old'))
+      await passMs(1_000)
+      const sinceMs = runtime.clock.monotonicMs()
+      await append(...spread(8, 'new'))
+      await passMs(30)
+      const news = join('news', { begin: 'newest', waiting: { sinceMs, untilMs: sinceMs } })
+      const fresh = () => news.got.filter(({ id }) => id.startsWith('new'))
+      await until('it reads what is new', () => fresh().length >= 8)
+      checkEqual(news.got.length, 8, 'entries')
+    }),
+  },
+  {
     name: 'the checkpoint moves forward only, and what was not committed is read again',
     shows: ['G-6'],
     run: onLog(

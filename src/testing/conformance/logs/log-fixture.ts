@@ -132,7 +132,8 @@ async function readPartition(
 }
 
 function joinGroup(store: LogStore, log: string, group: string, options: MemberOptions): Member {
-  const { ttlMs = 60_000, begin = 'oldest', keepUnread = false } = options
+  const { ttlMs = 60_000, begin = 'oldest', keepUnread = false, waiting } = options
+  const join = { ttlMs, begin, keepUnread, ...(waiting && { waiting }) }
   const got: StoredEntry[] = []
   const parts = new Map<number, Partition>()
   async function consume(part: Partition): Promise<void> {
@@ -142,7 +143,7 @@ function joinGroup(store: LogStore, log: string, group: string, options: MemberO
       if (entries.length > 0 && !(await part.commit(next))) return
     }
   }
-  const membership = store.join(log, group, { ttlMs, begin, keepUnread }, async (part) => {
+  const membership = store.join(log, group, join, async (part) => {
     parts.set(part.number, part)
     try {
       await (options.work ?? consume)(part)
