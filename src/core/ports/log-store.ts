@@ -150,10 +150,28 @@ export interface StoredEntry extends LogEntry {
 export interface ReadPage {
   /** The maximum number of entries, 1 to 1_000. */
   readonly limit: number
+  /**
+   * The page ends with the entry at which the bodies and headers reach this size, in characters or bytes. So a page with fewer than
+   * `limit` entries need not be the last. 1 to 100_000_000. Default 1_048_576.
+   */
+  readonly sizeMax?: number
+  /** For a reader of many partitions whose memory is shared. */
+  readonly admission?: PageAdmission
   /** If there is nothing yet, wait this long for the first entry. 0 to 30_000. Default 0. */
   readonly waitMs?: number
   /** Ends the waiting with an empty page. */
   readonly signal?: AbortSignal
+}
+
+/** Reserves memory only while a request is under way, so that a read that waits for entries holds none. */
+export interface PageAdmission {
+  /**
+   * Called before a request that is likely to return entries.
+   * @returns the `sizeMax` of that request, or 0 to end the read with an empty page.
+   */
+  reserve(): number | Promise<number>
+  /** Called if the request has returned no entries. Otherwise the caller ends the reservation. */
+  release(): void
 }
 
 export interface LogPage {

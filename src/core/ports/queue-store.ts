@@ -106,6 +106,23 @@ export interface ReceiveOptions {
   readonly ttlMs: number
   /** Notified when the engine fails or hangs, and when it recovers. A driver may report outages itself instead. */
   readonly outage?: OutageReports | undefined
+  /** Lowers `inFlightMax` while the messages would not fit in the consumer's memory. */
+  readonly takeLimit?: TakeLimit | undefined
+}
+
+export interface TakeLimit {
+  /**
+   * Called before each request for messages. `free` is what `inFlightMax` allows, and `responseSizeMax` is the engine's own limit
+   * for one response, in characters.
+   * @returns how many to ask for. It is 0 only while messages are in flight: ask again after a settlement.
+   */
+  reserve(request: {
+    readonly free: number
+    readonly inFlight: number
+    readonly responseSizeMax?: number
+  }): number
+  /** Called when the request has ended. */
+  release(): void
 }
 
 export interface Receiver {

@@ -16,7 +16,13 @@ export interface NatsSubscription {
 
 /** The part of a connection of `@nats-io/transport-node` 3 or `nats` 2 that is used here. */
 export interface NatsConnection {
-  readonly info?: { readonly cluster?: string | undefined; readonly version?: string } | undefined
+  readonly info?:
+    | {
+        readonly cluster?: string | undefined
+        readonly version?: string
+        readonly max_payload?: number
+      }
+    | undefined
   publish(subject: string, data: string, options?: { reply: string }): void
   request(
     subject: string,

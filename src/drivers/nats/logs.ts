@@ -20,6 +20,7 @@ import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups
 import type { NatsClient } from './client.ts'
 import { decodeEnvelope, encodeEnvelope, encodePlain } from './envelope.ts'
 import { permissionError } from './errors.ts'
+import { pendingReadsOf } from './pending-reads.ts'
 import {
   durability,
   type NatsStreams,
@@ -30,9 +31,9 @@ import {
   type StreamSettings,
 } from './streams.ts'
 
-/** The limit of concurrent requests for one partition, and the size at which a page ends. */
+/** The limit of concurrent requests for one partition, and their number while the size of its messages is unknown. */
 const windowMax = 64
-const pageBytes = 1024 * 1024
+const firstWindow = 4
 /** The window for duplicates is not used, and must not be longer than the shortest `retainMs`. */
 const fixedConfig: StreamSettings = { allow_direct: true, duplicate_window: 1_000 * nanosPerMs }
 
@@ -67,6 +68,9 @@ export function natsLogs(
   isPlain: boolean,
 ): OffsetLog {
   const { connection } = client
+  const pending = pendingReadsOf(connection)
+  /** By stream, the average size of the messages that were read last. */
+  const sizes = new Map<string, number>()
   const encode = isPlain ? encodePlain : encodeEnvelope
   const streamFor = (log: string, partition: number) => streams.named(log, `log-${partition}`)
   const changeSubject = (log: string): string => streams.named(log, 'changes').subject
@@ -93,22 +97,25 @@ export function natsLogs(
   }
 
   async function readPage(log: string, request: OffsetRequest): Promise<OffsetPage> {
-    const { partition, offset, limit } = request
+    const { partition, offset, limit, sizeMax } = request
     const stream = streamFor(log, partition)
-    const last = await streams.message(stream, 'last')
+    const last = await pending.run(1, () => streams.message(stream, 'last'))
     if (last && last.sequence < offset) requireWithinLog(log, request, await readBounds(stream))
     const page: StreamMessage[] = []
     let next = offset
-    for (
-      let bytes = 0;
-      last && next < last.sequence && page.length < limit && bytes < pageBytes;
-    ) {
-      const fitting = Math.ceil(pageBytes / ((page.at(-1) ?? last).data.length + 1))
+    for (let bytes = 0; last && next < last.sequence && page.length < limit && bytes < sizeMax; ) {
+      const size = sizes.get(stream.name)
+      const fitting = size === undefined ? firstWindow : Math.ceil((sizeMax - bytes) / size)
       const count = Math.min(windowMax, fitting, limit - page.length, last.sequence - next)
-      const run = next + 1 === last.sequence ? [last] : await readWindow(stream, next + 1, count)
+      const run =
+        next + 1 === last.sequence
+          ? [last]
+          : await pending.run(count, () => readWindow(stream, next + 1, count))
       // A gap begins a page of its own, which reports it.
       if (run.length === 0 || (page.length > 0 && run[0]?.sequence !== next + 1)) break
+      sizes.set(stream.name, run.reduce((sum, { data }) => sum + data.length + 1, 0) / run.length)
       for (const message of run) {
+        if (bytes >= sizeMax) break
         page.push(message)
         bytes += message.data.length
         next = message.sequence

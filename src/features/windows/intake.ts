@@ -4,6 +4,7 @@
  */
 import type { LogStore, Position, StoredEntry } from '../../core/ports/log-store.ts'
 import type { RecordStore } from '../../core/ports/record-store.ts'
+import { sizeOfMessages } from '../../core/primitives/calls/read-ahead.ts'
 import { batchSize, chooseNext } from './alignment.ts'
 import { countEntries } from './events.ts'
 import { pageMax } from './outputs.ts'
@@ -21,6 +22,11 @@ import {
 
 /** A page with this many entries is taken as a sign that more are waiting. */
 const backlogMin = 100
+/** What one round reads of all partitions together, in characters, and of one at most. */
+const roundSize = 8_000_000
+const pageSizeMax = 1_000_000
+/** The most partitions that are opened at a time. Each reads its recent entries again. */
+const openingMax = 16
 /** Silence is committed this many times within `quietMs`, so a crash loses little of it. */
 const silenceCommits = 10
 
@@ -59,6 +65,10 @@ interface Partition extends SourcePartition {
   hasEvents: boolean
 }
 
+/** An engine may count bytes, of which a character has up to three. */
+const mayBeFull = (entries: readonly StoredEntry[], sizeMax: number): boolean =>
+  3 * sizeOfMessages(entries) >= sizeMax
+
 const newRound = { isHeldBack: false, isAtEnd: false, hasEntries: false, hasEvents: false }
 
 /** Returns a function that reads one round. After an error, the state must not be stored. */
@@ -93,11 +103,14 @@ export async function createIntake(
   }
 
   async function openNewPartitions(): Promise<void> {
-    const known = partitions.length
-    const length = Math.max(await countPartitions(log), cursors.length) - known
-    partitions.push(
-      ...(await Promise.all(Array.from({ length }, (_, index) => open(known + index)))),
-    )
+    const count = Math.max(await countPartitions(log), cursors.length)
+    while (partitions.length < count) {
+      const known = partitions.length
+      const length = Math.min(openingMax, count - known)
+      partitions.push(
+        ...(await Promise.all(Array.from({ length }, (_, index) => open(known + index)))),
+      )
+    }
   }
 
   await openNewPartitions()
@@ -111,17 +124,18 @@ export async function createIntake(
   async function read(partition: Partition): Promise<void> {
     const { number, hasEntries, hasEvents } = partition
     Object.assign(partition, newRound)
-    if (partition.buffered() >= pageMax) return
+    const sizeMax = Math.min(pageSizeMax, Math.ceil(roundSize / partitions.length))
+    if (partition.buffered() >= pageMax || partition.bufferedSize() >= sizeMax) return
     // A steady flow of entries without a time never gives an empty page, so the page is compared with the partition's end.
     const end =
       hasEntries && !hasEvents ? await logs.read(log, number, 'newest', { limit: 1 }) : undefined
-    const { entries, next, missed, isHeldBack = false } = await partition.read()
+    const { entries, next, missed, isHeldBack = false } = await partition.read(sizeMax)
     if (missed) node.observer.event('entriesMissed', { group: `${log}.${name}`, partition: number })
     if (entries.length > 0) partition.receivedAtMs = clock.monotonicMs()
     const hasReached = end !== undefined && !end.isHeldBack && next >= end.next
     partition.isAtEnd = entries.length === 0 ? !isHeldBack : hasReached
     partition.isHeldBack = isHeldBack
-    partition.hasBacklog = entries.length >= backlogMin
+    partition.hasBacklog = entries.length >= backlogMin || mayBeFull(entries, sizeMax)
   }
 
   async function take(partition: Partition, count: number): Promise<void> {
@@ -155,7 +169,10 @@ export async function createIntake(
     for (let count = 0; ; ) {
       const active = partitions.filter((partition) => !isIdle(partition))
       const next = chooseNext(active, progressMs, 2 * windows.size() > windowsMax)
-      if (next === undefined) return { count, hasMore: count >= backlogMin }
+      if (next === undefined) {
+        const hasBacklog = count > 0 && partitions.some((partition) => partition.hasBacklog)
+        return { count, hasMore: count >= backlogMin || hasBacklog }
+      }
       const length = Math.min(size, next.buffered())
       if (windows.size() + length > windowsMax) {
         // A live run would have closed these windows before it got the next events.

@@ -3,6 +3,7 @@
  * outbox has sent it twice. A commit has no ids, only the position from which the next process reads them again.
  */
 import type { LogPage, LogStore, Position, StoredEntry } from '../../core/ports/log-store.ts'
+import { sizeOfMessages } from '../../core/primitives/calls/read-ahead.ts'
 import { pageMax, readPagesAfter } from './outputs.ts'
 
 export interface Cursor {
@@ -14,8 +15,10 @@ export interface Cursor {
 
 export interface SourcePartition {
   /** Adds the next page to the buffer. */
-  read(): Promise<LogPage>
+  read(sizeMax: number): Promise<LogPage>
   buffered(): number
+  /** In characters. */
+  bufferedSize(): number
   /** Advances the cursor past this many entries of the buffer, and returns them without duplicates. */
   take(count: number): StoredEntry[]
 }
@@ -50,19 +53,23 @@ export async function openSourcePartition(
   if (cursor.after !== 'oldest') await reloadRecentIds()
 
   const buffer: StoredEntry[] = []
+  let bufferedSize = 0
   let readAfter = cursor.after
 
   return {
-    async read() {
-      const page = await store.read(log, partition, readAfter, { limit: pageMax })
+    async read(sizeMax) {
+      const page = await store.read(log, partition, readAfter, { limit: pageMax, sizeMax })
+      bufferedSize += sizeOfMessages(page.entries)
       buffer.push(...page.entries)
       readAfter = page.next
       if (buffer.length === 0) cursor.after = readAfter
       return page
     },
     buffered: () => buffer.length,
+    bufferedSize: () => bufferedSize,
     take(count) {
       const entries = buffer.splice(0, count)
+      bufferedSize -= sizeOfMessages(entries)
       cursor.after = buffer.length === 0 ? readAfter : (entries.at(-1) as StoredEntry).position
       return entries.filter(({ id, position }) => {
         const { size } = newer

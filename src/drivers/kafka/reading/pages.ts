@@ -110,11 +110,11 @@ async function readRound(
   const responses = await fetchFrom(cluster, topic, from, { waitMs: 0, bytes })
   let hasMoved = false
   for (const read of round) {
-    const { partition, offset, limit } = read
+    const { partition, offset, limit, sizeMax } = read
     const fetched = responses.get(partition)
     if (fetched === undefined) continue
     const range = toEntryRange(partition, offset, fetched)
-    const { entries, next } = ahead.keep(topic, partition, range, limit)
+    const { entries, next } = ahead.keep(topic, partition, range, limit, sizeMax)
     hasMoved ||= next > offset
     read.entries = entries
     read.offset = next
@@ -129,7 +129,10 @@ async function advance(
   topic: string,
   round: readonly PartitionRead[],
 ): Promise<void> {
-  const bytes = Math.max(...round.map(({ limit }) => limit)) * bytesPerEntry
+  const bytes = Math.max(
+    bytesPerEntry,
+    ...round.map(({ limit, sizeMax }) => Math.min(limit * bytesPerEntry, sizeMax)),
+  )
   if (await readRound(cluster, ahead, topic, round, bytes)) return
   const stuck = round.filter(({ isDone }) => !isDone)
   if (stuck.length === 0) return
@@ -149,7 +152,7 @@ export async function readPages(
   requests: readonly OffsetRequest[],
 ): Promise<readonly OffsetPage[]> {
   const reads = requests.map((read): PartitionRead => {
-    const cached = ahead.take(topic, read.partition, read.offset, read.limit)
+    const cached = ahead.take(topic, read.partition, read.offset, read.limit, read.sizeMax)
     const { entries = [], next = read.offset } = cached ?? {}
     return { ...read, offset: next, entries, missed: false, isDone: cached !== undefined }
   })

@@ -2,15 +2,28 @@
  * Caches the records that a fetch returned beyond the requested page. Kafka sends whole batches of up to thousands of records,
  * which each page would otherwise download again.
  */
+import { sizeOfMessage } from '../../../core/primitives/calls/read-ahead.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import type { OffsetEntry } from '../../shared/logs/offset-log.ts'
 import type { EntryRange } from '../record-codec.ts'
 
 export interface ReadAhead {
   /** The next page, if an earlier one ended at this offset and the rest was kept. */
-  take(topic: string, partition: number, offset: number, limit: number): EntryRange | undefined
+  take(
+    topic: string,
+    partition: number,
+    offset: number,
+    limit: number,
+    pageSize?: number,
+  ): EntryRange | undefined
   /** @returns the first page of what was fetched. */
-  keep(topic: string, partition: number, fetched: EntryRange, limit: number): EntryRange
+  keep(
+    topic: string,
+    partition: number,
+    fetched: EntryRange,
+    limit: number,
+    pageSize?: number,
+  ): EntryRange
   clear(): void
 }
 
@@ -24,13 +37,18 @@ interface CachedRange extends EntryRange {
 const sizeMax = 32 * 1024 * 1024
 /** Counted from the last page. A slower reader fetches again, which is cheap at that rate. */
 const cacheTtlMs = 10_000
-const entryOverhead = 200
 
-const sizeOf = ({ entry }: OffsetEntry): number =>
-  Object.values(entry.headers ?? {}).reduce(
-    (sum, text) => sum + text.length,
-    entryOverhead + entry.body.length + (entry.key?.length ?? 0),
-  )
+const sizeOf = ({ entry }: OffsetEntry): number => sizeOfMessage(entry) + (entry.key?.length ?? 0)
+
+/** How many entries make a page that ends at `pageSize`. */
+function pageLength(entries: readonly OffsetEntry[], limit: number, pageSize: number): number {
+  let size = 0
+  for (const [index, entry] of entries.entries()) {
+    size += sizeOf(entry)
+    if (size >= pageSize || index + 1 === limit) return index + 1
+  }
+  return limit
+}
 
 export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
   const cache = new Map<string, CachedRange>()
@@ -55,18 +73,20 @@ export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
     prefix: string,
     { entries, next }: EntryRange,
     limit: number,
+    pageSize = Number.POSITIVE_INFINITY,
     knownSize?: number,
   ): EntryRange {
-    const last = entries[limit - 1]
-    if (last === undefined || entries.length === limit) return { entries, next }
-    const page = { entries: entries.slice(0, limit), next: last.offset + 1 }
+    const length = pageLength(entries, limit, pageSize)
+    const last = entries[length - 1]
+    if (last === undefined || entries.length === length) return { entries, next }
+    const page = { entries: entries.slice(0, length), next: last.offset + 1 }
     // A single entry is a probe, as for `stats`: no next page follows.
     if (limit === 1) return page
     const key = prefix + page.next
     const size = knownSize ?? entries.reduce((sum, entry) => sum + sizeOf(entry), 0)
     remove(key)
     cache.set(key, {
-      entries: entries.slice(limit),
+      entries: entries.slice(length),
       next,
       size,
       untilMs: clock.monotonicMs() + cacheTtlMs,
@@ -77,13 +97,14 @@ export function readAhead(clock: Pick<Clock, 'monotonicMs'>): ReadAhead {
   }
 
   return {
-    take(topic, partition, offset, limit) {
+    take(topic, partition, offset, limit, pageSize) {
       trim()
       const prefix = `${topic}/${partition}/`
       const cached = remove(prefix + offset)
-      return cached && split(prefix, cached, limit, cached.size)
+      return cached && split(prefix, cached, limit, pageSize, cached.size)
     },
-    keep: (topic, partition, fetched, limit) => split(`${topic}/${partition}/`, fetched, limit),
+    keep: (topic, partition, fetched, limit, pageSize) =>
+      split(`${topic}/${partition}/`, fetched, limit, pageSize),
     clear() {
       cache.clear()
       total = 0

@@ -103,10 +103,11 @@ export function mysqlLogEntries({
       return positions
     },
     async read(log, requests) {
-      const requestRows = requests.map(({ partition, after, limit }) => [
+      const requestRows = requests.map(({ partition, after, limit, sizeMax }) => [
         partition,
         Number(after),
         limit,
+        sizeMax,
       ])
       return logs.use(log, async (handle) => {
         const resultSets = await handle.call<unknown[]>(

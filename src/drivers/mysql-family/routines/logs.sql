@@ -91,7 +91,9 @@ create procedure if not exists holdfast_log_read(
   in_questions longtext character set utf8mb4 collate utf8mb4_0900_bin
 ) modifies sql data sql security invoker
 begin
-  declare page_max int;
+  declare page_end, page_end_max, page_size, step_size bigint;
+  declare step int;
+  declare is_near_end boolean;
   declare exit handler for sqlexception begin rollback; resignal; end;
 
   set transaction isolation level read committed;
@@ -101,11 +103,15 @@ begin
     declare one_p int;
     declare one_a bigint;
     declare one_l int;
+    declare one_s int;
+    declare one_newest bigint;
     declare one_is_over boolean default false;
     declare one_cursor cursor for
-      select q.*
+      select q.*, p.newest
       from json_table(
-        in_questions, '$[*]' columns (n for ordinality, p int path '$[0]', a bigint path '$[1]', l int path '$[2]')
+        in_questions, '$[*]' columns (
+          n for ordinality, p int path '$[0]', a bigint path '$[1]', l int path '$[2]', s int path '$[3]'
+        )
       ) as q
       straight_join holdfast_log_partition p on p.log = in_log and p.part = q.p
       where p.newest > q.a;
@@ -113,15 +119,35 @@ begin
     one_loop: loop
       begin
         declare continue handler for not found set one_is_over = true;
-        fetch one_cursor into one_n, one_p, one_a, one_l;
+        fetch one_cursor into one_n, one_p, one_a, one_l, one_s, one_newest;
       end;
       if one_is_over then leave one_loop; end if;
-      set page_max = one_l;
+      -- `length` reads the whole body, so the end of the page is found in steps. They grow while the entries are small.
+      set page_end = one_newest;
+      if one_newest > one_a + 1 then
+        select coalesce(min(seq) - 1, one_newest) into page_end
+          from holdfast_log_entry force index (primary) where log = in_log and part = one_p and seq > one_a;
+      end if;
+      set page_end_max = least(one_newest, page_end + one_l), page_size = 0, step = 4, is_near_end = false;
+      while page_end < page_end_max and page_size < one_s do
+        set step = least(step, page_end_max - page_end);
+        select coalesce(sum(length(body) + coalesce(length(headers), 0)), 0) into step_size
+          from holdfast_log_entry force index (primary)
+          where log = in_log and part = one_p and seq > page_end and seq <= page_end + step;
+        if step > 1 and page_size + step_size > one_s then
+          set step = greatest(1, step div 4), is_near_end = true;
+        else
+          set page_end = page_end + step, page_size = page_size + step_size;
+          if not is_near_end then
+            set step = greatest(1, least(one_l, (one_s - page_size) * step div (step_size + 1)));
+          end if;
+        end if;
+      end while;
       select one_n - 1 as question;
       select seq, appended, id, lane, headers, body
         from holdfast_log_entry force index (primary)
-        where log = in_log and part = one_p and seq > one_a
-        order by seq limit page_max;
+        where log = in_log and part = one_p and seq > one_a and seq <= page_end
+        order by seq;
     end loop;
     close one_cursor;
   end;

@@ -16,13 +16,13 @@ import type { LogSpan } from '../../shared/logs/record-groups.ts'
 import { decodeWithSubject } from '../envelope.ts'
 import { ifPermitted } from '../errors.ts'
 import { offsetAt, serverTimeOf, toBounds } from '../logs.ts'
+import type { PendingReads } from '../pending-reads.ts'
 import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
 import type { Destination } from './destination.ts'
 import { covers } from './subjects.ts'
 
-/** The limit of concurrent requests, and the size at which a page ends. */
+/** The limit of concurrent requests. */
 const windowMax = 64
-const pageBytes = 1024 * 1024
 /** Other programs do not announce their messages. */
 const pollMs = 250
 
@@ -36,6 +36,7 @@ function spanOf({ created, state }: StreamInfo): LogSpan {
 
 export function existingLog(
   streams: NatsStreams,
+  pending: PendingReads,
   timers: Timers,
   external: Destination,
 ): Omit<OffsetLog, 'capabilities'> {
@@ -49,31 +50,28 @@ export function existingLog(
       (subjects.length > 0 && subjects.every((subject) => covers(stream.subject, subject))))
 
   async function readPage(log: string, request: OffsetRequest): Promise<OffsetPage> {
-    const { offset, limit } = request
+    const { offset, limit, sizeMax } = request
     const info = await external.info()
     const bounds = toBounds(info)
     lastSpan = spanOf(info)
     requireWithinLog(log, request, bounds)
     const page: StreamMessage[] = []
     let next = Math.max(offset, bounds.first)
-    for (
-      let bytes = 0, width = 1;
-      next < bounds.end && page.length < limit && bytes < pageBytes;
-    ) {
+    for (let bytes = 0, width = 1; next < bounds.end && page.length < limit && bytes < sizeMax; ) {
       // Each request finds the first match from its sequence on, so together they skip none.
       const length = Math.min(width, limit - page.length, bounds.end - next)
-      const pending = Array.from({ length }, (_, index) =>
-        streams.message(stream, next + 1 + index),
-      )
+      const readAt = (_: unknown, index: number) => streams.message(stream, next + 1 + index)
+      const messages = await pending.run(length, () => Promise.all(Array.from({ length }, readAt)))
       const before = page.length
-      for (const message of await Promise.all(pending)) {
+      for (const message of messages) {
+        if (bytes >= sizeMax) break
         if (message === undefined || message.sequence > bounds.end) next = bounds.end
         if (message === undefined || message.sequence <= next) continue
         page.push(message)
         bytes += message.data.length
         next = message.sequence
       }
-      const fitting = Math.ceil((pageBytes * page.length) / (bytes + 1))
+      const fitting = Math.ceil((sizeMax * page.length) / (bytes + 1))
       width = Math.max(1, Math.min(windowMax, 2 * (page.length - before), fitting))
     }
     const entries = page.map((message) => ({

@@ -11,6 +11,7 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import type { NatsClient } from '../client.ts'
 import type { PullSource } from '../durables.ts'
+import { pendingReadsOf } from '../pending-reads.ts'
 import type { Stream } from '../streams.ts'
 import { type AckAction, acknowledgements, type InFlightMessage } from './acknowledgements.ts'
 import { type PulledMessage, pull } from './pull.ts'
@@ -47,9 +48,10 @@ const sidePollMs = 250
 const backoff = { baseMs: 20, capMs: 1_000, jitter: 'equal' } as const
 
 export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
-  const { client, stream, inFlightMax } = options
+  const { client, stream, inFlightMax, takeLimit } = options
   const { clock, timers, random } = options.runtime
   const inFlight = new Map<string, InFlightMessage>()
+  const pending = pendingReadsOf(client.connection)
   const changed = notifier(timers)
   const stopping = new AbortController()
   const ended = new AbortController()
@@ -98,12 +100,22 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
     return sources
   }
 
+  function pullCount(): number {
+    const free = Math.min(pullMax, capacity())
+    if (takeLimit === undefined || free <= 0) return free
+    const held = inFlight.size - unconfirmed
+    const count = takeLimit.reserve({ free, inFlight: held, responseSizeMax: pending.pullBytes() })
+    // A pull may wait for seconds, and `pending` bounds all pulls together.
+    takeLimit.release()
+    return count
+  }
+
   /** @returns The number of messages received, or `undefined` if no pull was sent. */
   async function pullFrom(source: PullSource, waitMs: number): Promise<number | undefined> {
     const { signal } = stopping
     await client.nextTick() // one pull for the capacity freed in a turn
     changed.clear()
-    const count = Math.min(pullMax, capacity())
+    const count = pullCount()
     const sentMs = clock.monotonicMs()
     const arrived = (message: PulledMessage): void => accept(message, sentMs)
     if (signal.aborted) return undefined
@@ -197,7 +209,9 @@ export function streamConsumer(options: StreamConsumerOptions): StreamConsumer {
   }
 
   async function run(): Promise<void> {
+    const removePuller = pending.addPuller()
     await pullLoop()
+    removePuller()
     while (inFlight.size > 0) await changed.wait()
     ended.abort()
   }

@@ -14,6 +14,7 @@ import type { PullSource } from '../durables.ts'
 import { permissionError } from '../errors.ts'
 import { deliveredBlock, headerPairs } from '../headers.ts'
 import { apiPrefixOf } from '../jetstream.ts'
+import { pendingReadsOf } from '../pending-reads.ts'
 import { nanosPerMs, type StreamMessage } from '../streams.ts'
 
 export interface PulledMessage extends StreamMessage {
@@ -33,8 +34,6 @@ export interface PullRequest {
   arrived(message: PulledMessage): void
 }
 
-/** The server drops a connection that has 64 MB pending. */
-const bytesMax = 16 * 1024 * 1024
 const graceMs = 2_000
 /** The statuses for no messages and for a pull that timed out. */
 const emptyStatuses = [404, 408]
@@ -75,6 +74,7 @@ export async function pull(
   const stops = [client.onChange(ended.notify), client.onRefusal(subject, endWith)]
   try {
     const time = waitMs > 0 ? { expires: Math.ceil(waitMs * nanosPerMs) } : { no_wait: true }
+    const bytesMax = pendingReadsOf(client.connection).pullBytes()
     const body = { batch: count, max_bytes: Math.min(bytesMax, source.bytesMax), ...time }
     client.connection.publish(subject, JSON.stringify(body), { reply: inbox })
     await ended.wait({ timeoutMs: waitMs + graceMs, signal })

@@ -47,13 +47,13 @@ export function postgresLogEntries(
       return stored.map(formatPosition).sort()
     },
     async read(log, requests) {
-      const requestRows = requests.map(({ partition, after, limit }, index) => {
-        return { n: index, p: partition, ...parsePosition(after), l: limit }
+      const requestRows = requests.map(({ partition, after, limit, sizeMax }, index) => {
+        return { n: index, p: partition, ...parsePosition(after), l: limit, s: sizeMax }
       })
       const rows = await names.query<EntryRow>(log, logStatements.read, [
         JSON.stringify(requestRows),
       ])
-      return requests.map(({ after, limit }, index) => {
+      return requests.map(({ after, limit, sizeMax }, index) => {
         const pageRows = rows.filter(({ question }) => question === index)
         const entries = pageRows.filter(({ xid }) => xid !== null).map(parseEntry)
         entries.sort((a, b) => (a.position < b.position ? -1 : 1))
@@ -63,7 +63,7 @@ export function postgresLogEntries(
           next: entries.at(-1)?.position ?? after,
           missed: pageRows[0]?.missed ?? false,
           isHeldBack,
-          isLast: entries.length < limit && !isHeldBack,
+          isLast: entries.length < limit && !isHeldBack && bytesAtMost(pageRows) < sizeMax,
         }
       })
     },
@@ -109,6 +109,10 @@ interface EntryRow extends PositionRow {
   readonly headers: string | null
   readonly body: string
 }
+
+/** A character has up to three bytes. */
+const bytesAtMost = (rows: readonly EntryRow[]): number =>
+  3 * rows.reduce((sum, row) => sum + (row.body?.length ?? 0) + (row.headers?.length ?? 0), 0)
 
 const formatPosition = ({ xid, number }: PositionRow): Position =>
   `${xid.padStart(20, '0')}-${number.padStart(19, '0')}`

@@ -13,8 +13,8 @@
 -- Postgres could otherwise use the index on time, and visit the whole partition.
 --
 -- In the JSON, `n` is the request's index, `p` the partition, `x` and `m` the transaction and number after which to
--- read, and `l` the limit. A request gets a row without an entry if its page is empty, or stops at an entry that is
--- held back.
+-- read, `l` the limit and `s` the size at which the page ends. A request gets a row without an entry if its page is
+-- empty, or stops at an entry that is held back. `octet_length` does not read a value that is stored out of line.
 create or replace function holdfast_log_read(in_log int, questions json, shift bigint)
 returns table (
   question int, is_held_back boolean, missed boolean, xid text, number text, appended_ms float8, id text, key text,
@@ -29,16 +29,18 @@ begin
   return query
     select q.n, coalesce(e.xid >= seen, false), coalesce((r.removed_xid, r.removed_number) > (q.x, q.m), false),
       visible.*
-    from json_to_recordset(questions) as q (n int, p int, x xid8, m bigint, l int)
+    from json_to_recordset(questions) as q (n int, p int, x xid8, m bigint, l int, s int)
     left join lateral (select * from holdfast_log_partition r where r.log = in_log and r.partition = q.p limit 1) r
       on true
     left join lateral (
-      select o.*, lag(o.xid) over (order by o.xid, o.number rows current row) as previous
+      select o.*, lag(o.xid) over earlier as previous,
+        sum(octet_length(o.body) + coalesce(octet_length(o.headers), 0)) over earlier as size_before
       from holdfast_log_entry o
       where o.log = in_log and o.partition = q.p and (o.xid, o.number) > (q.x, q.m)
+      window earlier as (order by o.xid, o.number rows between unbounded preceding and 1 preceding)
       order by o.xid, o.number limit q.l
     ) e on e.previous is null
-      or e.previous < seen
+      or (e.previous < seen and e.size_before < q.s)
     left join lateral (
       select e.xid::text, e.number::text, date_part('epoch', e.appended) * 1000, e.id, e.key, e.headers, e.body
       where e.xid < seen

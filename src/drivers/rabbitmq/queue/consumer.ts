@@ -51,7 +51,7 @@ const isUncountedRetry = (how: Settlement): boolean =>
 
 export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   requireReceive(options, options.capabilities)
-  const { runtime, inFlightMax, receiver, closed, queue } = options
+  const { runtime, inFlightMax, receiver, closed, queue, takeLimit } = options
   const { clock, timers, random } = runtime
   const name = queue.topology.consumed().queue
   /** The messages that the receiver is handling, by receipt. */
@@ -77,6 +77,8 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
   const consuming = options.outages(`the consumer of the RabbitMQ queue "${name}"`)
   let current: Subscription | undefined
   let isTopUpDeferred = false
+  /** What `takeLimit` has allowed so far. */
+  let prefetch = takeLimit === undefined ? inFlightMax : 0
   const stopped = new Promise<undefined>((resolve) => {
     over.addEventListener('abort', () => resolve(undefined), { once: true })
   })
@@ -112,6 +114,7 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     if (over.aborted || needsCopy) void settle(entry, uncountedRetry)
     else if (canDeliver() && isReady(entry) && !waiting.some(isReady)) deliver(entry)
     else waiting.push(entry)
+    if (prefetch < inFlightMax) topUp()
   }
 
   function isReady({ received }: PendingDelivery): boolean {
@@ -155,6 +158,15 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
     }
   }
 
+  /** The prefetch count cannot be lowered, and each increase costs a further consumer, so it at least doubles. */
+  function growPrefetch(): void {
+    if (takeLimit === undefined || prefetch === inFlightMax) return
+    const inFlight = Math.min(delivered.size, inFlightMax)
+    const allowed = inFlight + takeLimit.reserve({ free: inFlightMax - inFlight, inFlight })
+    takeLimit.release()
+    if (allowed >= Math.min(2 * prefetch, inFlightMax)) prefetch = allowed
+  }
+
   /** Lost deliveries use capacity until they are settled. The current channel may then prefetch more. */
   function topUp(): void {
     if (isTopUpDeferred) return
@@ -169,7 +181,8 @@ export function rabbitmqConsumer(options: ConsumerOptions): Consumer {
       if (over.aborted || current === undefined) return
       let lost = 0
       for (const { from } of delivered.values()) lost += from === current ? 0 : 1
-      current.raisePrefetch(inFlightMax - lost)
+      growPrefetch()
+      current.raisePrefetch(prefetch - lost)
       current.setExtraPrefetch(Math.min(held.size, heldMax))
     })
   }

@@ -59,7 +59,11 @@ export function redisLogEntries(
 
   async function read(log: string, requests: readonly PageRequest[]): Promise<PageResponse[]> {
     const scriptKeys = requests.map(({ partition }) => keys.stream(log, partition))
-    const values = requests.flatMap(({ after, limit }) => [toStreamId(after), limit])
+    const values = requests.flatMap(({ after, limit, sizeMax }) => [
+      toStreamId(after),
+      limit,
+      sizeMax,
+    ])
     const pages = (await script(
       readScript,
       scriptKeys,

@@ -33,11 +33,26 @@ end
 redis.pcall('PUBLISH', ARGV[1], 'e ' .. table.concat(list, ','))
 return positions`
 
-/** KEYS: the stream of each request. ARGV: for each, the id after which to read and the maximum number of entries. */
+/**
+ * KEYS: the stream of each request. ARGV: for each, the id after which to read, the maximum number of entries, and the size at
+ * which the page ends. XRANGE copies all that it returns, so a few entries are read first to learn their size.
+ */
 export const readScript: string = `
 local pages = {}
 for at, key in ipairs(KEYS) do
-  pages[at] = redis.call('XRANGE', key, '(' .. ARGV[2 * at - 1], '+', 'COUNT', ARGV[2 * at])
+  local after, limit, sizeMax = ARGV[3 * at - 2], tonumber(ARGV[3 * at - 1]), tonumber(ARGV[3 * at])
+  local page, length, size, count = {}, 0, 0, math.min(4, limit)
+  while count > 0 do
+    local entries = redis.call('XRANGE', key, '(' .. after, '+', 'COUNT', count)
+    for _, entry in ipairs(entries) do
+      if size >= sizeMax then break end
+      length, size, after = length + 1, size + #entry[2][4], entry[1]
+      page[length] = entry
+    end
+    if #entries < count then break end
+    count = math.min(limit - length, math.ceil((sizeMax - size) * length / size))
+  end
+  pages[at] = page
 end
 return pages`
 

@@ -5,6 +5,7 @@
 import type { GroupBacklog } from '../../../core/ports/log-store.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import { type HolderCheckpoint, type LogEngine, oldestPosition } from './log-engine.ts'
+import { peekPages } from './log-reader.ts'
 
 /** A registration is repeated, because the engine may have lost it. */
 const registerEveryMs = 60_000
@@ -45,18 +46,21 @@ export async function readBacklogs(
   log: string,
 ): Promise<readonly GroupBacklog[]> {
   const slowest = [...slowestHolders((await engine.holders?.checkpoints(log)) ?? []).values()]
-  if (slowest.length === 0) return []
-  const requests = slowest.map(({ partition, position = oldestPosition }) => ({
-    partition,
-    after: position,
-    limit: 1,
-  }))
-  const pages = await engine.read(log, requests)
-  return slowest.flatMap(({ group, partition, position }, index) => {
-    const page = pages[index]
-    const first = page?.entries[0]
-    if (page === undefined || first === undefined) return []
-    const missed = page.missed && position !== undefined
-    return { group, partition, unreadSinceMs: first.appendedAtMs, missed }
-  })
+  return peekPages(
+    slowest,
+    (batch) =>
+      engine.read(
+        log,
+        batch.map(({ partition, position = oldestPosition, limit, sizeMax }) => {
+          return { partition, after: position, limit, sizeMax }
+        }),
+      ),
+    ({ entries: [first], missed }, { group, partition, position }) =>
+      first && {
+        group,
+        partition,
+        unreadSinceMs: first.appendedAtMs,
+        missed: missed && position !== undefined,
+      },
+  )
 }

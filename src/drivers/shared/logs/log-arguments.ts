@@ -51,7 +51,8 @@ export function requirePartition(partition: number, { partitions }: LogShape): v
   requireInteger('partition', partition, 0, partitions - 1)
 }
 
-export function requireReadPage({ limit, waitMs = 0 }: ReadPage): void {
+export function requireReadPage({ limit, sizeMax = 1, waitMs = 0 }: ReadPage): void {
+  requireInteger('sizeMax', sizeMax, 1, 100_000_000)
   requireInteger('limit', limit, 1, 1_000)
   requireInteger('waitMs', waitMs, 0, 30_000)
 }

@@ -106,6 +106,8 @@ export interface PageRequest {
   readonly partition: number
   readonly after: Position
   readonly limit: number
+  /** As in `ReadPage`. */
+  readonly sizeMax: number
 }
 
 export interface PageResponse extends LogPage {

@@ -4,7 +4,12 @@
  */
 import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { isHoldfastError, outcomeOf, UnavailableError } from '../../../core/errors/errors.ts'
-import type { Position, ReadPage, StoredEntry } from '../../../core/ports/log-store.ts'
+import type {
+  PageAdmission,
+  Position,
+  ReadPage,
+  StoredEntry,
+} from '../../../core/ports/log-store.ts'
 import { createBatcher } from '../../../core/primitives/calls/batcher.ts'
 import { notifier, subscribers } from '../../../core/runtime/notifier.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
@@ -18,6 +23,12 @@ const heldBackMsMin = 5
 const heldBackMsMax = 1_000
 /** A read that is held back for this long ends, so that its caller can report the cause. */
 const stalledAfterMs = 10_000
+
+const pageSizeDefault = 1024 * 1024
+/** For a poll without a notification. It seldom finds entries, so it needs no admission. */
+const quietPageSize = 16 * 1024
+/** The most partitions in one request. */
+const batchMax = 64
 
 export type ReadPartition = (
   partition: number,
@@ -44,7 +55,7 @@ export function createLogReader(options: {
   const ends = new Map<number, KnownEnd>()
   const readPage = createBatcher<PageRequest, PageResponse>({
     defer: timers.defer,
-    sizeMax: 64,
+    sizeMax: batchMax,
     inFlightMax: 8,
     send: (requests) => engine.read(log, requests).then(withoutMoveHeaders, throwNotApplied),
   })
@@ -75,8 +86,12 @@ export function createLogReader(options: {
     return page
   }
 
-  return async (partition, start, { limit, waitMs = 0, signal }) => {
-    if (waitMs === 0) return readPage({ partition, after: start, limit })
+  return async (partition, start, options) => {
+    const { limit, sizeMax = pageSizeDefault, admission, waitMs = 0, signal } = options
+    if (waitMs === 0) {
+      const request = { partition, after: start, limit, sizeMax }
+      return (await admit(admission, request, readPage)) ?? emptyPage(start)
+    }
     const endMs = clock.monotonicMs() + waitMs
     const changed = notifier(timers)
     notifications.listen()
@@ -100,18 +115,63 @@ export function createLogReader(options: {
           await changed.wait({ timeoutMs, signal })
           continue
         }
-        const page = await poll({ partition, after, limit }, polls)
+        const request = { partition, after, limit, sizeMax }
+        const page = await (admission && isQuiet && !end.isHeldBack
+          ? poll({ ...request, sizeMax: quietPageSize }, polls)
+          : admit(admission, request, (admitted) => poll(admitted, polls)))
         polls += 1
+        if (page === undefined) break
         if (page.entries.length > 0) return page
         heldSinceMs = page.isHeldBack ? (heldSinceMs ?? nowMs) : undefined
         if (nowMs - (heldSinceMs ?? nowMs) >= stalledAfterMs) return page
         after = page.next
       }
-      return { entries: [], next: after, missed: false }
+      return emptyPage(after)
     } finally {
       for (const stop of stops) stop()
     }
   }
+}
+
+const emptyPage = (next: Position): PageResponse => ({ entries: [], next, missed: false })
+
+/** @returns `undefined` if the read must end. */
+async function admit(
+  admission: PageAdmission | undefined,
+  request: PageRequest,
+  read: (request: PageRequest) => Promise<PageResponse>,
+): Promise<PageResponse | undefined> {
+  if (admission === undefined) return read(request)
+  const reserved = admission.reserve()
+  const sizeMax = typeof reserved === 'number' ? reserved : await reserved
+  if (sizeMax === 0) return undefined
+  let page: PageResponse | undefined
+  try {
+    page = await read({ ...request, sizeMax })
+    return page
+  } finally {
+    if (!page?.entries.length) admission.release()
+  }
+}
+
+/**
+ * Reads the first entry for each request, a batch at a time, and keeps only what `summarize` returns. One large entry of each
+ * of a thousand partitions would not fit in memory.
+ */
+export async function peekPages<Request, Page, Summary>(
+  requests: readonly Request[],
+  read: (requests: readonly (Request & { limit: 1; sizeMax: 1 })[]) => Promise<readonly Page[]>,
+  summarize: (page: Page, request: Request) => Summary | undefined,
+): Promise<Summary[]> {
+  const summaries: Summary[] = []
+  for (let first = 0; first < requests.length; first += batchMax) {
+    const batch = requests.slice(first, first + batchMax)
+    const pages = await read(batch.map((request) => ({ ...request, limit: 1, sizeMax: 1 })))
+    summaries.push(
+      ...pages.flatMap((page, index) => summarize(page, batch[index] as Request) ?? []),
+    )
+  }
+  return summaries
 }
 
 /** A stored header with the space-separated positions that an entry had on other engines. */

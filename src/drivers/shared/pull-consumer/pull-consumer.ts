@@ -22,6 +22,7 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { requireReceive, requireSettlement } from '../queue-arguments.ts'
 import { createHandover } from './handover.ts'
+import { largeMessages } from './large-messages.ts'
 
 export interface ExchangeRequest {
   readonly settlements: readonly SettledDelivery[]
@@ -82,6 +83,8 @@ interface PendingSettlement extends SettledDelivery {
 
 /** The most settlements, and the most messages, in one exchange. */
 const exchangeMax = 1_000
+/** Every engine ends a response at about this size. */
+const responseSizeMax = exchangeMax * largeMessages.bytesMin
 /** How long a lost wake-up can go unnoticed. */
 const idleWaitMsMax = 5_000
 /** The longest time without an exchange. A wait on a dead connection must not hide an outage. */
@@ -108,7 +111,7 @@ function shareTickEnd(defer: Runtime['timers']['defer']): () => Promise<void> {
 
 export function createPullConsumer(source: PullSource, options: PullConsumerOptions): Inflow {
   requireReceive(options, options.capabilities)
-  const { runtime, ttlMs, receiver, closed, outage } = options
+  const { runtime, ttlMs, receiver, closed, outage, takeLimit } = options
   const { clock, timers, random } = runtime
   const { defer } = timers
   const inFlight = new Map<string, InFlight>()
@@ -120,6 +123,8 @@ export function createPullConsumer(source: PullSource, options: PullConsumerOpti
   let postponed: PendingSettlement[] = []
   let isStopping = false
   let isWaiting = false
+  /** The last exchange asked for nothing, because the messages in flight fill the consumer's memory. */
+  let isMemoryFull = false
   let failures = 0
   let pollAtMs = Number.POSITIVE_INFINITY
   let validUntilMs = 0
@@ -164,16 +169,25 @@ export function createPullConsumer(source: PullSource, options: PullConsumerOpti
     for (const delivery of deliveries) receiver.delivered(delivery)
   }
 
+  /** @returns how many messages to take. */
+  function reserve(held: number): number {
+    const isTaking = !isStopping && !handover.isPaused()
+    const free = isTaking ? Math.max(0, Math.min(exchangeMax, inFlightMax - held)) : 0
+    const take = takeLimit?.reserve({ free, inFlight: held, responseSizeMax }) ?? free
+    isMemoryFull = take === 0 && free > 0
+    return take
+  }
+
   /** @returns whether another exchange should follow at once. */
   async function exchange(): Promise<boolean> {
     const settlements = pending.slice(0, exchangeMax)
-    const free = inFlightMax - inFlight.size + settlements.length
-    const take = isStopping || handover.isPaused() ? 0 : Math.max(0, Math.min(exchangeMax, free))
+    const take = reserve(inFlight.size - settlements.length)
     const sentMs = clock.monotonicMs()
     if (pollAtMs <= sentMs) pollAtMs = Number.POSITIVE_INFINITY
     const heldCount = [...inFlight.values()].filter(({ state }) => state !== 'gone').length
     const request = source.exchange({ settlements, take, inFlight: heldCount })
     const result = await (outage?.watch(request) ?? request)
+    takeLimit?.release()
     failures = 0
     outage?.recovered()
     if (!result.isAlive) {
@@ -222,7 +236,8 @@ export function createPullConsumer(source: PullSource, options: PullConsumerOpti
   }
 
   function waitForWork(): void {
-    if (isWaiting || isStopping || handover.isPaused() || inFlight.size >= inFlightMax) return
+    if (isWaiting || isStopping || handover.isPaused()) return
+    if (isMemoryFull || inFlight.size >= inFlightMax) return
     isWaiting = true
     const maxMs = Math.min(idleWaitMsMax, ttlMs)
     const onWake = (): void => {
@@ -242,6 +257,7 @@ export function createPullConsumer(source: PullSource, options: PullConsumerOpti
       try {
         if (await exchange()) continue
       } catch (error) {
+        takeLimit?.release()
         if (outcomeOf(error) === 'invalid') runtime.probe.note('exchange refused', errorText(error))
         failures += 1
         abandonIfExpired()

@@ -33,7 +33,7 @@ export function openPullConsumers(options: {
   const closed = sharedAbortController()
   const departures = new Set<Promise<void>>()
   return {
-    open(source, { inFlightMax, ttlMs, outage }, receiver) {
+    open(source, { inFlightMax, ttlMs, outage, takeLimit }, receiver) {
       if (closed.signal.aborted) throw new ClosedError('the queues were closed')
       let resolveLeft = (): void => {}
       const left = new Promise<void>((resolve) => {
@@ -50,6 +50,7 @@ export function openPullConsumers(options: {
         inFlightMax,
         ttlMs,
         outage,
+        takeLimit,
         receiver,
         closed: closed.signal,
       })

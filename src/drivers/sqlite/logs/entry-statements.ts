@@ -19,9 +19,18 @@ const APPEND = `
   SELECT ?1, ?2, p.last - ?3, ${now}, ?4, ?5, ?6, ?7
   FROM holdfast_log_partition p WHERE p.log = ?1 AND p.partition = ?2`
 
+const entrySize = 'length(CAST(e.body AS BLOB)) + coalesce(length(e.headers), 0)'
+
+/** ?4 is the most entries and ?5 the size at which the page ends. The recursion reads no body beyond that. */
 const READ = `
+  WITH RECURSIVE page (last, count, size) AS (
+    SELECT min(number) - 1, 0, 0 FROM holdfast_log_entry WHERE log = ?1 AND partition = ?2 AND number > ?3
+    UNION ALL
+    SELECT e.number, count + 1, size + ${entrySize}
+    FROM page CROSS JOIN holdfast_log_entry e ON e.log = ?1 AND e.partition = ?2 AND e.number = last + 1
+    WHERE count < ?4 AND size < ?5)
   SELECT number, appended_ms, id, key, headers, body FROM holdfast_log_entry
-  WHERE log = ?1 AND partition = ?2 AND number > ?3 ORDER BY number LIMIT ?4 + 0`
+  WHERE log = ?1 AND partition = ?2 AND number > ?3 AND number <= (SELECT max(last) FROM page) ORDER BY number`
 
 const BEFORE_FIRST = `
   SELECT before_first FROM holdfast_log_partition WHERE log = ?1 AND partition = ?2`
@@ -67,12 +76,12 @@ function columns({ id, key, headers, body }: LogEntry): (string | null)[] {
 /** Two statements, which read the number before the partition's first entry ever, and the page. */
 export function readStatements(
   log: number,
-  { partition, limit }: PageRequest,
+  { partition, limit, sizeMax }: PageRequest,
   after: number,
 ): readonly SqlStatement[] {
   return [
     { sql: BEFORE_FIRST, parameters: [log, partition] },
-    { sql: READ, parameters: [log, partition, after, limit] },
+    { sql: READ, parameters: [log, partition, after, limit, sizeMax] },
   ]
 }
 

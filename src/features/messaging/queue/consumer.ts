@@ -106,7 +106,8 @@ function createSubscription(config: ConsumerConfig, stopping: AbortSignal, outag
         return
       let current: Inflow | undefined
       subscription.held = trackInFlight(config, store.capabilities.delayMaxMs, () => current)
-      current = store.receive(queue.name, { inFlightMax, ttlMs, outage }, subscription.held)
+      const options = { inFlightMax, ttlMs, outage, takeLimit: subscription.held.takeLimit }
+      current = store.receive(queue.name, options, subscription.held)
       messageSource = current
     },
     end(): Promise<void> {

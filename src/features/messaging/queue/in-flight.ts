@@ -4,7 +4,14 @@
  */
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { LeaseLostError } from '../../../core/errors/errors.ts'
-import type { Delivery, Inflow, Receiver, Settlement } from '../../../core/ports/queue-store.ts'
+import type {
+  Delivery,
+  Inflow,
+  Receiver,
+  Settlement,
+  TakeLimit,
+} from '../../../core/ports/queue-store.ts'
+import { openReadAhead } from '../../../core/primitives/calls/read-ahead.ts'
 import { withJitterMs } from '../../../core/runtime/backoff.ts'
 import type { Clock } from '../../../core/runtime/clock.ts'
 import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
@@ -26,6 +33,7 @@ import { HandlerCall } from './handler-call.ts'
 import { guardLastAttempts } from './last-attempts.ts'
 import type { LazyQueue } from './lazy-queue.ts'
 import { type Payloads, unreadableEventName } from './payloads.ts'
+import { createPrefetchLimit } from './prefetch-limit.ts'
 
 export interface ConsumerConfig extends ResolvedConsumerOptions, RetryPolicy {
   readonly queue: LazyQueue
@@ -44,6 +52,8 @@ export interface ConsumerConfig extends ResolvedConsumerOptions, RetryPolicy {
 }
 
 export interface InFlight extends Receiver {
+  /** Absent if the consumer takes only what its handlers start at once. */
+  readonly takeLimit: TakeLimit | undefined
   size(): number
   /** The five messages whose handlers have run longest, if for more than a second. */
   slowest(): readonly { readonly id: string; readonly runningMs: number }[]
@@ -78,6 +88,10 @@ export function trackInFlight(
   const buffer = createBufferIfNeeded(config, begin, (delivery) => settle(delivery, notStarted))
   const attemptsMaxOf = ({ message }: Delivery): number => retriesOf(config, message).attemptsMax
   const isPrefetching = !config.isBatch && config.inFlightMax > config.callsMax
+  const takeLimit =
+    config.inFlightMax > config.callsMax
+      ? createPrefetchLimit(openReadAhead(runtime), config.callsMax)
+      : undefined
   const take =
     buffer && isPrefetching
       ? guardLastAttempts({
@@ -95,6 +109,7 @@ export function trackInFlight(
   function settle(delivery: Delivery, settlement: Settlement): Promise<void> | undefined {
     const { receipt, message } = delivery
     calls.delete(receipt)
+    takeLimit?.onSettled(message)
     return messageSource()
       ?.settle(receipt, settlement)
       .then(
@@ -188,10 +203,12 @@ export function trackInFlight(
   }
 
   return {
+    takeLimit,
     size: () => calls.size,
     slowest: () => findSlowest(calls.values(), clock.monotonicMs() + holdMaxMs),
     delivered(delivery) {
       const { message, attempt, publishedAtMs } = delivery
+      takeLimit?.onDelivered(message)
       const attemptsMax = attemptsMaxOf(delivery)
       const delayMs = Math.min(delayMaxMs, remainingDelayMs(delivery, clock))
       if (delayMs > 0) settle(delivery, { outcome: 'retry', delayMs, counts: false })

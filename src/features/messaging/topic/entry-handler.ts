@@ -7,7 +7,6 @@ import { retryAfterMsOf } from '../../../core/errors/retry-after.ts'
 import type { StoredEntry } from '../../../core/ports/log-store.ts'
 import { getHandlerScheduler } from '../../../core/runtime/lifecycle/handler-scheduler.ts'
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
-import { sleep } from '../../../core/runtime/sleep.ts'
 import { formatReason } from '../dispatch/failure-reason.ts'
 import { attemptsExhaustedError, handleFailure, type RetryPolicy } from '../queue/failure.ts'
 import { type CallResult, createInvoker, type Failure } from '../queue/handler.ts'
@@ -29,6 +28,8 @@ export interface EntryHandlerOptions<Payload> {
    * @returns `undefined` if the partition is revoked first.
    */
   withRetries<Result>(call: () => Promise<Result>): Promise<Result | undefined>
+  /** Ends early if the partition is revoked. Never rejects. */
+  pause(delayMs: number): Promise<void>
   readonly revoked: AbortSignal
   readonly lost: AbortSignal
 }
@@ -37,10 +38,9 @@ export interface EntryHandlerOptions<Payload> {
 export type HandleEntry = (entry: StoredEntry, isFirst: boolean) => Promise<boolean>
 
 export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload>): HandleEntry {
-  const { config, partition, commit, guard, counter, withRetries, revoked, lost } = options
+  const { config, partition, commit, guard, counter, withRetries, pause, revoked, lost } = options
   const { log, label, payloads, handler, attemptsMax, backoff, holding, dead, slots } = config
   const { node } = log
-  const { timers } = node.runtime
   const schedule = getHandlerScheduler(node.runtime)
   const identity = { node, name: label }
   const work = createInvoker(identity, payloads, handler, {
@@ -99,9 +99,6 @@ export function createEntryHandler<Payload>(options: EntryHandlerOptions<Payload
     await storeResult(() => counter.write(entry, attempt, delayMs).then(() => true))
     await waited
   }
-
-  const pause = (delayMs: number): Promise<void> =>
-    sleep(timers, delayMs, { signal: revoked }).catch(() => {})
 
   /** @returns `false` if the partition was revoked first. */
   async function moveToQueue(entry: StoredEntry, failure?: EntryFailure): Promise<boolean> {

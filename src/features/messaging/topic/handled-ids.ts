@@ -8,6 +8,7 @@
 import type { LogEntry, LogStore, StoredEntry } from '../../../core/ports/log-store.ts'
 import { createIdTimes } from '../dispatch/id-times.ts'
 import { digestOf } from '../queue/payloads.ts'
+import { pageSize } from './page-buffers.ts'
 
 export interface HandledIds {
   /**
@@ -45,13 +46,17 @@ export async function loadHandledIds(
   store: LogStore,
   { log, partition, first, windows, signal }: ReadBackOptions,
 ): Promise<HandledIds> {
+  const end = first.position
   const times = createIdTimes(windowMs)
   let unsureUntilMs = Number.NEGATIVE_INFINITY
   const fromMs = Math.max(0, first.appendedAtMs - windows * windowMs)
   for (let after = await store.at(log, partition, new Date(fromMs)); ; ) {
     signal.throwIfAborted()
-    const { entries, next } = await store.read(log, partition, after, { limit: pageMax })
-    const before = entries.filter(({ position }) => position < first.position)
+    const { entries, next } = await store.read(log, partition, after, {
+      limit: pageMax,
+      sizeMax: pageSize,
+    })
+    const before = entries.filter(({ position }) => position < end)
     for (const entry of before) {
       const [id, { appendedAtMs }] = [identityOf(entry), entry]
       if (times.get(id, appendedAtMs) === undefined) times.set(id, appendedAtMs)
@@ -61,9 +66,10 @@ export async function loadHandledIds(
     after = next
   }
   /** Each entry is looked up and then added, and is hashed only once. */
-  let last = { entry: first, identity: identityOf(first) }
+  let last = { position: '', identity: '' }
   function identify(entry: StoredEntry): string {
-    if (entry !== last.entry) last = { entry, identity: identityOf(entry) }
+    const { position } = entry
+    if (position !== last.position) last = { position, identity: identityOf(entry) }
     return last.identity
   }
   return {

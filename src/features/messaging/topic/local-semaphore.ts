@@ -4,6 +4,7 @@
 import { onAbort } from '../../../core/runtime/lifecycle/shared-signal.ts'
 
 export interface LocalSemaphore {
+  readonly count: number
   /** @returns `false` if the signal has aborted first. The caller then has nothing to release. */
   acquire(signal?: AbortSignal): Promise<boolean>
   release(): void
@@ -28,6 +29,7 @@ export function createLocalSemaphore(count: number): LocalSemaphore {
       waiters.push(grant)
     })
   return {
+    count,
     inUse: () => count - free,
     async acquire(signal) {
       if (signal?.aborted) return false

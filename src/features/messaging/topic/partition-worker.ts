@@ -4,7 +4,14 @@
  */
 
 import { UnavailableError } from '../../../core/errors/errors.ts'
-import type { LogPage, LogStore, Partition, StoredEntry } from '../../../core/ports/log-store.ts'
+import type {
+  LogPage,
+  LogStore,
+  PageAdmission,
+  Partition,
+  StoredEntry,
+} from '../../../core/ports/log-store.ts'
+import { openReadAhead } from '../../../core/primitives/calls/read-ahead.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
@@ -16,6 +23,7 @@ import { createCheckpointCommitter, createCommitTicker } from './checkpoint-comm
 import { createEntryHandler } from './entry-handler.ts'
 import { createHandledIdCache } from './handled-id-cache.ts'
 import { type HandledIds, loadHandledIds } from './handled-ids.ts'
+import { createPageBuffers, type PageBuffer, pageSize } from './page-buffers.ts'
 import type { GroupConsumerConfig } from './types.ts'
 
 export interface PartitionWorker {
@@ -35,8 +43,13 @@ const unknownVersionMs = 5_000
 const rebalanceMs = 60_000
 
 /** Entries that stay held back are a failure, so that the stalled partition is reported. */
-async function readPage(partition: Partition, isFailing: boolean): Promise<LogPage> {
-  const page = await partition.read({ limit: pageMax, waitMs: isFailing ? 0 : waitMs })
+async function readPage(
+  partition: Partition,
+  admission: PageAdmission,
+  isFailing: boolean,
+): Promise<LogPage> {
+  const request = { limit: pageMax, sizeMax: pageSize, admission, waitMs: isFailing ? 0 : waitMs }
+  const page = await partition.read(request)
   if (!page.isHeldBack) return page
   throw new UnavailableError(
     'its messages are held back by an open transaction or a quota on the server',
@@ -60,8 +73,9 @@ export function createPartitionWorker<Payload>(
   const ticker = createCommitTicker(timers)
   const assigned = new Set<number>()
   const idCache = createHandledIdCache(timers, config.ttlMs + rebalanceMs, halted)
+  const createBuffer = createPageBuffers(openReadAhead(runtime), slots.count)
 
-  async function workOn(partition: Partition): Promise<void> {
+  async function workOn(partition: Partition, buffer: PageBuffer): Promise<void> {
     const { number, revoked } = partition
     const lost = anySignal([partition.lost, halted])
     const counter = createAttemptCounter(() => node.port('records'), runtime.clock, label, number)
@@ -85,8 +99,10 @@ export function createPartitionWorker<Payload>(
       retryUntilDone(runtime, retry, call).catch(() => undefined)
     const read = (): Promise<LogPage | undefined> =>
       retryUntilDone(runtime, { ...retry, isLongRunning: true }, () =>
-        readPage(partition, storeOutage.isFailing),
+        readPage(partition, buffer, storeOutage.isFailing),
       ).catch(() => undefined)
+    const pause = (delayMs: number): Promise<void> =>
+      buffer.standAside(sleep(timers, delayMs, { signal: revoked }).catch(() => {}))
     const guard = createAttemptGuard(runtime, config.holdMaxMs, lost)
     const committer = createCheckpointCommitter(node, label, partition, ticker)
     const handle = createEntryHandler({
@@ -96,6 +112,7 @@ export function createPartitionWorker<Payload>(
       guard,
       counter,
       withRetries,
+      pause,
       revoked,
       lost,
     })
@@ -131,7 +148,7 @@ export function createPartitionWorker<Payload>(
       } else {
         const event = { queue: label, id: entry.id, retryMs: unknownVersionMs }
         observer.event(unreadableEventName(payloads, entry), event)
-        await sleep(timers, unknownVersionMs, { signal: revoked }).catch(() => {})
+        await pause(unknownVersionMs)
         if (!revoked.aborted) onUnreadable()
         return false
       }
@@ -140,20 +157,25 @@ export function createPartitionWorker<Payload>(
       return true
     }
 
-    async function processAll(): Promise<void> {
-      for (let isFirst = true; !revoked.aborted; ) {
-        const page = await read()
-        if (page?.missed) observer.event('entriesMissed', { group: label, partition: number })
-        for (const entry of page?.entries ?? []) {
-          if (revoked.aborted || (isFirst && !(await resume(entry)))) break
-          if (!(await processEntry(entry, isFirst))) return
-          // Commit now, so that this message is not blamed if the next one crashes the process.
-          if (isFirst) await committer.flush()
-          isFirst = false
-        }
+    let isFirst = true
+    /**
+     * A function of its own, so that nothing refers to the page while the next read waits.
+     * @returns `false` if the partition must be released.
+     */
+    async function processPage(): Promise<boolean> {
+      const { entries = [], missed = false } = (await read()) ?? {}
+      buffer.hold(entries)
+      if (missed) observer.event('entriesMissed', { group: label, partition: number })
+      for (const entry of entries) {
+        if (revoked.aborted || (isFirst && !(await resume(entry)))) return false
+        if (!(await processEntry(entry, isFirst))) return false
+        // Commit now, so that this message is not blamed if the next one crashes the process.
+        if (isFirst) await committer.flush()
+        isFirst = false
       }
+      return true
     }
-    await processAll()
+    while (!revoked.aborted && (await processPage())) buffer.release()
     if (handledIds && position) idCache.put(number, { ids: handledIds, position })
     await committer.flush()
     guard.end()
@@ -162,9 +184,11 @@ export function createPartitionWorker<Payload>(
   return {
     async work(partition) {
       assigned.add(partition.number)
+      const buffer = createBuffer(partition.revoked)
       try {
-        await workOn(partition)
+        await workOn(partition, buffer)
       } finally {
+        buffer.release()
         assigned.delete(partition.number)
       }
     },

@@ -40,6 +40,35 @@ export const readingCases: readonly LogCase[] = [
     }),
   },
   {
+    name: 'a page ends with the entry that reaches its size, and the next one follows without a wait',
+    shows: [],
+    run: onLog(
+      async ({ log, store, append }) => {
+        const sizes = [10, 10, 10, 10, 10, 10, 60_000, 60_000, 60_000, 150_000, 10, 60_000, 10]
+        await append(
+          ...sizes.map((size, index) => ({ id: `${index}`, body: `"${'x'.repeat(size)}"` })),
+        )
+        const read: StoredEntry[] = []
+        for (let after = 'oldest'; read.length < sizes.length; ) {
+          const page = await store.read(log, 0, after, {
+            limit: 100,
+            sizeMax: 100_000,
+            waitMs: 30_000,
+          })
+          const size = page.entries.slice(0, -1).reduce((sum, { body }) => sum + body.length, 0)
+          check(
+            page.entries.length > 0 && size < 100_000,
+            `a page has ${size} before its last entry`,
+          )
+          read.push(...page.entries)
+          after = page.next
+        }
+        checkEqual(idsOf(read), Object.keys(sizes), 'the entries')
+      },
+      { partitions: 1 },
+    ),
+  },
+  {
     name: 'entries of one key lie in one partition, in the order of the calls, and none comes twice',
     shows: ['KO-3'],
     run: onLog(async ({ log, store, readAll }, { another }) => {

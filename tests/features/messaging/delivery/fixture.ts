@@ -40,8 +40,12 @@ export function orders(node: HoldfastNode, kind: Kind, options: Versioned<string
   return { sink, source: sink.group('ledger') }
 }
 
-export function childProcess(role: 'consumer' | 'producer', options: object) {
+export function childProcess(
+  role: 'consumer' | 'producer' | 'backlog',
+  options: object,
+  flags: readonly string[] = [],
+) {
   const program = fileURLToPath(new URL(`${role}.live-child.mjs`, import.meta.url))
-  const args = [program, JSON.stringify(options)]
+  const args = [...flags, program, JSON.stringify(options)]
   return spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
 }
