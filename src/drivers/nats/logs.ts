@@ -20,7 +20,6 @@ import { type LogIdentity, partitionNumbers } from '../shared/logs/record-groups
 import type { NatsClient } from './client.ts'
 import { decodeEnvelope, encodeEnvelope, encodePlain } from './envelope.ts'
 import { permissionError } from './errors.ts'
-import { pendingReadsOf } from './pending-reads.ts'
 import {
   durability,
   type NatsStreams,
@@ -52,7 +51,7 @@ export async function offsetAt(
   { first, end }: OffsetBounds,
   timeMs: number,
 ): Promise<number> {
-  while (first < end) {
+  while (first < end && timeMs > 0) {
     const middle = Math.floor((first + end) / 2)
     const message = await streams.message(stream, middle + 1)
     if (message !== undefined && message.storedAtMs < timeMs) first = middle + 1
@@ -68,7 +67,6 @@ export function natsLogs(
   isPlain: boolean,
 ): OffsetLog {
   const { connection } = client
-  const pending = pendingReadsOf(connection)
   /** By stream, the average size of the messages that were read last. */
   const sizes = new Map<string, number>()
   const encode = isPlain ? encodePlain : encodeEnvelope
@@ -99,7 +97,7 @@ export function natsLogs(
   async function readPage(log: string, request: OffsetRequest): Promise<OffsetPage> {
     const { partition, offset, limit, sizeMax } = request
     const stream = streamFor(log, partition)
-    const last = await pending.run(1, () => streams.message(stream, 'last'))
+    const last = await streams.message(stream, 'last')
     if (last && last.sequence < offset) requireWithinLog(log, request, await readBounds(stream))
     const page: StreamMessage[] = []
     let next = offset
@@ -107,10 +105,7 @@ export function natsLogs(
       const size = sizes.get(stream.name)
       const fitting = size === undefined ? firstWindow : Math.ceil((sizeMax - bytes) / size)
       const count = Math.min(windowMax, fitting, limit - page.length, last.sequence - next)
-      const run =
-        next + 1 === last.sequence
-          ? [last]
-          : await pending.run(count, () => readWindow(stream, next + 1, count))
+      const run = next + 1 === last.sequence ? [last] : await readWindow(stream, next + 1, count)
       // A gap begins a page of its own, which reports it.
       if (run.length === 0 || (page.length > 0 && run[0]?.sequence !== next + 1)) break
       sizes.set(stream.name, run.reduce((sum, { data }) => sum + data.length + 1, 0) / run.length)

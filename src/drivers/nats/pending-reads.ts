@@ -5,8 +5,8 @@
 import type { NatsConnection } from './connection.ts'
 
 export interface PendingReads {
-  /** Runs `read` when the connection has room for this many more messages, up to `readsMax`. */
-  run<Result>(count: number, read: () => Promise<Result>): Promise<Result>
+  /** Runs a read of one message when the connection has room for it. */
+  run<Result>(read: () => Promise<Result>): Promise<Result>
   /** Counts a consumer that pulls. @returns a function that removes it. */
   addPuller(): () => void
   /** The `max_bytes` of one pull. */
@@ -30,27 +30,20 @@ export function pendingReadsOf(connection: NatsConnection): PendingReads {
 }
 
 function createPendingReads(connection: NatsConnection): PendingReads {
-  const waiters: { readonly count: number; start(): void }[] = []
+  const waiters: (() => void)[] = []
   let pending = 0
   let pullers = 0
 
-  function startWaiters(): void {
-    for (let next = waiters[0]; next && pending + next.count <= readsMax; next = waiters[0]) {
-      waiters.shift()
-      pending += next.count
-      next.start()
-    }
-  }
-
   return {
-    async run(count, read) {
-      if (waiters.length === 0 && pending + count <= readsMax) pending += count
-      else await new Promise<void>((start) => waiters.push({ count, start }))
+    async run(read) {
+      if (pending < readsMax) pending += 1
+      else await new Promise<void>((start) => waiters.push(start))
       try {
         return await read()
       } finally {
-        pending -= count
-        startWaiters()
+        const next = waiters.shift()
+        if (next === undefined) pending -= 1
+        else next()
       }
     },
     addPuller() {

@@ -28,6 +28,7 @@ import {
 } from './headers.ts'
 import { createJetStream } from './jetstream.ts'
 import type { NatsOptions } from './options.ts'
+import { pendingReadsOf } from './pending-reads.ts'
 
 export interface Stream {
   readonly name: string
@@ -149,6 +150,7 @@ export function natsStreams(
   { replicas, domain, streamSizeBytesMax }: NatsOptions,
 ): NatsStreams {
   const { publish, manager } = createJetStream(client)
+  const pending = pendingReadsOf(client.connection)
   let isSizeReported = false
 
   const call: NatsStreams['call'] = (stream, action, request) =>
@@ -216,12 +218,15 @@ export function natsStreams(
       const { name, subject } = stream
       const next = { seq: Number(from), next_by_subj: subject }
       const query = from === 'last' ? { last_by_subj: subject } : next
-      const stored = await call(stream, 'read', ({ streams }) => streams.getMessage(name, query))
+      const stored = await pending.run(() =>
+        call(stream, 'read', ({ streams }) => streams.getMessage(name, query)),
+      )
       return stored === null ? undefined : toStreamMessage(stored)
     },
     async replicaMessage(stream, seq) {
       const { direct } = await manager(stream.domain)
-      const stored = await direct.getMessage(stream.name, { seq }).catch((error: unknown) => {
+      const reading = pending.run(() => direct.getMessage(stream.name, { seq }))
+      const stored = await reading.catch((error: unknown) => {
         if (isHoldfastError(error)) throw error
         return null // the caller asks the leader, and reports its failure
       })

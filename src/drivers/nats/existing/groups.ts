@@ -23,7 +23,6 @@ import {
 import { beginsAfter, recordGroups, seenAfter } from '../../shared/logs/record-groups.ts'
 import type { NatsClient } from '../client.ts'
 import { findDurable } from '../durables.ts'
-import { pendingReadsOf } from '../pending-reads.ts'
 import type { NatsStreams } from '../streams.ts'
 import { acknowledger } from './acknowledger.ts'
 import type { Destination, Destinations } from './destination.ts'
@@ -73,12 +72,8 @@ export function logsWithExisting(
 ): ClosableLogStore {
   const { client, streams, context, existing } = options
   const { runtime } = context
-  const pending = pendingReadsOf(client.connection)
   const logs = new Map(
-    [...existing].map(([name, external]) => [
-      name,
-      existingLog(streams, pending, runtime.timers, external),
-    ]),
+    [...existing].map(([name, external]) => [name, existingLog(streams, runtime.timers, external)]),
   )
   const logFor = (log: string) => logs.get(log) ?? managed
   const broker: OffsetLog = {

@@ -16,7 +16,6 @@ import type { LogSpan } from '../../shared/logs/record-groups.ts'
 import { decodeWithSubject } from '../envelope.ts'
 import { ifPermitted } from '../errors.ts'
 import { offsetAt, serverTimeOf, toBounds } from '../logs.ts'
-import type { PendingReads } from '../pending-reads.ts'
 import { type NatsStreams, nanosPerMs, type StreamMessage } from '../streams.ts'
 import type { Destination } from './destination.ts'
 import { covers } from './subjects.ts'
@@ -36,7 +35,6 @@ function spanOf({ created, state }: StreamInfo): LogSpan {
 
 export function existingLog(
   streams: NatsStreams,
-  pending: PendingReads,
   timers: Timers,
   external: Destination,
 ): Omit<OffsetLog, 'capabilities'> {
@@ -61,7 +59,7 @@ export function existingLog(
       // Each request finds the first match from its sequence on, so together they skip none.
       const length = Math.min(width, limit - page.length, bounds.end - next)
       const readAt = (_: unknown, index: number) => streams.message(stream, next + 1 + index)
-      const messages = await pending.run(length, () => Promise.all(Array.from({ length }, readAt)))
+      const messages = await Promise.all(Array.from({ length }, readAt))
       const before = page.length
       for (const message of messages) {
         if (bytes >= sizeMax) break
