@@ -14,6 +14,7 @@ import { requireLength } from '../../../core/options/arguments.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { PartAnswer, PartValue } from '../../../core/ports/transaction.ts'
+import { createSizedPages } from '../../../core/primitives/calls/sized-pages.ts'
 import { openOnce } from '../../../core/runtime/lifecycle/open-once.ts'
 import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
@@ -135,6 +136,7 @@ export function createEventStore<Event>(
   const readAsWritten = writtenFormReader(`an event of ${subject}`, options, values)
   const cipherContext = (key: string, revision: number) => ['event', name, key, String(revision)]
   const appended = subscribers()
+  const readPage = createSizedPages<PositionedCommand>(pageMax, ({ events }) => events.length)
   let isNotifying = false
 
   function throwNotApplied(cause: unknown): never {
@@ -210,8 +212,11 @@ export function createEventStore<Event>(
     async read(after) {
       const { database, sql } = await open()
       await assignPositions(database.dialect, query, path, pageMax)
-      const commands = (await query(sql.readFrom, path, after.position)).map(parseCommand)
-      const isLast = commands.length < pageMax
+      const page = await readPage(async (limit) =>
+        (await query(sql.readFrom(limit), path, after.position)).map(parseCommand),
+      )
+      const commands = [...page.rows]
+      const isLast = !page.isFull
       if (after.position === 0 || commands.shift()?.id === after.id) return { commands, isLast }
       throw new CorruptDataError(
         `${subject} lacks command "${after.id}" at position ${after.position}, which the read model has; ` +
@@ -234,7 +239,7 @@ export function createEventStore<Event>(
       return { position: Number(row?.position ?? 0), id: textOf(row?.id ?? '') }
     },
     async includes({ position, id }) {
-      const [row] = await query((await open()).sql.readFrom, path, position)
+      const [row] = await query((await open()).sql.readFrom(1), path, position)
       return row !== undefined && textOf(row.id) === id && Number(row.position) === position
     },
     async positionOf(seq) {

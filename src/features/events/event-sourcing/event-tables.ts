@@ -53,7 +53,7 @@ export const isErasureSql: string = `substr(e.id, 1, ${erasurePrefix.length}) = 
 /** The statements that the dialects do not share. `key` is reserved on MySQL, unless it follows a table's alias. */
 export interface Statements {
   readonly append: string
-  readonly readFrom: string
+  readFrom(limit: number): string
   readonly readKey: string
   readonly head: string
   readonly positionOf: string
@@ -107,9 +107,9 @@ export const statements: Readonly<Record<SqlDialect, Statements>> = {
     erase: (row, emptied) => ({ text: eraseOnPostgres, values: [...row, JSON.stringify(emptied)] }),
     append: `WITH added AS (${insert})
       INSERT INTO holdfast_event_pending SELECT aggregate, seq FROM added RETURNING seq`,
-    readFrom: `SELECT o.position, e.* FROM holdfast_event_order o, LATERAL
+    readFrom: (limit) => `SELECT o.position, e.* FROM holdfast_event_order o, LATERAL
         (SELECT key, revision, id, events, at FROM holdfast_event WHERE seq = o.seq LIMIT 1) e
-      WHERE o.aggregate = ? AND o.position >= ? ORDER BY o.position LIMIT ${pageMax}`,
+      WHERE o.aggregate = ? AND o.position >= ? ORDER BY o.position LIMIT ${limit}`,
     readKey: `SELECT o.position, ${columns} FROM holdfast_event e, LATERAL
         (SELECT position FROM holdfast_event_order WHERE seq = e.seq LIMIT 1) o ${keyPage('o.position')}`,
     head: `SELECT o.position, (SELECT id FROM holdfast_event WHERE seq = o.seq) AS id
@@ -121,8 +121,10 @@ export const statements: Readonly<Record<SqlDialect, Statements>> = {
     deleteSnapshots: deleteSnapshots('`key`'),
     erase: eraseOnMysql,
     append: insertOnMysql,
-    readFrom: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_position)
-      WHERE e.aggregate = ? AND e.position >= ? ORDER BY e.position LIMIT ${pageMax}`,
+    readFrom: (
+      limit,
+    ) => `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_position)
+      WHERE e.aggregate = ? AND e.position >= ? ORDER BY e.position LIMIT ${limit}`,
     readKey: `SELECT e.position, ${columns} FROM holdfast_event e FORCE INDEX (by_revision) ${keyPage('e.position')}`,
     head: `SELECT position, id FROM holdfast_event FORCE INDEX (by_position)
       WHERE aggregate = ? AND position > 0 ORDER BY position DESC LIMIT 1`,
@@ -132,8 +134,8 @@ export const statements: Readonly<Record<SqlDialect, Statements>> = {
     deleteSnapshots: deleteSnapshots('key'),
     erase: (row, emptied) => ({ text: eraseOnSqlite, values: [...row, JSON.stringify(emptied)] }),
     append: insert,
-    readFrom: `SELECT seq AS position, key, revision, id, events, at FROM holdfast_event
-      WHERE aggregate = ? AND seq >= ? ORDER BY seq LIMIT ${pageMax}`,
+    readFrom: (limit) => `SELECT seq AS position, key, revision, id, events, at FROM holdfast_event
+      WHERE aggregate = ? AND seq >= ? ORDER BY seq LIMIT ${limit}`,
     readKey: `SELECT e.seq AS position, ${columns} FROM holdfast_event e ${keyPage('+e.seq')}`,
     head: 'SELECT seq AS position, id FROM holdfast_event WHERE aggregate = ? ORDER BY seq DESC LIMIT 1',
     positionOf: 'SELECT seq AS position, aggregate, id FROM holdfast_event WHERE seq = ?',

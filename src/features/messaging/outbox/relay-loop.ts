@@ -13,7 +13,7 @@ import { notifier } from '../../../core/runtime/notifier.ts'
 import { settledWithin, sleep } from '../../../core/runtime/sleep.ts'
 import { responseTimeoutMs } from '../dispatch/engine-timeout.ts'
 import { DeadRows } from './dead-rows.ts'
-import { batchMax, createRelay, type Relay } from './relay.ts'
+import { createRelay, type Relay } from './relay.ts'
 import type { RelayLeases } from './relay-lease.ts'
 import type { RemoteDestination } from './remote-destination.ts'
 import type { startRemoteRelay } from './remote-relay.ts'
@@ -121,7 +121,7 @@ export async function relayLoop(options: RelayLoopOptions): Promise<void> {
       relay.throwFailure()
       relayOutage.recovered()
       emptyPolls = rowCount > 0 ? 0 : emptyPolls + 1
-      if (everyMs > 0 && rowCount > 0 && rowCount < batchMax) await pause(everyMs)
+      if (everyMs > 0 && rowCount > 0 && !relay.hasBacklog()) await pause(everyMs)
       if (rowCount > 0) continue
       if (relay.hasUnknownDestination()) {
         handoverAtMs ??= clock.monotonicMs() + exponentialMs(handoverBackoff, ++handovers)

@@ -12,6 +12,7 @@ import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { ConfigurationError, isHoldfastError, outcomeOf } from '../../../core/errors/errors.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { createSizedPages } from '../../../core/primitives/calls/sized-pages.ts'
 import { backoffMs } from '../../../core/runtime/backoff.ts'
 import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { settledWithin } from '../../../core/runtime/sleep.ts'
@@ -56,6 +57,8 @@ export interface Round {
 export interface Relay {
   /** Starts to send the oldest rows, or those with these sequence numbers. */
   send(isHeld: () => boolean, seqs?: readonly SqlValue[]): Promise<Round>
+  /** Whether the last round has read a full page. */
+  hasBacklog(): boolean
   /** Throws the database's error if a batch has failed since the last call. */
   throwFailure(): void
   /** Resolves when the batches that are in flight have ended. */
@@ -257,14 +260,26 @@ export function createRelay(options: RelayOptions): Relay {
     throw error
   }
 
-  function selectRows(skipped: readonly string[], seqs: readonly SqlValue[] | undefined) {
+  const readPage = createSizedPages<Readonly<Record<string, unknown>>>(
+    batchMax,
+    ({ message }) => (message as string | Uint8Array).length,
+  )
+  let hasBacklog = false
+
+  function selectRows(skipped: readonly string[], limit: number) {
     const columns = withServerTime(dialect)
-    if (seqs !== undefined) return selectBySeq(path, seqs, columns)
     // The index does not order the rows of the two job targets together.
     const hasJobs = name === jobsOutbox && !jobTargets.some((target) => skipped.includes(target))
     return hasIndex && skipped.length > 0 && !hasJobs
-      ? selectOtherTargets(dialect, path, skipped, { columns, limit: batchMax })
-      : selectOldest(path, skipped, { columns, limit: batchMax })
+      ? selectOtherTargets(dialect, path, skipped, { columns, limit })
+      : selectOldest(path, skipped, { columns, limit })
+  }
+
+  async function readRows(skipped: readonly string[], seqs: readonly SqlValue[] | undefined) {
+    if (seqs === undefined)
+      return readPage(async (limit) => (await database.run(selectRows(skipped, limit))).rows)
+    const { rows } = await database.run(selectBySeq(path, seqs, withServerTime(dialect)))
+    return { rows, isFull: false }
   }
 
   return {
@@ -277,7 +292,8 @@ export function createRelay(options: RelayOptions): Relay {
       const paused = [...pauses].filter(([, { untilMs }]) => untilMs > nowMs)
       const held = [...paused.map(([target]) => target), ...inFlight.keys()].flatMap(orderedWith)
       const skipped = remoteTarget === undefined ? held : [...held, remoteTarget]
-      const { rows: rawRows } = await database.run(selectRows(skipped, seqs))
+      const { rows: rawRows, isFull } = await readRows(skipped, seqs)
+      hasBacklog = isFull
       const readMs = clock.monotonicMs() - nowMs
       const serverMs = rawRows[0]?.now_ms
       // It includes the time of the response, so a row can only seem younger than it is.
@@ -288,7 +304,6 @@ export function createRelay(options: RelayOptions): Relay {
       const waitsMs = [...lanes].map(([lane, own]) =>
         startBatch(lane, own, { isHeld, offsetMs, epoch }),
       )
-      const isFull = seqs === undefined && found.length >= batchMax
       if (seqs === undefined && !isFull) {
         const isEmpty = (target: string): boolean =>
           !held.includes(target) && !lanes.has(laneOf(target))
@@ -304,6 +319,7 @@ export function createRelay(options: RelayOptions): Relay {
       const passesOver = seqs ? found.some(({ target }) => held.includes(target)) : held.length > 0
       return { rowCount: rows.length, hasLeftRows: isFull || passesOver }
     },
+    hasBacklog: () => hasBacklog,
     settled: () => Promise.all(inFlight.values()),
     throwFailure,
     onTakeover() {
