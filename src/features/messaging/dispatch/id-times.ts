@@ -1,15 +1,27 @@
 /**
  * When each id of a time window was seen. A window can hold millions, so an id is kept as a 96-bit hash in an
- * open-addressing table: 20 bytes a slot, outside the JavaScript heap.
+ * open-addressing table: 20 bytes a slot, outside the JavaScript heap. The hash is a stored format.
  */
 
 export interface IdTimes {
   /** @returns the time of the id, if that is within the window of `atMs`. */
   get(id: string, atMs: number): number | undefined
   set(id: string, atMs: number): void
+  /** Counts the ids within the window of `atMs`. */
+  count(atMs: number): number
+  /** Encodes the ids within the window of `atMs`, divided by their hash. */
+  split(parts: number, atMs: number): readonly Uint8Array[]
+  /** The index of the part in which `split` puts this id. */
+  partOf(id: string, parts: number): number
+  /** Adds the ids of one part. */
+  merge(part: Uint8Array): void
 }
 
 const slotsMin = 64
+/** Three words of the hash and the time, little-endian. */
+const slotBytes = 20
+
+const partOfHash = (second: number, parts: number): number => (second >>> 0) % parts
 
 export function createIdTimes(windowMs: number): IdTimes {
   /** Three words for each slot. The first is 0 only in a free slot. */
@@ -59,14 +71,32 @@ export function createIdTimes(windowMs: number): IdTimes {
     times[slot] = atMs
   }
 
+  const isLive = (slot: number, nowMs: number): boolean =>
+    hashes[3 * slot] !== 0 && nowMs - (times[slot] ?? 0) <= windowMs
+
+  function count(nowMs: number): number {
+    let live = 0
+    for (let slot = 0; slot < times.length; slot++) if (isLive(slot, nowMs)) live += 1
+    return live
+  }
+
+  function encode(slots: readonly number[]): Uint8Array {
+    const view = new DataView(new ArrayBuffer(slotBytes * slots.length))
+    for (const [index, slot] of slots.entries()) {
+      const at = slotBytes * index
+      for (let word = 0; word < 3; word++)
+        view.setInt32(at + 4 * word, hashes[3 * slot + word] ?? 0, true)
+      view.setFloat64(at + 12, times[slot] ?? 0, true)
+    }
+    return new Uint8Array(view.buffer)
+  }
+
   /** Drops what has left the window, and makes room for as many again. */
-  function rebuild(nowMs: number): void {
+  function rebuild(nowMs: number, added = 0): void {
     const [oldHashes, oldTimes] = [hashes, times]
     const isKept = (slot: number): boolean =>
       oldHashes[3 * slot] !== 0 && nowMs - (oldTimes[slot] ?? 0) <= windowMs
-    let kept = 0
-    for (let slot = 0; slot < oldTimes.length; slot++) if (isKept(slot)) kept += 1
-    const slots = Math.max(slotsMin, 2 ** Math.ceil(Math.log2(2 * kept)))
+    const slots = Math.max(slotsMin, 2 ** Math.ceil(Math.log2(2 * (count(nowMs) + added))))
     hashes = new Int32Array(3 * slots)
     times = new Float64Array(slots)
     used = 0
@@ -90,6 +120,28 @@ export function createIdTimes(windowMs: number): IdTimes {
       if (used >= 0.75 * times.length || atMs - rebuiltMs > windowMs) rebuild(atMs)
       const slot = slotOf(id)
       put(slot, a, b, c, atMs)
+    },
+    count,
+    split(parts, atMs) {
+      const slots = Array.from({ length: parts }, (): number[] => [])
+      for (let slot = 0; slot < times.length; slot++)
+        if (isLive(slot, atMs)) slots[partOfHash(hashes[3 * slot + 1] ?? 0, parts)]?.push(slot)
+      return slots.map(encode)
+    },
+    partOf(id, parts) {
+      slotOf(id)
+      return partOfHash(b, parts)
+    },
+    merge({ buffer, byteOffset, byteLength }) {
+      const added = byteLength / slotBytes
+      if (used + added >= 0.75 * times.length) rebuild(rebuiltMs, added)
+      const view = new DataView(buffer, byteOffset, byteLength)
+      for (let at = 0; at < byteLength; at += slotBytes) {
+        const first = view.getInt32(at, true)
+        const second = view.getInt32(at + 4, true)
+        const third = view.getInt32(at + 8, true)
+        put(find(first, second, third), first, second, third, view.getFloat64(at + 12, true))
+      }
     },
   }
 }

@@ -64,7 +64,7 @@ export interface ConsumeOptions extends ConsumerOptions {
 }
 
 export interface ConsumeAllOptions extends ConsumerOptions {
-  /** The most messages in one call of the handler. The consumer does not wait for a batch to fill. 1 to 10_000. */
+  /** The most messages in one call of the handler. The consumer does not wait for a batch to fill, and ends one at about 20 MB. 1 to 10_000. */
   readonly batchMax: number
 }
 

@@ -9,9 +9,11 @@ import type {
   LogStore,
   PageAdmission,
   Partition,
+  Position,
   StoredEntry,
 } from '../../../core/ports/log-store.ts'
 import { openReadAhead } from '../../../core/primitives/calls/read-ahead.ts'
+import { limitCall } from '../../../core/runtime/lifecycle/calls/call-limit.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
 import { anySignal } from '../../../core/runtime/lifecycle/shared-signal.ts'
@@ -22,7 +24,8 @@ import { createAttemptGuard } from './attempt-guard.ts'
 import { createCheckpointCommitter, createCommitTicker } from './checkpoint-commits.ts'
 import { createEntryHandler } from './entry-handler.ts'
 import { createHandledIdCache } from './handled-id-cache.ts'
-import { type HandledIds, loadHandledIds } from './handled-ids.ts'
+import { type HandledIds, loadHandledIds, type ReadBackOptions } from './handled-ids.ts'
+import { createIdSnapshots } from './id-snapshots.ts'
 import { createPageBuffers, type PageBuffer, pageSize } from './page-buffers.ts'
 import type { GroupConsumerConfig } from './types.ts'
 
@@ -41,6 +44,8 @@ const storeBackoff = { baseMs: 100, capMs: 5_000, jitter: 'equal' } as const
 const unknownVersionMs = 5_000
 /** How long a rebalance may take beyond `ttlMs`. */
 const rebalanceMs = 60_000
+/** For each request that stores handled ids. A silent store must not hold up a rebalance or a shutdown. */
+const saveTimeoutMs = 2_000
 
 /** Entries that stay held back are a failure, so that the stalled partition is reported. */
 async function readPage(
@@ -116,6 +121,7 @@ export function createPartitionWorker<Payload>(
       revoked,
       lost,
     })
+    const snapshots = createIdSnapshots(node, label, number)
     const earlier = idCache.take(number)
     let handledIds: HandledIds | undefined = earlier?.ids
     let position = earlier?.position
@@ -126,17 +132,22 @@ export function createPartitionWorker<Payload>(
       const page = after && (await withRetries(() => store.read(name, number, after, { limit: 1 })))
       if (page && !page.missed && page.entries[0]?.position === first.position) return true
       position = undefined
-      return loadIds(first)
+      return loadIds(first, 'snapshot')
     }
-    async function loadIds(first: StoredEntry, windows: 1 | 2 = 1): Promise<boolean> {
-      handledIds = await withRetries(() =>
-        loadHandledIds(store, { log: name, partition: number, first, windows, signal: revoked }),
-      )
+    async function loadIds(first: StoredEntry, reach: ReadBackOptions['reach']): Promise<boolean> {
+      const options = { log: name, partition: number, first, snapshots, reach, signal: revoked }
+      handledIds = await withRetries(() => loadHandledIds(store, options))
       return handledIds !== undefined
+    }
+    async function prepareIds(ids: HandledIds, entry: StoredEntry): Promise<boolean> {
+      return (await withRetries(() => ids.prepare(entry))) || loadIds(entry, 'one window')
     }
     /** @returns `false` if the partition must be released. */
     async function processEntry(entry: StoredEntry, isFirst: boolean): Promise<boolean> {
-      if (handledIds?.isRepeat(entry) === 'unsure' && !(await loadIds(entry, 2))) return false
+      if (handledIds?.isPrepared(entry) === false && !(await prepareIds(handledIds, entry)))
+        return false
+      if (handledIds?.isRepeat(entry) === 'unsure' && !(await loadIds(entry, 'two windows')))
+        return false
       const isNew =
         !handledIds?.isRepeat(entry) ||
         (await withRetries(() => config.dead.freedIds.admit(entry, number)))
@@ -176,9 +187,30 @@ export function createPartitionWorker<Payload>(
       return true
     }
     while (!revoked.aborted && (await processPage())) buffer.release()
-    if (handledIds && position) idCache.put(number, { ids: handledIds, position })
     await committer.flush()
     guard.end()
+    if (handledIds === undefined || position === undefined) return
+    await saveIds(number, handledIds, position, lost)
+    idCache.put(number, { ids: handledIds, position })
+  }
+
+  /** After a failure the next owner reads the ids back from the log, so there is no retry. */
+  async function saveIds(
+    partition: number,
+    ids: HandledIds,
+    position: Position,
+    lost: AbortSignal,
+  ): Promise<void> {
+    if (lost.aborted) return
+    const task = `the handover of partition ${partition} of group "${label}"`
+    const outage = trackOutage(node, { task, fields: { group: label, partition }, signal: lost })
+    const limit = {
+      subject: task,
+      signal: lost,
+      timeoutMs: saveTimeoutMs,
+      outcome: 'unknown',
+    } as const
+    await ids.save(position, (call) => limitCall(runtime, limit, call)).catch(outage.failed)
   }
 
   return {

@@ -79,3 +79,62 @@ describe('a new member', () => {
     }),
   )
 })
+
+describe('the next owner of a busy partition', () => {
+  const payload = 'x'.repeat(100)
+  const messages = (from: number, length: number) =>
+    Array.from({ length }, (_, index) => ({ payload, id: `order-${from + index}` }))
+
+  /** A member that counts the entries that it reads back. */
+  async function member(node: HoldfastNode) {
+    const store = await node.port('logs')
+    const { read } = store
+    const seen = { ids: [] as string[], readBack: 0 }
+    store.read = async (...values) => {
+      const page = await read(...values)
+      seen.readBack += page.entries.length
+      return page
+    }
+    const orders = topic<string>(node, 'orders', { partitions: 1 })
+    orders.group('billing').consume((_, { id }) => void seen.ids.push(id))
+    await node.start()
+    return { node, orders, seen }
+  }
+
+  async function handleAndStop(node: HoldfastNode): Promise<void> {
+    const { orders } = await member(node)
+    for (let from = 0; from < 9_000; from += 1_000) await orders.sendAll(messages(from, 1_000))
+    await passMs(node, 2_000)
+    await node.stop()
+  }
+
+  it(
+    'skips repeats without reading the handled messages again, deploy after deploy',
+    withNode(async ({ node, another }) => {
+      await handleAndStop(another())
+      for (const from of [9_000, 9_001, 9_002]) {
+        const next = await member(another())
+        await next.orders.sendAll([...messages(from - 9_000, 1), ...messages(from - 1, 2)])
+        await passMs(node, 1_000)
+        await next.node.stop()
+        expect(next.seen.ids).toEqual([`order-${from}`])
+        expect(next.seen.readBack).toBeLessThan(10)
+      }
+    }),
+  )
+
+  it(
+    'reads the ids from the log if a part of them is gone',
+    withNode(async ({ node, another }) => {
+      await handleAndStop(another())
+      const records = await node.port('records')
+      const [space, key] = ['topic-handled-ids', 'orders.billing/0/1']
+      const expected = (await records.get(space, key))?.version as bigint
+      await records.put({ space, key, expected, expiresInMs: 0 })
+      const { orders, seen } = await member(node)
+      await orders.sendAll(messages(8_900, 101))
+      await passMs(node, 2_000)
+      expect(seen.ids).toEqual(['order-9000'])
+    }),
+  )
+})
