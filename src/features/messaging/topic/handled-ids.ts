@@ -7,15 +7,15 @@
  */
 import type { LogEntry, LogStore, Position, StoredEntry } from '../../../core/ports/log-store.ts'
 import { sizeOfMessage } from '../../../core/primitives/calls/read-ahead.ts'
-import { createIdTimes } from '../dispatch/id-times.ts'
+import { createIdTimes, type IdTimes } from '../dispatch/id-times.ts'
 import { digestOf } from '../queue/payloads.ts'
-import type { IdSnapshots, SnapshotHead } from './id-snapshots.ts'
+import type { IdSnapshots, SnapshotHead, SnapshotLayer } from './id-snapshots.ts'
 import { pageSize } from './page-buffers.ts'
 
 export interface HandledIds {
   /** Whether `isRepeat` and `add` can be called for this entry without `prepare`. */
   isPrepared(entry: StoredEntry): boolean
-  /** Loads the part of the snapshot that this entry needs. @returns `false` if it is gone: read back from the log then. */
+  /** Loads the parts of the snapshot that this entry needs. @returns `false` if one is gone: read back from the log then. */
   prepare(entry: StoredEntry): Promise<boolean>
   /**
    * `unsure`: it repeats an entry that was read back, and that may itself have been a repeat, which starts no window. Read
@@ -49,6 +49,8 @@ export interface ReadBackOptions {
 export const windowMs = 600_000
 const pageMax = 500
 const idsPerPart = 4_096
+/** Each costs every message a lookup. Beyond this, the next owner reads the rest from the log. */
+const layersMax = 16
 
 /** Marks a message that was sent with `throttle`, which repeats another whatever their payloads. */
 export const throttleHeader = 'holdfast-throttle'
@@ -67,17 +69,18 @@ export async function loadHandledIds(
   const { log, partition, first, snapshots, reach, signal } = options
   const fromMs = Math.max(0, first.appendedAtMs - (reach === 'two windows' ? 2 : 1) * windowMs)
   const stored = reach === 'snapshot' ? await snapshots.readHead() : undefined
+  const [newest] = stored?.layers ?? []
   // Positions of another length are those of another engine.
   const isUsable =
-    stored?.position.length === first.position.length &&
-    stored.position < first.position &&
-    stored.lastMs >= fromMs
-  const head = isUsable ? stored : undefined
-  const ids = createHandledIds(snapshots, head)
-  for (let after = head?.position ?? (await store.at(log, partition, new Date(fromMs))); ; ) {
+    newest?.position.length === first.position.length &&
+    newest.position < first.position &&
+    newest.lastMs >= fromMs
+  const covered = isUsable ? newest.position : undefined
+  const ids = createHandledIds(snapshots, isUsable ? stored : undefined)
+  for (let after = covered ?? (await store.at(log, partition, new Date(fromMs))); ; ) {
     signal.throwIfAborted()
     // A snapshot usually ends right before the first entry.
-    const limit = after === head?.position ? 1 : pageMax
+    const limit = after === covered ? 1 : pageMax
     const { entries, next } = await store.read(log, partition, after, { limit, sizeMax: pageSize })
     for (const entry of entries) {
       if (entry.position >= first.position) return ids
@@ -90,14 +93,28 @@ export async function loadHandledIds(
   }
 }
 
+interface Layer {
+  readonly stored: SnapshotLayer
+  readonly times: IdTimes
+  readonly unloaded: Set<number>
+}
+
+const openLayer = (stored: SnapshotLayer): Layer => ({
+  stored,
+  times: createIdTimes(windowMs),
+  unloaded: new Set(Array.from({ length: stored.parts }, (_, part) => part)),
+})
+
 function createHandledIds(
   snapshots: IdSnapshots,
   head: SnapshotHead | undefined,
 ): HandledIds & { addReadBack(entry: StoredEntry, isSure: boolean): void } {
-  const times = createIdTimes(windowMs)
-  const unloaded = new Set(Array.from({ length: head?.parts ?? 0 }, (_, part) => part))
-  let { unsureUntilMs = -1, lastMs = 0, entrySize = 0, position: savedPosition = '' } = head ?? {}
-  let entryCount = head === undefined ? 0 : idsPerPart
+  /** The newest first. */
+  const layers = head?.layers.map(openLayer) ?? []
+  /** The ids that are in no layer, and the size of their entries. */
+  let own = { times: createIdTimes(windowMs), count: 0, size: 0 }
+  let unsureUntilMs = head?.unsureUntilMs ?? -1
+  let lastMs = layers[0]?.stored.lastMs ?? 0
   /** Each entry is looked up and then added, and is hashed only once. */
   let last = { position: '', identity: '' }
 
@@ -107,46 +124,63 @@ function createHandledIds(
     return last.identity
   }
 
-  function add(entry: StoredEntry): void {
-    times.set(identify(entry), entry.appendedAtMs)
-    lastMs = Math.max(lastMs, entry.appendedAtMs)
-    entryCount += 1
-    entrySize += (sizeOfMessage(entry) - entrySize) / entryCount
-    if (head !== undefined && lastMs > head.lastMs + windowMs) unloaded.clear()
+  function firstMsOf(entry: StoredEntry): number | undefined {
+    const identity = identify(entry)
+    let firstMs = own.times.get(identity, entry.appendedAtMs)
+    for (const { times } of layers) firstMs ??= times.get(identity, entry.appendedAtMs)
+    return firstMs
   }
 
-  const partOf = (entry: StoredEntry): number => times.partOf(identify(entry), head?.parts ?? 1)
+  function add(entry: StoredEntry): void {
+    own.times.set(identify(entry), entry.appendedAtMs)
+    own.count += 1
+    own.size += sizeOfMessage(entry)
+    lastMs = Math.max(lastMs, entry.appendedAtMs)
+    while ((layers.at(-1)?.stored.lastMs ?? lastMs) < lastMs - windowMs) layers.pop()
+  }
 
-  async function loadPart(part: number): Promise<boolean> {
-    const bytes = head && (await snapshots.readPart(head, part))
-    if (bytes === undefined) return false
-    if (unloaded.delete(part)) times.merge(bytes)
-    return true
+  /** The part of this layer that the entry needs, unless it is loaded. */
+  function missingPart({ stored, times, unloaded }: Layer, entry: StoredEntry): number | undefined {
+    if (unloaded.size === 0 || stored.lastMs < entry.appendedAtMs - windowMs) return undefined
+    const part = times.partOf(identify(entry), stored.parts)
+    return unloaded.has(part) ? part : undefined
   }
 
   return {
-    isPrepared: (entry) => unloaded.size === 0 || !unloaded.has(partOf(entry)),
-    prepare: (entry) => loadPart(partOf(entry)),
+    isPrepared: (entry) => layers.every((layer) => missingPart(layer, entry) === undefined),
+    async prepare(entry) {
+      for (const layer of layers) {
+        const part = missingPart(layer, entry)
+        if (part === undefined) continue
+        const bytes = await snapshots.readPart(layer.stored, part)
+        if (bytes === undefined) return false
+        layer.times.merge(bytes)
+        layer.unloaded.delete(part)
+      }
+      return true
+    },
     isRepeat(entry) {
-      const firstMs = times.get(identify(entry), entry.appendedAtMs)
+      const firstMs = firstMsOf(entry)
       return firstMs !== undefined && (firstMs > unsureUntilMs || 'unsure')
     },
     add,
     addReadBack(entry, isSure) {
-      if (times.get(identify(entry), entry.appendedAtMs) === undefined) add(entry)
+      if (firstMsOf(entry) === undefined) add(entry)
       if (!isSure) unsureUntilMs = Math.max(unsureUntilMs, entry.appendedAtMs)
     },
     async save(position, limit) {
-      if (position === savedPosition) return
-      for (const part of unloaded) if (!(await limit(() => loadPart(part)))) return
+      const { times } = own
       const count = times.count(lastMs)
-      if (count * entrySize < pageSize) return
+      const isCheapToRead = layers.length === 0 && count * (own.size / own.count) < pageSize
+      if (count === 0 || isCheapToRead || layers.length >= layersMax) return
       const parts = Math.ceil(count / idsPerPart)
-      const next = { position, lastMs, unsureUntilMs, entrySize: Math.round(entrySize), parts }
+      const stored = { id: snapshots.newLayerId(), position, lastMs, parts }
       for (const [part, bytes] of times.split(parts, lastMs).entries())
-        await limit(() => snapshots.writePart(next, part, bytes))
+        await limit(() => snapshots.writePart(stored, part, bytes))
+      layers.unshift({ stored, times, unloaded: new Set() })
+      own = { times: createIdTimes(windowMs), count: 0, size: 0 }
+      const next = { unsureUntilMs, layers: layers.map((layer) => layer.stored) }
       await limit(() => snapshots.writeHead(next))
-      savedPosition = position
     },
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The handled ids that a partition's owner leaves for the next, who would otherwise download ten minutes of messages. They are
- * split by hash into records of about 100 kB, and the next owner loads each when a message needs it.
+ * The handled ids that a partition's owners leave for the next, who would otherwise download ten minutes of messages. Each owner
+ * adds a layer. It is split by hash into records of about 100 kB, which later owners load when a message needs them.
  *
  * A snapshot only saves work: without one, or with a part missing, the ids are read back from the log.
  */
@@ -10,30 +10,30 @@ import { fromBase64, toBase64 } from '../../../core/runtime/bytes.ts'
 
 /** A stored format. */
 export interface SnapshotHead {
+  /** Ids up to this time were read back, and may have been repeats themselves. */
+  readonly unsureUntilMs: number
+  /** The newest first. */
+  readonly layers: readonly SnapshotLayer[]
+}
+
+export interface SnapshotLayer {
+  /** Names its records. */
+  readonly id: string
   /** The last entry that it covers. */
   readonly position: Position
   /** The latest time of an entry. */
   readonly lastMs: number
-  /** Ids up to this time were read back, and may have been repeats themselves. */
-  readonly unsureUntilMs: number
-  /** The average size of an entry. */
-  readonly entrySize: number
   readonly parts: number
 }
 
 export interface IdSnapshots {
+  newLayerId(): string
   readHead(): Promise<SnapshotHead | undefined>
-  /** @returns `undefined` if it has expired, or belongs to another snapshot. */
-  readPart(head: SnapshotHead, part: number): Promise<Uint8Array | undefined>
-  writePart(head: SnapshotHead, part: number, ids: Uint8Array): Promise<void>
+  /** @returns `undefined` if it has expired. */
+  readPart(layer: SnapshotLayer, part: number): Promise<Uint8Array | undefined>
+  writePart(layer: SnapshotLayer, part: number, ids: Uint8Array): Promise<void>
   /** Call it after all parts. */
   writeHead(head: SnapshotHead): Promise<void>
-}
-
-interface StoredPart {
-  readonly position: Position
-  readonly parts: number
-  readonly ids: string
 }
 
 /** A change of the format, or of the hash in `id-times.ts`, needs another space. */
@@ -46,30 +46,27 @@ export function createIdSnapshots(
   group: string,
   partition: number,
 ): IdSnapshots {
-  const prefix = `${group}/${partition}/`
+  const headKey = `${group}/${partition}`
+  const partKey = ({ id }: SnapshotLayer, part: number): string => `${headKey}/${id}/${part}`
+  const get = async (key: string) => (await node.port('records')).get(space, key)
 
-  async function get<Value>(name: string): Promise<Value | undefined> {
-    const record = await (await node.port('records')).get(space, prefix + name)
-    return record && (JSON.parse(record.value) as Value)
-  }
-
-  /** After a conflict the record stays that of another snapshot, which its reader notices. */
-  async function put(name: string, content: SnapshotHead | StoredPart): Promise<void> {
-    const records = await node.port('records')
-    const key = prefix + name
-    const expected = (await records.get(space, key))?.version ?? 'absent'
-    await records.put({ space, key, expected, value: JSON.stringify(content), expiresInMs })
+  async function put(key: string, content: unknown, expected: bigint | 'absent'): Promise<void> {
+    const value = JSON.stringify(content)
+    await (await node.port('records')).put({ space, key, expected, value, expiresInMs })
   }
 
   return {
-    readHead: () => get<SnapshotHead>('head'),
-    async readPart({ position, parts }, part) {
-      const stored = await get<StoredPart>(String(part))
-      if (stored?.position !== position || stored.parts !== parts) return undefined
-      return fromBase64(stored.ids)
+    newLayerId: () => node.runtime.random.id('topic-ids'),
+    async readHead() {
+      const record = await get(headKey)
+      return record && (JSON.parse(record.value) as SnapshotHead)
     },
-    writePart: ({ position, parts }, part, ids) =>
-      put(String(part), { position, parts, ids: toBase64(ids) }),
-    writeHead: (head) => put('head', head),
+    async readPart(layer, part) {
+      const record = await get(partKey(layer, part))
+      return record && fromBase64(JSON.parse(record.value) as string)
+    },
+    writePart: (layer, part, ids) => put(partKey(layer, part), toBase64(ids), 'absent'),
+    // After a conflict the head is that of another owner, which is as true.
+    writeHead: async (head) => put(headKey, head, (await get(headKey))?.version ?? 'absent'),
   }
 }

@@ -47,9 +47,6 @@ export const probes = [
     covers: ['topic'],
     engines: ['redis', 'postgres', 'mysql', 'nats', 'kafka'],
     keys: 'exclusive',
-    failing: {
-      'visibility/late start of a new group': 'A new group can miss what is sent after its start.',
-    },
     run: run(true),
     cases: {
       'shutdown/batches': finishesAtStop(({ placed }) =>
@@ -81,10 +78,6 @@ export const probes = [
   probe({
     ...common,
     variant: 'without keys',
-    failing: {
-      'deploys/backing off': 'A deploy skips the backoff.',
-      'cost/large payloads held': 'Reading ahead is not bounded in bytes.',
-    },
     takesPadding: true,
     covers: [],
     engines: ['nats', 'redis', 'postgres', 'mysql'],

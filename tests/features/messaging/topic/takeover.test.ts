@@ -128,13 +128,19 @@ describe('the next owner of a busy partition', () => {
     withNode(async ({ node, another }) => {
       await handleAndStop(another())
       const records = await node.port('records')
-      const [space, key] = ['topic-handled-ids', 'orders.billing/0/1']
-      const expected = (await records.get(space, key))?.version as bigint
-      await records.put({ space, key, expected, expiresInMs: 0 })
+      const space = 'topic-handled-ids'
+      const part = (await records.list(space, { limit: 10 })).at(-1)
+      await records.put({
+        space,
+        key: part?.key ?? '',
+        expected: part?.version ?? 0n,
+        expiresInMs: 0,
+      })
       const { orders, seen } = await member(node)
       await orders.sendAll(messages(8_900, 101))
       await passMs(node, 2_000)
       expect(seen.ids).toEqual(['order-9000'])
+      expect(seen.readBack).toBeGreaterThan(9_000)
     }),
   )
 })
