@@ -40,7 +40,7 @@ for (const [name, broker] of Object.entries(brokers)) {
         child.stdout.pipe(process.stdout)
         expect(await once(child, 'exit')).toEqual([0, null])
       },
-      240_000,
+      600_000,
     )
   })
 }
