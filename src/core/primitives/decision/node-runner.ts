@@ -5,7 +5,7 @@
 import { ClosedError } from '../../errors/errors.ts'
 import type { HoldfastNode, Part } from '../../ports/node.ts'
 import { limitCall } from '../../runtime/lifecycle/calls/call-limit.ts'
-import { type InspectableKeyOrder, orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
+import { type KeyOrder, orderByKey } from '../../runtime/lifecycle/calls/key-order.ts'
 import { trackCalls } from '../../runtime/lifecycle/calls/running-calls.ts'
 import { createLifecycle } from '../../runtime/lifecycle/lifecycle.ts'
 import { openOnce } from '../../runtime/lifecycle/open-once.ts'
@@ -21,7 +21,9 @@ export interface NodeRunner extends Part {
    */
   admit<Result>(call: () => Promise<Result>): Promise<Result>
   /** For the calls that begin or cancel one transaction. The key is `name/id`. */
-  readonly inOrder: InspectableKeyOrder
+  readonly inOrder: KeyOrder
+  /** Whether a call of `inOrder` with this key would wait. */
+  hasCallInFlight(key: string): boolean
 }
 
 /**
@@ -73,6 +75,7 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
     signal: node.signal,
     outcome: 'unknown',
   } as const
+  const inOrder = orderByKey()
   return {
     ...lifecycle.running,
     runner,
@@ -81,7 +84,8 @@ function createRunnerPart(node: HoldfastNode): NodeRunner {
       isWindingDown = true
       current?.windDown()
     },
-    inOrder: orderByKey(),
+    inOrder,
+    hasCallInFlight: inOrder.isPending,
     admit: (call) =>
       stopping.aborted
         ? Promise.reject(stopping.reason)

@@ -133,7 +133,7 @@ function createNodeSagas(node: HoldfastNode): NodeSagas {
           const inTurn = <Result>(write: () => Promise<Result>): Promise<Result> =>
             key === undefined ? write() : inOrder(key, write)
           const registered = latest().handle
-          if (registered !== undefined && (key === undefined || !inOrder.isPending(key)))
+          if (registered !== undefined && (key === undefined || !shared.hasCallInFlight(key)))
             return inTurn(() => registered.begin(input, options))
           // Copied now, since the caller may change it while this call waits.
           const { inputValues } = newest(name)
