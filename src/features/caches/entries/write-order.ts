@@ -38,7 +38,8 @@ interface Turn {
 }
 
 /**
- * @param timeoutMs a change that has waited this long for a failed one is not sent, which bounds the queue in an outage.
+ * @param timeoutMs a change that has waited this long for a failed one is not sent, which bounds the queue in an outage. Nor is
+ * any save that has, because saves are not merged, and so can arrive faster than they finish.
  * @param onSkipped is told its key.
  */
 export function createWriteOrder(
@@ -71,12 +72,25 @@ export function createWriteOrder(
     return undefined
   }
 
+  /** Its refusal is no failure of the source, so it blocks no later change. */
+  const isLateSave = ({ kind, sinceMs, blockedBy }: Turn): boolean =>
+    kind === 'save' && blockedBy === undefined && clock.monotonicMs() - sinceMs >= timeoutMs
+
+  const lateSaveError = (): Error =>
+    new DeadlineExceededError(
+      'not-applied',
+      `a save of the cache "${name}" waited ${timeoutMs} ms for earlier saves of its key`,
+    )
+
   async function run(key: string, turn: Turn): Promise<void> {
     turn.hasBegun = true
     try {
-      const result = await applyLastValid(key, turn)
-      for (const [index, { prepared, resolve, reject }] of turn.changes.entries())
-        prepared.then(() => resolve(index === 0 ? result : undefined), reject)
+      if (isLateSave(turn)) for (const { reject } of turn.changes) reject(lateSaveError())
+      else {
+        const result = await applyLastValid(key, turn)
+        for (const [index, { prepared, resolve, reject }] of turn.changes.entries())
+          prepared.then(() => resolve(index === 0 ? result : undefined), reject)
+      }
     } catch (error) {
       for (const { reject } of turn.changes) reject(error)
       if (turn.next) turn.next.blockedBy = turn.blockedBy ?? error
