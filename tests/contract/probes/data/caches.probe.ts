@@ -181,7 +181,6 @@ export const probes = [
   probe({
     name: 'caches',
     variant: 'save',
-    failing: { 'overload/refused': 'The saves of one key queue without a limit.' },
     isSimulated: true,
     excess: 'refused',
     covers: ['cache'],
