@@ -40,6 +40,9 @@ export const baseline = 'baseline'
 /** The name of the last step of an SQL schema, which installs the current routines. */
 export const routinesStep = 'routines'
 
+/** The name of the step that advances sequences on Postgres: see `sql-sequences.ts`. It is no DDL, so it is always allowed. */
+export const sequencesStep = 'sequences'
+
 /** At least 125 ms, so that queries that queued behind a lock request run before the next one. */
 const backoff = { baseMs: 250, capMs: 4_000, jitter: 'equal' } as const
 
@@ -56,7 +59,7 @@ export async function runMigrations(
   isAllowed = true,
 ): Promise<readonly string[]> {
   const pending = await target.pending()
-  if (pending.length > 0 && !isAllowed) {
+  if (!isAllowed && pending.some((name) => name !== sequencesStep)) {
     throw new ConfigurationError(
       `the store lacks ${pending.map((name) => `${target.schema}/${name}`).join(', ')}, and the driver has ` +
         `\`migrate: false\`; run "${target.command}"${hintFor(target, pending)}`,

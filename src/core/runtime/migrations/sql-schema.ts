@@ -7,6 +7,7 @@
 /// <reference path="./sql-files.d.ts" />
 import { baseline, routinesStep } from './migrator.ts'
 import type { Routine } from './sql-routines.ts'
+import type { NumberedColumn } from './sql-sequences.ts'
 
 export type Dialect = 'postgres' | 'mysql' | 'sqlite'
 export type Rows = readonly Readonly<Record<string, unknown>>[]
@@ -21,6 +22,8 @@ export interface SqlSchema {
   readonly migrations: readonly SqlMigration[]
   /** Installed in this order, after the migrations. */
   readonly routines?: Readonly<Partial<Record<Dialect, readonly Routine[]>>>
+  /** On Postgres. Their sequences are advanced if they are behind. */
+  readonly numbered?: readonly NumberedColumn[]
   /** Runs before anything else is read or changed. Throws if this release must not use the store. */
   check?(run: RunSql): Promise<void>
 }

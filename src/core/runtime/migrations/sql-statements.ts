@@ -3,7 +3,7 @@
  */
 import { inSchema } from '../text/sql-schema-names.ts'
 import { revokeDefaultGrantsBlock } from './default-grants.ts'
-import { baseline, routinesStep } from './migrator.ts'
+import { baseline, routinesStep, sequencesStep } from './migrator.ts'
 import {
   allExistSql,
   createLedgerSql,
@@ -21,6 +21,7 @@ import {
   type SqlMigration,
   type SqlSchema,
 } from './sql-schema.ts'
+import { advanceSequenceBlock } from './sql-sequences.ts'
 
 /** "hold" in ASCII. Every release takes the same advisory lock. */
 export const postgresMigrationLock = 0x68_6f_6c_64
@@ -42,6 +43,8 @@ export function migrationStatements(
 ): readonly string[] {
   if (name === baseline) return baselineStatements(schema, dialect)
   if (name === routinesStep) return routineStatements(schema, dialect)
+  if (name === sequencesStep)
+    return [lockedBlock((schema.numbered ?? []).map(advanceSequenceBlock).join('\n'))]
   const migration = schema.migrations.find((other) => other.name === name) ?? { name }
   if (dialect === 'postgres') return postgresMigration(schema, migration)
   return [

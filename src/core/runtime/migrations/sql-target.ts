@@ -37,6 +37,7 @@ import {
   routinesOf,
   type SqlSchema,
 } from './sql-schema.ts'
+import { findSequencesStep, readableConditions } from './sql-sequences.ts'
 import {
   migrationStatements,
   mysqlSession,
@@ -101,6 +102,20 @@ export async function revokeDefaultGrants(
   await runMigrations(target, context)
 }
 
+/** The one step of `ensureSchema` that a feature also needs at a start that migrates nothing. @throws as `runMigrations` does. */
+export async function advanceSequences(
+  context: MigrationContext,
+  database: MigratedDatabase,
+  schema: SqlSchema,
+): Promise<void> {
+  const { numbered } = schema
+  if (database.dialect !== 'postgres' || numbered === undefined) return
+  const run = runnerOf(database)
+  const pending = async () =>
+    findSequencesStep(run, numbered, await evaluate(run, readableConditions(numbered)))
+  await runMigrations({ ...sqlTarget(context, database, schema), pending }, context)
+}
+
 const commandFor = ({ dialect, schema }: MigratedDatabase): string =>
   `npx holdfast migrate ${dialect === 'sqlite' ? 'sqlite:FILE' : 'URL'}${schema ? ` --schema ${schema}` : ''}`
 
@@ -156,16 +171,15 @@ async function findPending(
   seen?: { hasDefaultGrants: boolean },
 ): Promise<readonly string[]> {
   await schema.check?.(run)
+  const numbered = (dialect === 'postgres' && schema.numbered) || []
   const conditions = {
     has_baseline: allExistSql(dialect, findCreatedObjects(schema.baseline[dialect])),
     has_ledger: ledgerExistsSql(dialect),
     has_routines: allExistSql(dialect, routinesOf(schema, dialect)),
     ...(seen && dialect === 'postgres' && { has_default_grants: hasDefaultGrantsSql }),
+    ...readableConditions(numbered),
   }
-  const columns = Object.entries(conditions).map(
-    ([column, condition]) => `CASE WHEN ${condition} THEN 1 ELSE 0 END AS ${column}`,
-  )
-  const [found] = await run(`SELECT ${columns.join(', ')}`)
+  const found = await evaluate(run, conditions)
   if (seen) seen.hasDefaultGrants = Number(found?.has_default_grants) === 1
   if (!Number(found?.has_baseline)) return migrationNames(schema, dialect)
 
@@ -178,7 +192,19 @@ async function findPending(
   const pending = later
     .filter((migration) => !recordedNames(migration).some((name) => recorded.has(name)))
     .map(({ name }) => name)
-  return Number(found?.has_routines) ? pending : [...pending, routinesStep]
+  if (!Number(found?.has_routines)) pending.push(routinesStep)
+  return [...pending, ...(await findSequencesStep(run, numbered, found))]
+}
+
+/** @returns 1 or 0 for each condition. */
+async function evaluate(
+  run: RunSql,
+  conditions: Readonly<Record<string, string>>,
+): Promise<Rows[number] | undefined> {
+  const columns = Object.entries(conditions).map(
+    ([column, condition]) => `CASE WHEN ${condition} THEN 1 ELSE 0 END AS ${column}`,
+  )
+  return (await run(`SELECT ${columns.join(', ')}`))[0]
 }
 
 /** The server releases the lock when the connection ends, so a killed process does not keep it. */

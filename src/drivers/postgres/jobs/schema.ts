@@ -29,5 +29,6 @@ export const postgresJobSchema: SqlSchema = {
       postgres: searchPaths,
     },
   ],
+  numbered: [{ table: 'holdfast_job', column: 'seq', order: 'key DESC' }],
   routines: { postgres: routines },
 }

@@ -74,6 +74,21 @@ export const postgresStoreSchema: SqlSchema = {
     { name: 'topic-search-path', altersTable: 'holdfast_log_entry', postgres: topicSearchPath },
     { name: 'queue-digests', altersTable: 'holdfast_queue_seen', postgres: queueDigests },
   ],
+  // The entries of a log need none: on another server their transaction ids jump, and those come first in a position.
+  numbered: [
+    { table: 'holdfast_queue', column: 'id' },
+    { table: 'holdfast_queue_consumer', column: 'id' },
+    { table: 'holdfast_queue_message', column: 'row_id' },
+    {
+      table: 'holdfast_queue_message',
+      column: 'position',
+      where: "state = 'd'",
+      order: 'queue DESC, position DESC',
+    },
+    { table: 'holdfast_log', column: 'id' },
+    // `002-topic-positions.sql` sets the sequence back below larger ids.
+    { table: 'holdfast_log_group', column: 'id', where: 'id < 1000000000' },
+  ],
   routines: {
     postgres: [
       ...leaseRoutines,

@@ -10,6 +10,7 @@ import {
   routinesOf,
   type SqlSchema,
 } from '../../../core/runtime/migrations/sql-schema.ts'
+import { isBehindSql } from '../../../core/runtime/migrations/sql-sequences.ts'
 import { scopeOf } from '../../shared/names.ts'
 import type { PostgresConnection } from '../client.ts'
 import { hasArrivalsIndex } from '../queue/arrivals-index.ts'
@@ -30,6 +31,7 @@ interface StateRow {
   readonly migrations?: string | null
   readonly has_arrivals?: boolean | null
   readonly move?: string | null
+  readonly has_old_sequence?: boolean | null
 }
 
 /** Each is selected if its table exists and the role may read it. */
@@ -59,6 +61,9 @@ export async function readStoredState(
   const [tables, functions] = [parseNames(facts.tables), parseNames(facts.functions)]
   const existing = columns.filter(({ table }) => tables.has(table))
   const selected = [...calls, ...existing.map(({ column }) => column)]
+  const numbered = postgresStoreSchema.numbered?.filter(({ table }) => tables.has(table)) ?? []
+  if (numbered.length > 0)
+    selected.push(`${numbered.map(isBehindSql).join(' or ')} as has_old_sequence`)
   const values = tables.has('holdfast_record') ? [scopeOf(namespace, '')] : []
   const [row] =
     selected.length === 0
@@ -69,7 +74,7 @@ export async function readStoredState(
     hadArrivalsIndex: row?.has_arrivals === true,
     moveMark: row?.move ?? undefined,
     wasUpToDate: (schema) =>
-      (schema !== postgresStoreSchema || row?.format === format) &&
+      (schema !== postgresStoreSchema || (row?.format === format && !row.has_old_sequence)) &&
       findCreatedObjects(schema.baseline.postgres).every(
         ({ kind, name }) =>
           kind === 'index' ||

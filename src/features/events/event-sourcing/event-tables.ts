@@ -38,6 +38,7 @@ export const eventSchema: SqlSchema = {
   name: 'event-store',
   baseline: eventTables,
   migrations: [{ ...publishers, isOptional: true }],
+  numbered: [{ table: 'holdfast_event', column: 'seq' }],
 }
 
 /** What `publish` needs. An aggregate without it starts without that migration. */

@@ -34,6 +34,7 @@ export const outboxSchema: SqlSchema = {
   name: 'outbox',
   baseline: outboxTables,
   migrations: [commitTriggerMigration, targetIndexMigration],
+  numbered: [{ table: 'holdfast_outbox', column: 'seq', order: 'outbox DESC, seq DESC' }],
 }
 
 export interface OutboxRow {

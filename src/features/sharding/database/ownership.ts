@@ -66,6 +66,10 @@ export const shardSchema: SqlSchema = {
       sqlite: sqliteRowLog,
     },
   ],
+  numbered: [
+    { table: 'holdfast_shard_change', column: 'id' },
+    { table: 'holdfast_shard_row', column: 'id' },
+  ],
 }
 
 /** Also creates the row log, if this user may. Those who need it ask `findRowLog`, and report that it is missing. */

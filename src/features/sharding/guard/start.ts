@@ -5,11 +5,12 @@ import { errorFields, errorMessage } from '../../../core/errors/describe-error.t
 import { CapabilityMissingError, ConfigurationError } from '../../../core/errors/errors.ts'
 import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import { retryUntilDone } from '../../../core/runtime/lifecycle/retry-loop.ts'
+import { advanceSequences } from '../../../core/runtime/migrations/sql-target.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { adoptBroadcast } from '../broadcast/membership.ts'
 import { readSchemaCatalog, type SchemaCatalog } from '../check/catalog/catalog.ts'
 import { reportFindings, requireNoSilentErrors, schemaFindings } from '../check/check.ts'
-import { readHoldings } from '../database/ownership.ts'
+import { readHoldings, shardSchema } from '../database/ownership.ts'
 import { createShard, type Shard } from '../database/shard.ts'
 import { migratingNodes, openMap, type ShardSet, type StoredMap } from '../map/shard-map.ts'
 import { warnIfUnfinished } from '../migrate/recovery.ts'
@@ -36,9 +37,11 @@ export async function openShards(set: ShardSet, signal: AbortSignal): Promise<St
   const inspected = await Promise.all(
     [...set.shards.values()].map(async (shard) => {
       const probe = createShard(shard, node.runtime.timers, Math.min(probeMs, set.timeoutMs))
+      const { dialect, schema } = shard.database
       try {
         if (map.owners.includes(shard.name)) await readHoldings(probe)
         else await probe.run(probe.sql('SELECT 1'))
+        await advanceSequences(node, { dialect, schema, run: probe.run }, shardSchema)
         requireGuard(set, shard, await installGuardIn(set, map, shard, signal))
         if (set.guard !== false && !(await isGuardFull(set, map, shard)))
           partlyGuarded.push(shard.name)

@@ -2,7 +2,7 @@
  * Finds the pending migrations of the schemas that a database has. One that it lacks altogether belongs to an unused feature.
  */
 
-import { baseline, routinesStep } from '../../../core/runtime/migrations/migrator.ts'
+import { baseline, routinesStep, sequencesStep } from '../../../core/runtime/migrations/migrator.ts'
 import {
   allExistSql,
   findCreatedObjects,
@@ -39,8 +39,8 @@ export async function checkMigrations(
         hidden.push(`${schema.name}/${name}`)
       }
     }
-    if (names.includes(routinesStep)) {
-      pending.push(`${schema.name}/${routinesStep}`)
+    for (const step of [routinesStep, sequencesStep].filter((name) => names.includes(name))) {
+      pending.push(`${schema.name}/${step}`)
       isNeeded = true
     }
   }
