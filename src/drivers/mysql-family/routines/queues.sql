@@ -49,6 +49,13 @@ begin
     insert into holdfast_queue_position () values ();
     set out_position = last_insert_id();
     delete from holdfast_queue_position where id = out_position;
+
+    -- A restore of only the data brings the dead letters without the counter.
+    if out_position = 1 then
+      select coalesce(max(position), 0) + 1 into out_position from holdfast_queue_message;
+      insert into holdfast_queue_position (id) values (out_position);
+      delete from holdfast_queue_position where id = out_position;
+    end if;
   end if;
 end
 ;
