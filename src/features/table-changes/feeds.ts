@@ -6,7 +6,7 @@ import { inSchema } from '../../core/runtime/text/sql-schema-names.ts'
 import { textOf } from '../../core/sql/join/runner.ts'
 import { recordReset } from './change-log.ts'
 import type { Feed } from './options.ts'
-import { advanceSequence } from './sequence.ts'
+import { advanceAutoIncrement, advanceSequence } from './sequence.ts'
 import type { Queries } from './tables.ts'
 import { tableOf } from './triggers/engine.ts'
 import { triggerEngines } from './triggers/install.ts'
@@ -41,7 +41,10 @@ export async function recordFingerprint(
   if (!hasChanged && !hasNewId) return false
   const isReset = hasChanged && fingerprint !== ''
   // In this order, a crash can only repeat the reset.
-  if (isReset) await recordReset(queries, feed.id)
+  if (isReset) {
+    await advanceAutoIncrement(queries, feed.id)
+    await recordReset(queries, feed.id)
+  }
   await queries.write(
     'UPDATE holdfast_change_feed SET fingerprint = ?, definition = ? WHERE feed = ?',
     fingerprint,

@@ -4,6 +4,7 @@ import { createPool } from 'mysql2/promise'
 import { beforeAll, expect, it } from 'vitest'
 import { mysql } from '../../../src/api/drivers/mysql.ts'
 import type { mariadbServer } from '../../../src/api/testing/engines.ts'
+import { checkServer } from '../../../src/tools/cli/doctor/server.ts'
 import { commonCases, serverCases } from './cases.ts'
 import { createTable, define, eventually, type Place } from './fixture.ts'
 import { invalidateCases } from './invalidate-cases.ts'
@@ -109,6 +110,53 @@ export function mysqlCases(startServer: typeof mariadbServer): void {
       Trigger.replace(/^holdfast_change_\w{16}_/, ''),
     )
     expect(names.sort()).toEqual(['delete', 'insert_v2', 'update_v2'])
+  })
+
+  it('replaces the triggers of sql() without a reset, so that a key column can be renamed', async () => {
+    const table = await createTable(place)
+    const first = define(place, table, { migrate: false })
+    for (const statement of first.changes.sql()) await place.run(statement)
+    await first.node.start()
+    await first.node.stop()
+    const triggers = async () =>
+      (await place.run(`SHOW TRIGGERS LIKE '${table}'`)).map(({ Trigger }) => Trigger).sort()
+    const names = await triggers()
+    const remedies = async () =>
+      (await checkServer(mysql(place.url), 'shop'))
+        .filter(({ text }) => text.includes(`\`${table}\` fail`))
+        .map(({ remedy }) => remedy)
+    expect(await remedies()).toEqual([
+      expect.stringContaining(`DROP TRIGGER IF EXISTS \`${names[0]}`),
+    ])
+
+    const { node, named } = define(place, table)
+    await node.start()
+    expect(await triggers()).toEqual(names)
+    expect(named('tableChangesReset')).toEqual([])
+    expect(await remedies()).toEqual([])
+    await place.run(`ALTER TABLE ${table} RENAME COLUMN id TO product`)
+    await place.run(`INSERT INTO ${table} VALUES (1, 1)`)
+    await place.run(`UPDATE ${table} SET cents = 2`)
+    await place.run(`DELETE FROM ${table}`)
+  })
+
+  it('loses no reset after a restore that has set the counter of changes back', async () => {
+    const table = await createTable(place)
+    const before = define(place, table)
+    const seenBefore = before.consume()
+    await before.node.start()
+    await place.run('TRUNCATE holdfast_change')
+    await place.run(`INSERT INTO ${table} VALUES (1, 1)`)
+    await eventually(() => seenBefore).toHaveLength(1)
+    await before.node.stop()
+    await place.run('TRUNCATE holdfast_change')
+    await place.run(`DROP TABLE ${table}`)
+    await place.run(`CREATE TABLE ${table} (id BIGINT PRIMARY KEY)`)
+
+    const after = define(place, table)
+    const seen = after.consume()
+    await after.node.start()
+    await eventually(() => seen).toContainEqual({ kind: 'reset' })
   })
 
   it('refuses a cascade unless it is accepted by name', async () => {

@@ -33,6 +33,8 @@ export interface Inspection {
   readonly comparison: KeyComparison
   /** Rare writes that the triggers miss until `repairs` have run. */
   readonly missedWrites?: string | undefined
+  /** Whether the triggers make every write fail once a key column is renamed or dropped. */
+  readonly needsKeyColumns?: boolean
   /** The statements that bring the triggers up to date. */
   readonly repairs: readonly string[]
 }

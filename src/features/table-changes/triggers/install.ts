@@ -98,8 +98,17 @@ export async function installTriggers(table: FollowedTable): Promise<void> {
 
   async function repair(run: DatabaseStore['run']): Promise<void> {
     const queries = createQueries(node.runtime, { dialect: database.dialect, run })
-    for (const text of (await inspectTable({ ...table, queries })).repairs)
-      await run({ text, values: [] })
+    const before = await inspectTable({ ...table, queries })
+    for (const text of before.repairs) await run({ text, values: [] })
+    if (before.fingerprint === undefined || before.missedWrites !== undefined) return
+    // The triggers have worked throughout, so their new versions need no reset.
+    const { fingerprint = '' } = await inspectTable({ ...table, queries })
+    await queries.write(
+      'UPDATE holdfast_change_feed SET fingerprint = ? WHERE feed = ? AND fingerprint = ?',
+      fingerprint,
+      feed.id,
+      before.fingerprint,
+    )
   }
   const target: MigrationTarget = {
     schema: changeSchema.name,

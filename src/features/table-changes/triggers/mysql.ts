@@ -2,6 +2,7 @@
  * The triggers on MySQL and MariaDB.
  */
 import { hasErrorCode } from '../../../core/errors/client-error.ts'
+import type { Rows } from '../../../core/runtime/migrations/sql-schema.ts'
 import { textOf } from '../../../core/sql/join/runner.ts'
 import type { Feed } from '../options.ts'
 import type { Queries } from '../tables.ts'
@@ -23,32 +24,48 @@ export const mysqlKeyText = (value: string): string =>
 const dropTrigger = (name: string): string => `DROP TRIGGER IF EXISTS ${quote('mysql', name)}`
 const numericTypes = /int$|^(?:decimal|float|double|year|date|datetime|time)$/
 
+type RowEvent = (typeof rowEvents)[number]
+
+const handler = 'DECLARE EXIT HANDLER FOR 1054'
+
 /** A reset is all that can be said after a key column was renamed or dropped. */
 const withHandler = ({ id }: Feed, body: string): string => `BEGIN
-  DECLARE EXIT HANDLER FOR 1054 INSERT INTO holdfast_change (feed) VALUES ('${id}');
+  ${handler} INSERT INTO holdfast_change (feed) VALUES ('${id}');
   ${body};
 END`
 
-/** @param wrap is left out for migration tools, which would need a `DELIMITER` for a body with several statements. */
-function create(
+const nameOf = (feed: Feed, event: RowEvent): string => `${prefixOf(feed)}_${event}`
+const keyColumnsOf = ({ columns }: Feed): string[] => columns.map((name) => quote('mysql', name))
+
+/** The creator also needs SELECT to read OLD and NEW. */
+const checkPrivileges = (feed: Feed): string[] => [
+  checkInsertPrivilege,
+  `SELECT ${keyColumnsOf(feed).join(', ')} FROM ${tableOf('mysql', feed)} WHERE 1 = 0`,
+]
+
+/** Migration tools get no handler, because they would need a `DELIMITER` for a body with several statements. */
+function createTrigger(
   feed: Feed,
-  events: readonly (typeof rowEvents)[number][] = rowEvents,
-  wrap = (_: Feed, body: string): string => body,
-): readonly string[] {
-  const table = tableOf('mysql', feed)
-  const columns = feed.columns.map((column) => quote('mysql', column))
+  event: RowEvent,
+  { name = nameOf(feed, event), hasHandler = true } = {},
+): string {
   const keyOf = (row: string): string =>
-    `JSON_ARRAY(${columns.map((column) => mysqlKeyText(`${row}.${column}`)).join(', ')})`
+    `JSON_ARRAY(${keyColumnsOf(feed)
+      .map((column) => mysqlKeyText(`${row}.${column}`))
+      .join(', ')})`
+  const body = recordChange(feed, event, keyOf)
+  return `CREATE TRIGGER IF NOT EXISTS ${name} AFTER ${event.toUpperCase()} ON ${tableOf('mysql', feed)} FOR EACH ROW
+  ${hasHandler ? withHandler(feed, body) : body}`
+}
+
+/** A second trigger records the writes in between. The name stays, because release 0.6 looks for it. */
+function replaceTrigger(feed: Feed, event: RowEvent, name: string): string[] {
+  const interim = `${nameOf(feed, event)}_interim`
   return [
-    checkInsertPrivilege,
-    // The creator also needs SELECT to read OLD and NEW.
-    `SELECT ${columns.join(', ')} FROM ${table} WHERE 1 = 0`,
-    ...events.map(
-      (
-        event,
-      ) => `CREATE TRIGGER IF NOT EXISTS ${prefixOf(feed)}_${event} AFTER ${event.toUpperCase()} ON ${table} FOR EACH ROW
-  ${wrap(feed, recordChange(feed, event, keyOf))}`,
-    ),
+    createTrigger(feed, event, { name: interim }),
+    dropTrigger(name),
+    createTrigger(feed, event, { name: quote('mysql', name) }),
+    dropTrigger(interim),
   ]
 }
 
@@ -87,14 +104,17 @@ async function readStorageId(
 }
 
 export const mysqlTriggers: TriggerEngine = {
-  create: (feed) => create(feed),
+  create: (feed) => [
+    ...checkPrivileges(feed),
+    ...rowEvents.map((event) => createTrigger(feed, event, { hasHandler: false })),
+  ],
   async drop({ read }, feed) {
     const found = await read(
       'SELECT trigger_name AS name FROM information_schema.triggers WHERE trigger_schema = DATABASE() AND trigger_name LIKE ?',
       `${prefixOf(feed)}%`,
     )
     // The server hides triggers from a user without the privilege.
-    const usual = rowEvents.map((event) => `${prefixOf(feed)}_${event}`)
+    const usual = rowEvents.map((event) => nameOf(feed, event))
     return [...new Set([...usual, ...found.map(({ name }) => textOf(name))])].map(dropTrigger)
   },
   privileges: 'grant TRIGGER and SELECT on the table, and INSERT on holdfast_change',
@@ -113,20 +133,29 @@ export const mysqlTriggers: TriggerEngine = {
       feed.table,
     )
     const triggers = await queries.read(
-      `SELECT trigger_name AS name, CONCAT(UNIX_TIMESTAMP(created)) AS version FROM information_schema.triggers
-      WHERE event_object_schema = DATABASE() AND event_object_table = ? ORDER BY 1`,
+      `SELECT trigger_name AS name, CONCAT(UNIX_TIMESTAMP(created)) AS version, definer = CURRENT_USER() AS mine,
+        LOCATE('${handler}', action_statement) > 0 AS handles
+      FROM information_schema.triggers WHERE event_object_schema = DATABASE() AND event_object_table = ? ORDER BY 1`,
       feed.table,
     )
     const triggerNames = triggers.map(({ name }) => textOf(name))
     const own = triggers.filter(({ name }) => textOf(name).startsWith(prefixOf(feed)))
     // gh-ost adds a suffix to the names of the triggers that it copies.
-    const namesFor = (event: string): string[] =>
-      triggerNames.filter((name) => name.startsWith(`${prefixOf(feed)}_${event}`))
-    const missing = rowEvents.filter((event) => namesFor(event).length === 0)
-    // A table that was renamed has taken the triggers, and their names, with it.
-    const toDrop = rowEvents.flatMap((event) =>
-      missing.includes(event) ? [`${prefixOf(feed)}_${event}`] : namesFor(event).slice(1),
-    )
+    const triggersFor = (event: RowEvent): Rows =>
+      own.filter(({ name }) => textOf(name).startsWith(nameOf(feed, event)))
+    const isComplete = rowEvents.every((event) => triggersFor(event).length > 0)
+    function repairsFor(event: RowEvent): string[] {
+      const [first, ...others] = triggersFor(event)
+      // A table that was renamed has taken the triggers, and their names, with it.
+      if (first === undefined) return [dropTrigger(nameOf(feed, event)), createTrigger(feed, event)]
+      // Another user's trigger stays: this one may not be allowed to drop it, and the new one would run as this user.
+      const isOutdated = !Number(first.handles) && Number(first.mine)
+      return [
+        ...others.map(({ name }) => dropTrigger(textOf(name))),
+        ...(isOutdated ? replaceTrigger(feed, event, textOf(first.name)) : []),
+      ]
+    }
+    const repairs = rowEvents.flatMap(repairsFor)
     const keyTypes = columns
       .filter(({ name }) =>
         feed.columns.some((key) => key.toLowerCase() === textOf(name).toLowerCase()),
@@ -151,8 +180,7 @@ export const mysqlTriggers: TriggerEngine = {
       ),
       triggerNames,
       refusal: await findRefusal(),
-      fingerprint:
-        missing.length > 0 ? undefined : own.map(({ version }) => textOf(version)).join(),
+      fingerprint: isComplete ? own.map(({ version }) => textOf(version)).join() : undefined,
       tableId: textOf(table.id),
       storageId: await readStorageId(
         queries,
@@ -163,10 +191,8 @@ export const mysqlTriggers: TriggerEngine = {
         foldsNumbers: keyTypes.some((type) => numericTypes.test(type)),
         foldsText: keyTypes.some((type) => !numericTypes.test(type)),
       },
-      repairs: [
-        ...toDrop.map(dropTrigger),
-        ...(missing.length > 0 ? create(feed, missing, withHandler) : []),
-      ],
+      needsKeyColumns: own.some(({ handles }) => !Number(handles)),
+      repairs: repairs.length > 0 ? [...checkPrivileges(feed), ...repairs] : [],
     }
   },
 }

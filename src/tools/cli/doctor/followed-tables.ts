@@ -1,5 +1,5 @@
 /**
- * Finds followed tables whose triggers are missing, or record changes that no process reads.
+ * Finds followed tables whose triggers are missing, depend on a column's name, or record changes that no process reads.
  */
 
 import { hasErrorCode } from '../../../core/errors/client-error.ts'
@@ -9,7 +9,7 @@ import { textOf } from '../../../core/sql/join/runner.ts'
 import { findUnfollowed } from '../../../features/table-changes/feeds.ts'
 import type { Feed } from '../../../features/table-changes/options.ts'
 import { createQueries, type Queries } from '../../../features/table-changes/tables.ts'
-import { tableOf } from '../../../features/table-changes/triggers/engine.ts'
+import { type Inspection, tableOf } from '../../../features/table-changes/triggers/engine.ts'
 import { triggerEngines } from '../../../features/table-changes/triggers/install.ts'
 import type { CheckedDatabase, Finding } from './finding.ts'
 
@@ -31,7 +31,9 @@ export async function checkFollowedTables(
     const feed = JSON.parse(textOf(definition)) as Feed
     const [name, table] = [`${feed.namespace}/${feed.name}`, tableOf(queries.dialect, feed)]
     const isFollowed = !unfollowed.some((one) => one.name === name && one.table === table)
-    if (!(await lacksTriggers(queries, feed))) continue
+    const found = await inspect(queries, feed)
+    if (found?.needsKeyColumns) findings.push(await keyColumnFinding(queries, feed, name, table))
+    if (found === undefined || found.fingerprint !== undefined) continue
     const hidden = queries.dialect === 'mysql' ? ', and grant this user TRIGGER on the table' : ''
     findings.push({
       verdict: isFollowed ? 'bad' : 'doubtful',
@@ -55,13 +57,26 @@ export async function checkFollowedTables(
   ]
 }
 
+async function keyColumnFinding(
+  queries: Queries,
+  feed: Feed,
+  name: string,
+  table: string,
+): Promise<Finding> {
+  const removal = await triggerEngines[queries.dialect].drop(queries, feed)
+  return {
+    verdict: 'doubtful',
+    subject,
+    found: table,
+    text: `${subject} "${name}": all writes to ${table} fail if a key column is renamed or dropped, because its triggers come from sql() or release 0.6`,
+    remedy: `start a process without migrate: false as the user who created them, or remove them before such a change: ${removal.join('; ')};`,
+  }
+}
+
 /** A table that this user cannot see may be that of another service. */
-async function lacksTriggers(queries: Queries, feed: Feed): Promise<boolean> {
-  const found = await triggerEngines[queries.dialect]
-    .inspect(queries, feed, [])
-    .catch((error: unknown) => {
-      if (hasErrorCode(error, /^(42501|1142)$/)) return undefined
-      throw error
-    })
-  return found !== undefined && found.fingerprint === undefined
+function inspect(queries: Queries, feed: Feed): Promise<Inspection | undefined> {
+  return triggerEngines[queries.dialect].inspect(queries, feed, []).catch((error: unknown) => {
+    if (hasErrorCode(error, /^(42501|1142)$/)) return undefined
+    throw error
+  })
 }
