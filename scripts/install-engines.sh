@@ -5,7 +5,7 @@
 set -eu
 
 usage() {
-  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl, or all)" >&2
+  echo "usage: $0 NAME…   (redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl, or all)" >&2
   exit 2
 }
 
@@ -26,6 +26,7 @@ packages_of() {
     redis8) echo redis-server=8 ;;
     mysql) echo mysql-server=8.4 ;;
     mysql9) echo mysql-server=9 ;;
+    perconaToolkit) echo percona-toolkit ;;
     s3) echo minio-server ;;
     prometheus) echo prometheus ;;
     zipkin) echo default-jre-headless maven ;;
@@ -111,7 +112,7 @@ install_redis8() {
 }
 
 [ $# -gt 0 ] || usage
-[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl
+[ "$*" = all ] && set -- redis redis8 valkey postgres postgres18 pgbouncer patroni pgbackrest litestream rabbitmq rabbitmq4 mariadb mysql mysql9 perconaToolkit s3 prometheus etcd etcd3.6 zookeeper memcached nats kafka opensearch opensearchSecurity zipkin spark flink kubernetes redisson curator etcdctl
 
 missing=''
 needs_valkey=''

@@ -7,8 +7,9 @@ import { baseEngines, extraEngines } from '../../tests/ci-engines.mjs'
 const rarerEngines = {
   redis8: ['drivers/redis'],
   valkey: ['drivers/redis'],
-  postgres18: ['drivers/postgres', 'features/sharding/pool'],
+  postgres18: ['drivers/postgres', 'features/sharding/pool', 'administration'],
   mysql9: ['drivers/mysql', 'drivers/mysql-family'],
+  perconaToolkit: ['administration', 'features/table-changes'],
   etcd: ['drivers/etcd'],
   'etcd3.6': ['drivers/etcd'],
   kafka: ['drivers/kafka'],

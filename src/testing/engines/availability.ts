@@ -31,6 +31,7 @@ export type EngineName =
   | 'mariadb'
   | 'mysql'
   | 'mysql9'
+  | 'perconaToolkit'
   | 's3'
   | 'prometheus'
   | 'zipkin'
@@ -102,6 +103,7 @@ const programs: Readonly<Record<EngineName, Program>> = {
   },
   mysql: mysqlProgram('8.4'),
   mysql9: mysqlProgram('9'),
+  perconaToolkit: { file: 'pt-online-schema-change', packages: ['percona-toolkit'] },
   s3: {
     file: 'minio',
     packages: ['minio-server'],

@@ -73,7 +73,7 @@ for (const group of mode === 'write' ? groups : [groups.flat()])
 const results = {}
 for (const [name, kind] of defined) {
   const timer = setTimeout(() => {
-    throw new Error(`"${name}" did not finish; so far: ${JSON.stringify(results)}`)
+    throw new Error(`"${name}" did not finish; so far: ${inspect(results)}`)
   }, 100_000)
   results[name] = (await kind[mode]()) ?? {}
   clearTimeout(timer)
