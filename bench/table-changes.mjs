@@ -1,4 +1,5 @@
 // What does following a table cost its writers, and how soon after an outside commit do all caches read the new row?
+// After an update of a million rows, how long are reads stale, and how often is the source read?
 //
 //   node bench/table-changes.mjs [postgres] [mysql] [mariadb] [--smoke]
 //
@@ -27,14 +28,17 @@ const servers = {
   mariadb: () => mariadbServer({ settings: durable }),
 }
 const args = process.argv.slice(2)
-const { rounds, roundMs, samples } = args.includes('--smoke')
-  ? { rounds: 1, roundMs: 1_000, samples: 20 }
-  : { rounds: 5, roundMs: 2_000, samples: 300 }
+const { rounds, roundMs, samples, bulkRows } = args.includes('--smoke')
+  ? { rounds: 1, roundMs: 1_000, samples: 20, bulkRows: 20_000 }
+  : { rounds: 5, roundMs: 2_000, samples: 300, bulkRows: 1_000_000 }
 const rows = 10_000
+/** Of the cache of the bulk update, in each process. */
+const [hotKeys, concurrency] = [200, 8]
 const percentile = (values, share) =>
   values.toSorted((a, b) => a - b)[Math.ceil(share * values.length) - 1]
 
 if (args[0] === 'reader') await serveReads(args[1], args[2])
+else if (args[0] === 'bulk-reader') await readHotKeys(args[1], args[2], Number(args[3]))
 else {
   const chosen = args.filter((name) => name in servers)
   for (const engine of chosen.length > 0 ? chosen : ['postgres', 'mysql']) await measure(engine)
@@ -49,8 +53,8 @@ function connect(url) {
   return { pool, run, driver: (isPostgres ? postgres : mysql)(pool) }
 }
 
-/** Answers each message once the cache returns that value for row 0. */
-async function serveReads(url, cacheUrl) {
+/** @param around wraps each read of the source. */
+async function startCache(url, cacheUrl, table, around = (read) => read()) {
   const { run, driver } = connect(url)
   const node = holdfast({
     namespace: 'bench',
@@ -58,15 +62,52 @@ async function serveReads(url, cacheUrl) {
     otherwise: driver,
     observe: [],
   })
-  const prices = cache(node, 'prices', {
+  const prices = cache(node, table, {
     freshMs: 86_400_000,
     near: lru({ entriesMax: 1_000 }),
-    follows: [tableChanges(node, 'followed', { table: 'followed', key: 'id' })],
-    load: async (id) => (await run(`SELECT cents FROM followed WHERE id = ${id}`))[0].cents,
+    concurrency,
+    follows: [tableChanges(node, table, { table, key: 'id' })],
+    load: (id) =>
+      around(async () => (await run(`SELECT cents FROM ${table} WHERE id = ${id}`))[0].cents),
   })
   await node.start()
-  await prices.get(0)
   process.on('disconnect', () => process.exit())
+  return prices
+}
+
+/** Reads keys from all over the table in 32 loops. Answers each message with the counts since the one before. */
+async function readHotKeys(url, cacheUrl, size) {
+  const newCounts = () => ({ reads: 0, failed: 0, loads: 0, loadsAtOnceMax: 0, lastOldAtMs: 0 })
+  let [counts, running] = [newCounts(), 0]
+  const prices = await startCache(url, cacheUrl, 'bulk', (read) => {
+    counts.loads += 1
+    counts.loadsAtOnceMax = Math.max(counts.loadsAtOnceMax, ++running)
+    return read().finally(() => running--)
+  })
+  const ids = Array.from({ length: hotKeys }, (_, at) => size - 1 - (at * size) / hotKeys)
+  let next = 0
+  async function read() {
+    for (;;) {
+      const startedAtMs = Date.now()
+      const cents = await prices.get(ids[next++ % hotKeys]).catch(() => void counts.failed++)
+      counts.reads += 1
+      if (cents === 0) counts.lastOldAtMs = Math.max(counts.lastOldAtMs, startedAtMs)
+      await sleep(10)
+    }
+  }
+  for (const id of ids) await prices.get(id)
+  for (let loop = 0; loop < 32; loop += 1) void read()
+  process.on('message', () => {
+    process.send(counts)
+    counts = newCounts()
+  })
+  process.send('started')
+}
+
+/** Answers each message once the cache returns that value for row 0. */
+async function serveReads(url, cacheUrl) {
+  const prices = await startCache(url, cacheUrl, 'followed')
+  await prices.get(0)
   process.on('message', async (cents) => {
     while ((await prices.get(0)) !== cents) await sleep(1)
     process.send('fresh')
@@ -85,15 +126,61 @@ async function updatesPerSecond(run, table, writers) {
   return Math.round((1_000 * count) / (performance.now() - startMs))
 }
 
+async function createTable(run, table, size) {
+  await run(`CREATE TABLE ${table} (id BIGINT PRIMARY KEY, cents INT)`)
+  for (let first = 0; first < size; first += rows) {
+    const values = Array.from({ length: rows }, (_, at) => `(${first + at}, 0)`)
+    await run(`INSERT INTO ${table} VALUES ${values}`)
+  }
+}
+
+async function measureBulkUpdate(engine, run, url, cacheUrl) {
+  await createTable(run, 'bulk', bulkRows)
+  const readers = [1, 2].map(() =>
+    fork(new URL(import.meta.url), ['bulk-reader', url, cacheUrl, bulkRows]),
+  )
+  const answers = () =>
+    Promise.all(readers.map(async (reader) => (await once(reader, 'message'))[0]))
+  function takeCounts() {
+    for (const reader of readers) reader.send('counts')
+    return answers()
+  }
+  await answers()
+  // The reset with which a new cache starts must be over.
+  await sleep(2_000)
+  await run('UPDATE bulk SET cents = 1')
+  const committedAtMs = Date.now()
+  const early = await takeCounts()
+  // The rows of the last batch stay until the next one.
+  const waiting = 'SELECT seq FROM holdfast_change LIMIT 1 OFFSET 2000'
+  while ((await run(waiting)).length > 0) await sleep(250)
+  const backlogMs = Date.now() - committedAtMs
+  // A stale entry would show only now, when the cache serves its entries again.
+  await sleep(3_000)
+  const counts = await takeCounts()
+  for (const reader of readers) reader.disconnect()
+  const sum = (field) => counts.reduce((total, one) => total + one[field], 0)
+  const max = (field) => Math.max(...[...early, ...counts].map((one) => one[field]))
+  console.log(
+    JSON.stringify({
+      engine,
+      figure: 'reads after a bulk update',
+      rows: bulkRows,
+      staleMs: Math.max(0, max('lastOldAtMs') - committedAtMs),
+      backlogMs,
+      reads: sum('reads'),
+      failedReads: sum('failed'),
+      sourceReads: sum('loads'),
+      sourceReadsAtOnceMax: max('loadsAtOnceMax'),
+      concurrency,
+    }),
+  )
+}
+
 async function measure(engine) {
   const [server, cacheServer] = await Promise.all([servers[engine](), redisServer()])
   const { pool, run } = connect(server.url)
-  for (const table of ['plain', 'followed']) {
-    await run(`CREATE TABLE ${table} (id BIGINT PRIMARY KEY, cents INT)`)
-    await run(
-      `INSERT INTO ${table} VALUES ${Array.from({ length: rows }, (_, id) => `(${id}, 0)`)}`,
-    )
-  }
+  for (const table of ['plain', 'followed']) await createTable(run, table, rows)
   const readers = [1, 2].map(() =>
     fork(new URL(import.meta.url), ['reader', server.url, cacheServer.url]),
   )
@@ -140,6 +227,7 @@ async function measure(engine) {
     )
   }
   for (const reader of readers) reader.disconnect()
+  await measureBulkUpdate(engine, run, server.url, cacheServer.url)
   await pool.end()
   await Promise.all([server.stop(), cacheServer.stop()])
 }
