@@ -10,7 +10,7 @@ import {
   LimitExceededError,
 } from '../../core/errors/errors.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
-import { FairQueue, type ShedReason } from '../../core/primitives/calls/fair-queue.ts'
+import { type CallEnd, FairQueue, type ShedReason } from '../../core/primitives/calls/fair-queue.ts'
 import type { Ticket } from '../../core/primitives/calls/lane.ts'
 import { asyncContext } from '../../core/runtime/lifecycle/async-context.ts'
 import {
@@ -124,6 +124,7 @@ class Slots implements LoadSlots {
       name: `cache/${name}`,
       concurrency,
       waitingMax: waitingLoadsMax,
+      isAdaptive: true,
       start: ({ item }) => {
         if (item.isRefresh) this.#refreshing += 1
         item.onDecided?.()
@@ -166,14 +167,17 @@ class Slots implements LoadSlots {
     const deadline = createDeadline(this.#node.runtime.clock.monotonicMs() + this.#holdMs, () => {
       this.#deadlines.remove(deadline)
       this.#node.observer.event('cacheLoadAbandoned', { cache: this.#name, afterMs: this.#holdMs })
-      this.#end(load)
+      this.#end(load, 'abandoned')
     })
     this.#deadlines.add(deadline)
+    let end: CallEnd = 'failed'
     try {
-      return await current.run(load, work, load)
+      const result = await current.run(load, work, load)
+      end = 'answered'
+      return result
     } finally {
       this.#deadlines.remove(deadline)
-      this.#end(load)
+      this.#end(load, isAborted() ? 'abandoned' : end)
     }
   }
 
@@ -198,8 +202,6 @@ class Slots implements LoadSlots {
   #waitForSlot(load: Load, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const abort = (): void => {
-        // Callers have less time than `timeoutMs`, so the oldest loads would start just as their callers leave.
-        if (load.ticket?.lane.oldest?.item === load) load.ticket.lane.isNewestFirst = true
         this.#leave(load)
         resolve()
       }
@@ -226,16 +228,17 @@ class Slots implements LoadSlots {
     return error
   }
 
-  #end(load: Load): void {
+  #end(load: Load, end: CallEnd): void {
     if (load.isEnded) return
     loadsRunning -= 1
     if (loadsRunning === 0) current.disable()
     if (load.waits.size > 0) this.#blocked -= 1
-    this.#leave(load)
+    // A lower limit for nested loads could deadlock them, so their ends are no evidence for one.
+    this.#leave(load, load.ticket?.lane.isUrgent ? 'failed' : end)
   }
 
   /** Frees its slot, or its place in line. */
-  #leave(load: Load): void {
+  #leave(load: Load, end: CallEnd = 'untimed'): void {
     if (load.isEnded) return
     load.isEnded = true
     const { ticket } = load
@@ -250,7 +253,7 @@ class Slots implements LoadSlots {
     if (load.isRefresh && ticket.state === 'running') this.#refreshing -= 1
     this.#nested.delete(load)
     this.#resize()
-    this.#queue.leave(ticket)
+    this.#queue.leave(ticket, end)
     this.#useIdleSlots()
   }
 

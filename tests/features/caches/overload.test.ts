@@ -78,6 +78,55 @@ it(
 )
 
 it(
+  'does not shed a burst because a few of its loads are slow',
+  withNode(async ({ node }) => {
+    const load = (id) => pass(node, id === 100 ? 4_100 : 200).then(() => id)
+    const products = cache(node, 'products', { freshMs: 600_000, load: (key) => load(Number(key)) })
+    const reads = Array.from({ length: 1_200 }, (_, id) => products.get(id).catch(() => 'shed'))
+    await pass(node, 4_350)
+    for (let id = 2_000; id < 2_100; id += 1) {
+      reads.push(products.get(id).catch(() => 'shed'))
+      await pass(node, 5)
+    }
+    expect(await Promise.all(reads)).not.toContain('shed')
+  }),
+)
+
+it(
+  'serves a burst after a slow spell',
+  withNode(async ({ node }) => {
+    let loadMs = 4_000
+    const load = (id) => pass(node, loadMs).then(() => id)
+    const products = cache(node, 'products', { freshMs: 600_000, load })
+    const read = (count) => Array.from({ length: count }, (_, id) => products.get(`${count}/${id}`))
+    await Promise.all(read(20))
+    loadMs = 20
+    await pass(node, 10_000)
+    expect(await Promise.all(read(500))).toHaveLength(500)
+  }),
+)
+
+it(
+  'keeps serving when its loads queue up in a small pool',
+  withNode(async ({ node }) => {
+    const connections = [Promise.resolve(), Promise.resolve()]
+    let count = 0
+    function load(id) {
+      const index = count++ % 2
+      connections[index] = connections[index].then(() => pass(node, 1_000))
+      return connections[index].then(() => id)
+    }
+    const products = cache(node, 'products', { freshMs: 600_000, load })
+    const served = []
+    for (let round = 0; round < 3; round += 1) {
+      const get = (id) => products.get(`${round}/${id}`)
+      served.push(await servedOf(node, { get }))
+    }
+    expect(served.at(-1)).toBeGreaterThan(25)
+  }),
+)
+
+it(
   'fails a load that never began as not applied',
   withNode(async ({ node }) => {
     const load = () => new Promise(() => {})
