@@ -33,7 +33,8 @@ export interface ShardPoolOptions {
    */
   readonly acrossShards?: 'refuse' | 'atomic'
   /**
-   * The maximum number of connections that the pool hands out. Each borrows real ones only while it needs them. 1 to 10_000.
+   * The maximum number of connections that the pool hands out. Each borrows real ones only while it needs them. Calls that wait
+   * for a silent database count too, so a `max` above your concurrent calls keeps the other databases available. 1 to 10_000.
    * @defaultValue 10 for each database
    */
   readonly max?: number
