@@ -43,6 +43,7 @@ export class BackendLimit {
   patienceMs: number = Number.POSITIVE_INFINITY
   #answers = 0
   #meanMs = 0
+  #lastAnswerMs = 0
   /** The latency without queueing. */
   #baseMs = Number.POSITIVE_INFINITY
   /** How many calls run while they are fast. */
@@ -83,6 +84,7 @@ export class BackendLimit {
   onAnswered(call: TimedCall, running: number, nowMs: number): void {
     const tookMs = nowMs - call.sinceMs
     this.#answers += 1
+    this.#lastAnswerMs = tookMs
     this.#meanMs += (tookMs - this.#meanMs) / Math.min(this.#answers, 16)
     if (this.#answers >= 4) this.#baseMs = Math.min(this.#baseMs, this.#meanMs)
     const targetMs = this.#targetMs(call)
@@ -108,7 +110,11 @@ export class BackendLimit {
   /** The caller of a running call has gone, or its deadline has passed. */
   onAbandoned(call: TimedCall, running: number, nowMs: number): void {
     if (this.#limit === Number.POSITIVE_INFINITY) {
-      if (nowMs - call.sinceMs > this.#baseMs) this.#onSlow(running, nowMs)
+      const tookMs = nowMs - call.sinceMs
+      if (tookMs <= this.#baseMs) return
+      // After a cold start the base is too high, and answers pass for fast until they are too late.
+      if (2 * this.#lastAnswerMs > tookMs) this.#slowAnswers += 1
+      this.#onSlow(running, nowMs)
       return
     }
     if (this.#wasOvertaken(call, running, nowMs)) return
@@ -125,7 +131,7 @@ export class BackendLimit {
   onLeft({ arrivedMs, deadlineMs }: TimedCall, nowMs: number): void {
     const ageMs = nowMs - arrivedMs
     if (this.#limit === Number.POSITIVE_INFINITY) return
-    if (ageMs <= 2 * this.#baseMs + noiseMs || ageMs >= 0.8 * (deadlineMs - arrivedMs)) return
+    if (ageMs <= this.#baseMs + noiseMs || ageMs >= 0.8 * (deadlineMs - arrivedMs)) return
     if (this.patienceMs === Number.POSITIVE_INFINITY) this.patienceMs = ageMs
     else this.patienceMs += (ageMs - this.patienceMs) / 8
   }

@@ -151,16 +151,18 @@ export class FairQueue<Item> {
     ticket.state = 'ended'
     if (end !== 'untimed') lane.record(sinceMs, nowMs - sinceMs)
     if (end === 'answered') lane.backend?.onAnswered(ticket, lane.running, nowMs)
-    if (end === 'abandoned') {
-      lane.backend?.onAbandoned(ticket, lane.running, nowMs)
-      this.#noteTimeout(ticket, nowMs)
-    }
+    if (end === 'abandoned') this.#onAbandoned(ticket, nowMs)
     lane.running -= 1
     this.#running -= 1
     if (ticket.isSlow) this.#runningSlow -= 1
     if (lane.running === 0) this.#busyKeys -= 1
     if (lane.waiting > 0) this.#tierOf(lane).ready.add(lane)
     this.#dispatch()
+  }
+
+  /** The caller has gone, but the work goes on and keeps its slot. It then leaves as `failed`. */
+  abandon(ticket: Ticket<Item>): void {
+    if (ticket.state === 'running') this.#onAbandoned(ticket, this.#nowMs())
   }
 
   /** For a call that takes its place before its deadline and size are known. It may be shed now. */
@@ -329,6 +331,11 @@ export class FairQueue<Item> {
     if (nowMs - arrivedMs < 0.8 * (lane.dueMs(ticket) - arrivedMs)) return false
     if (lane.waiting > 0 && !this.#options.isOrdered) lane.isNewestFirst = true
     return true
+  }
+
+  #onAbandoned(ticket: Ticket<Item>, nowMs: number): void {
+    ticket.lane.backend?.onAbandoned(ticket, ticket.lane.running, nowMs)
+    this.#noteTimeout(ticket, nowMs)
   }
 
   #shedExcess(lane: Lane<Item>, nowMs: number): void {

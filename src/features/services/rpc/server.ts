@@ -133,6 +133,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   function expired(this: ServerCall): void {
     expiring.remove(this)
     const begun = !withdraw(this)
+    this.served?.group.abandoned(this)
     const outcome = begun ? 'unknown' : 'not-applied'
     const error = new DeadlineExceededError(outcome, 'the deadline passed on the server')
     this.session.fail(this, error, !begun)
@@ -180,6 +181,7 @@ export async function rpcServer(runtime: Runtime, options: RpcServerOptions): Pr
   function abandoned(call: ServerCall, reason: HoldfastError): void {
     expiring.remove(call)
     if (withdraw(call)) observer.count('rpcCallsDropped', { reason: 'caller gone' })
+    else call.served?.group.abandoned(call)
     abortCall(call, reason)
   }
 

@@ -186,3 +186,12 @@ test('calls that wait for a slow start are all served', () => {
   pass(5_000)
   expect(answered(calls)).toBe(calls.length)
 })
+
+test('a backend whose first answers took most of the timeout is limited too', () => {
+  const { load, pass } = system({ workers: 4, deadlineMs: 30_000 })
+  load(4, 4_000, () => 900)
+  load(80, 12_000, () => 100)
+  const calls = load(80, 5_000, () => 100)
+  pass(1_000)
+  expect(answered(calls)).toBeGreaterThan(0.9 * 200)
+})

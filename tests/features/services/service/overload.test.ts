@@ -54,6 +54,20 @@ describe.each([2, 10])('RP-9: at %i times its capacity', (times) => {
   )
 
   it(
+    'also if its callers leave long before their deadlines, as those of a gateway do',
+    withServers(async ({ runtime, host, caller }) => {
+      await host(shop, { work: workerPool(runtime, 4, 40) }, { concurrency: 200 })
+      const { work } = caller(shop, { timeoutMs: 30_000 })
+      function call() {
+        const controller = new AbortController()
+        runtime.timers.schedule(timeoutMs, () => controller.abort())
+        return work(undefined, { signal: controller.signal })
+      }
+      expect(await overload(runtime, 100, times, call)).toBeGreaterThan(0.9)
+    }),
+  )
+
+  it(
     'no server is ejected for shedding',
     withServers(async ({ runtime, host, caller, wait, events }) => {
       for (const _ of 'abcd') await host(shop, { work: () => wait(200) }, { concurrency: 3 })

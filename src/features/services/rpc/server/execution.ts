@@ -64,7 +64,7 @@ export async function execute(
       // An open stream may last for days: it counts towards `streamsMax` instead.
       holdsSlot = false
       context.liftDeadline(call)
-      group.release(call, call.abortedBy === undefined ? end : 'abandoned')
+      group.release(call, call.abortedBy === undefined ? end : 'failed')
       const encode = (item: unknown): Uint8Array => codec.encode(item)
       await session.stream(call, requireStream(value, target), encode, target.stallMaxMs)
     } else if (!call.isFinished) {
@@ -82,7 +82,7 @@ export async function execute(
   } finally {
     if (holdsSlot) {
       const tookMs = context.nowMs() - call.startedMs
-      group.release(call, call.abortedBy === undefined ? end : 'abandoned')
+      group.release(call, call.abortedBy === undefined ? end : 'failed')
       observer.measure('rpcServedMs', tookMs, labels)
     }
   }

@@ -104,10 +104,10 @@ export function servedGroup(
     },
     admit,
     release(call, end) {
-      if (call.ticket === undefined) return
-      // The deadline of a one-way call ends at its start, and an input stream takes as long as its caller likes.
-      const isTimed = !(call.request.flags & (requestFlag.oneWay | requestFlag.streamsInput))
-      queue.leave(call.ticket, isTimed ? end : 'untimed')
+      if (call.ticket !== undefined) queue.leave(call.ticket, isTimed(call) ? end : 'untimed')
+    },
+    abandoned(call) {
+      if (call.ticket !== undefined && isTimed(call)) queue.abandon(call.ticket)
     },
     withdraw,
     ended,
@@ -127,6 +127,11 @@ export function servedGroup(
 /** Copies it, so that a waiting call does not keep the large receive buffer alive. */
 export function keepPayload(call: ServerCall): void {
   call.payload = call.payload.slice()
+}
+
+/** The deadline of a one-way call ends at its start, and an input stream takes as long as its caller likes. */
+function isTimed({ request }: ServerCall): boolean {
+  return !(request.flags & (requestFlag.oneWay | requestFlag.streamsInput))
 }
 
 function isStreaming({ request }: ServerCall): boolean {

@@ -143,6 +143,8 @@ export interface ServedGroup {
   accepted(call: ServerCall): void
   /** Starts, queues or sheds it. */
   admit(call: ServerCall): void
+  /** Its caller has gone, or its deadline has passed. A handler keeps its slot. */
+  abandoned(call: ServerCall): void
   /** Frees its slot. */
   release(call: ServerCall, end: CallEnd): void
   /** Ends a call that is still waiting for its key or in the queue. @returns `false` if it has started. */
