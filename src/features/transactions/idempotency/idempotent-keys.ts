@@ -132,6 +132,21 @@ const releaseLate = (claimed: ClaimResult): unknown =>
 const isOutage = (error: unknown): boolean =>
   isHoldfastError(error) && (error.code === 'unavailable' || error.outcome === 'unknown')
 
+/** A conflict means that the owner is alive, or that another caller was faster. After an error the record becomes due again. */
+async function releaseKey(
+  records: RecordStore,
+  { key, value, version }: StoredRecord,
+): Promise<void> {
+  try {
+    const { owner: _, ...rest } = decodeKey(key, value)
+    const text = encodeKey(rest)
+    await records.put({ space: keySpace, key, value: text, expected: version, dueInMs: 'never' })
+  } catch (error) {
+    if (!isHoldfastError(error)) throw error
+    // Its callers get `in-progress`, or the error of their next read.
+  }
+}
+
 export function createIdempotentKeys(
   runtime: Runtime,
   records: RecordStore,
@@ -188,20 +203,8 @@ export function createIdempotentKeys(
       holdMs,
     })
     if (expired.length === 0) nextExpiryMs = nowMs + Math.min(nextInMs, holdMs)
-    await Promise.all(expired.map(releaseKey))
+    await Promise.all(expired.map((record) => releaseKey(records, record)))
     return expired.length > 0
-  }
-
-  /** A conflict means that the owner is alive, or that another caller was faster. After an error the record becomes due again. */
-  async function releaseKey({ key, value, version }: StoredRecord): Promise<void> {
-    try {
-      const { owner: _, ...rest } = decodeKey(key, value)
-      const text = encodeKey(rest)
-      await records.put({ space: keySpace, key, value: text, expected: version, dueInMs: 'never' })
-    } catch (error) {
-      if (!isHoldfastError(error)) throw error
-      // Its callers get `in-progress`, or the error of their next read.
-    }
   }
 
   /**
