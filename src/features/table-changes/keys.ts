@@ -32,6 +32,20 @@ const sqliteParameters: Readonly<Record<string, string>> = {
   blob: 'unhex(?)',
 }
 
+const mysqlParameters: Readonly<Record<string, string>> = {
+  binary: 'UNHEX(?)',
+  unsigned: 'CAST(? AS UNSIGNED)',
+  double: '(? + 0e0)',
+}
+
+/** MySQL sorts these types by a number, but compares them with text in another order. The text of a FLOAT is rounded. */
+const mysqlNumberTypes: Readonly<Record<string, 'unsigned' | 'double'>> = {
+  enum: 'unsigned',
+  set: 'unsigned',
+  bit: 'unsigned',
+  float: 'double',
+}
+
 const syntaxes: Readonly<Record<SqlDialect, KeySyntax>> = {
   postgres: {
     // The trigger runs in UTC, and this session may not.
@@ -43,7 +57,7 @@ const syntaxes: Readonly<Record<SqlDialect, KeySyntax>> = {
   mysql: {
     text: mysqlKeyText,
     type: (column) => `CHARSET(CONCAT(${column}))`,
-    parameter: (type) => (type === 'binary' ? 'UNHEX(?)' : '?'),
+    parameter: (type) => mysqlParameters[type] ?? '?',
   },
   sqlite: {
     text: sqliteKeyText,
@@ -74,6 +88,21 @@ function afterCondition(
   }
 }
 
+/** For each key column, the type of number that a cursor holds in place of its text. */
+async function findNumberTypes(
+  read: Queries['read'],
+  { schema, table, columns }: Feed,
+): Promise<readonly (string | undefined)[]> {
+  const rows = await read(
+    `SELECT column_name AS name, data_type AS type FROM information_schema.columns
+    WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ?`,
+    schema ?? null,
+    table,
+  )
+  const types = new Map(rows.map((row) => [textOf(row.name).toLowerCase(), textOf(row.type)]))
+  return columns.map((column) => mysqlNumberTypes[types.get(column.toLowerCase()) ?? ''])
+}
+
 export async function listKeys(
   { dialect, read }: Queries,
   feed: Feed,
@@ -82,9 +111,13 @@ export async function listKeys(
 ): Promise<KeyPage> {
   const { text, type } = syntaxes[dialect]
   const columns = feed.columns.map((column) => `followed.${quote(dialect, column)}`)
-  const selected = columns.map(
-    (column, at) => `${text(column)} AS k${at}, ${type(column)} AS t${at}`,
-  )
+  const numberTypes = dialect === 'mysql' ? await findNumberTypes(read, feed) : []
+  const selected = columns.map((column, at) => {
+    const key = `${text(column)} AS k${at}`
+    if (numberTypes[at] === undefined) return `${key}, ${type(column)} AS t${at}`
+    const number = numberTypes[at] === 'double' ? `${column} + 0e0` : `CAST(${column} AS UNSIGNED)`
+    return `${key}, '${numberTypes[at]}' AS t${at}, CONCAT(${number}) AS n${at}`
+  })
   const conditions = columns.map((column) => `${column} IS NOT NULL`)
   const range = after && afterCondition(dialect, columns, after)
   if (range !== undefined) conditions.push(range.condition)
@@ -98,6 +131,9 @@ export async function listKeys(
     keys: rows.map((row) => columns.map((_, at) => textOf(row[`k${at}`]))),
     next:
       last &&
-      columns.map((_, at) => ({ text: textOf(last[`k${at}`]), type: textOf(last[`t${at}`]) })),
+      columns.map((_, at) => ({
+        text: textOf(last[`n${at}`] ?? last[`k${at}`]),
+        type: textOf(last[`t${at}`]),
+      })),
   }
 }

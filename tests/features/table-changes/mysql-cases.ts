@@ -4,6 +4,8 @@ import { createPool } from 'mysql2/promise'
 import { beforeAll, expect, it } from 'vitest'
 import { mysql } from '../../../src/api/drivers/mysql.ts'
 import type { mariadbServer } from '../../../src/api/testing/engines.ts'
+import type { KeyCursor } from '../../../src/features/table-changes/keys.ts'
+import { sourceOf } from '../../../src/features/table-changes/source.ts'
 import { checkServer } from '../../../src/tools/cli/doctor/server.ts'
 import { commonCases, serverCases } from './cases.ts'
 import { createTable, define, eventually, type Place } from './fixture.ts'
@@ -37,6 +39,28 @@ export function mysqlCases(startServer: typeof mariadbServer): void {
     for (const grant of grants) await place.run(`GRANT ${grant} TO ${name}@'127.0.0.1'`)
     return place.url.replace(/\/\/\w+/, `//${name}`)
   }
+
+  it.each([
+    ["ENUM('z', 'm', 'a')", ["'z'", "'m'", "'a'"]],
+    ["SET('z', 'a')", ["'z'", "'a'", "'z,a'"]],
+    ['BIT(16)', [1, 255, 300]],
+    ['FLOAT', [0.1, 0.7, 1.1]],
+  ])('lists each key once if it has a column of the type %s', async (type, values) => {
+    const table = await createTable(place, `kind ${type}, id INT, PRIMARY KEY (kind, id)`)
+    const rows = values.flatMap((value, at) => [1, 2, 3].map((id) => `(${value}, ${10 * at + id})`))
+    await place.run(`INSERT INTO ${table} VALUES ${rows}`)
+    const { node, changes } = define(place, table, { key: ['kind', 'id'] })
+    await node.start()
+    const reader = await sourceOf(changes).reader()
+    const ids = []
+    let after: KeyCursor | undefined
+    do {
+      const { keys, next } = await reader.keys(after, 2)
+      ids.push(...keys.map(([, id]) => Number(id)))
+      after = next
+    } while (after && ids.length < 20)
+    expect(ids).toEqual([1, 2, 3, 11, 12, 13, 21, 22, 23])
+  })
 
   it('keeps the results of a writer with few privileges, and gives any key as text', async () => {
     const table = await createTable(
