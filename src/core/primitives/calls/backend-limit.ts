@@ -4,9 +4,11 @@
  * back in our queue, where they can be shed.
  *
  * There is no limit until calls show such a queue: they pile up, and none is fast any more (as in CoDel). A backend that gets slower
- * at any concurrency looks the same, so at first the limit only keeps a flood from doubling more than once a round trip. It falls
- * when calls time out behind each other, and then moves with each call, as a congestion window does.
+ * at any concurrency can look the same, so at first the limit only keeps a flood from doubling more than once a round trip. It
+ * falls when calls time out behind each other, or at once to the backend's capacity when a flood is far beyond what can be answered
+ * in time. Then it moves with each call, as a congestion window does.
  */
+import { LatencyTrend } from './latency-trend.ts'
 
 export interface TimedCall {
   readonly arrivedMs: number
@@ -17,6 +19,12 @@ export interface TimedCall {
   readonly runningAtStart: number
 }
 
+export interface Load {
+  /** It includes the call that has ended. */
+  readonly running: number
+  readonly waiting: number
+}
+
 const limitMin = 2
 /** Room above the running calls, so that a limit holds nothing back unless they go on piling up. */
 const headroom = 1.25
@@ -25,12 +33,16 @@ const slowCallsMin = 8
 const runningMin = 16
 /** They must also be twice as many as in the mean of this time. */
 const usualOverMs = 10_000
+/** If the running calls grow by more than this factor during one call, the cause is hardly a drift of the latency. */
+const driftGrowthMax = 3
 /** Delays below this are noise, such as a garbage collection. */
 const noiseMs = 20
 /** The part of a caller's spare time that may be spent in the other queue. Hedged attempts begin at a third. */
 const queueingShare = 0.25
-/** The limit is lifted when it has not been needed for this long, and for two timeouts. */
-const unusedMsMin = 5_000
+/** The limit is lifted when it has not been needed for this long and calls are fast. Otherwise it lasts two timeouts longer. */
+const unusedMs = 1_000
+/** Before any timeout, the calls must be so many times what the backend can answer in time, because its capacity is an estimate. */
+const excessMin = 1.5
 /** So many timeouts confirm that the backend is overloaded. */
 const missesMin = 4
 /** How many answers must show that a lower limit has not made calls faster. */
@@ -41,6 +53,8 @@ export class BackendLimit {
   #limit = Number.POSITIVE_INFINITY
   /** The time after which callers leave, if they do so before their deadlines. HTTP clients do not send theirs. */
   patienceMs: number = Number.POSITIVE_INFINITY
+  /** No call has been lost since the limit was set. */
+  #isTentative = true
   #answers = 0
   #meanMs = 0
   #lastAnswerMs = 0
@@ -49,11 +63,18 @@ export class BackendLimit {
   /** How many calls run while they are fast. */
   #usualRunning = 0
   #fastAtMs: number | undefined
+  /** The fast answers of about the last `usualOverMs`, and the time that they span. */
+  #usualAnswers = 0
+  #usualSpanMs = 0
+  readonly #trend = new LatencyTrend()
+  /** When the limit was set from the capacity. Calls from before say nothing about it. */
+  #cutAtMs = Number.NEGATIVE_INFINITY
   /** How many calls have run at the limit and met the target. */
   #provenRunning = 0
   /** Since the last fast answer. */
   #slowAnswers = 0
   #slowCalls = 0
+  #firstSlow: { readonly sinceMs: number; readonly tookMs: number } | undefined
   #slowestMs = 0
   #runningMax = 0
   #lastStartMs = 0
@@ -66,6 +87,16 @@ export class BackendLimit {
   /** The limit is falling, because no answer has met the target since this began. */
   #descent: Descent | undefined
 
+  /** A limit that rests on a forecast may delay calls, but is no reason to refuse them: the backend may yet speed up. */
+  get isTentative(): boolean {
+    return this.#isTentative && this.#limit !== Number.POSITIVE_INFINITY
+  }
+
+  /** A waiting call has been shed, or has run out of time. */
+  onShed(): void {
+    if (this.#limit !== Number.POSITIVE_INFINITY) this.#isTentative = false
+  }
+
   /** Beyond the limit, a call starts now and then, because calls that hang may hold all slots. */
   allows(running: number, clock: { monotonicMs(): number }): boolean {
     if (running + 1 <= this.#limit) return true
@@ -74,14 +105,13 @@ export class BackendLimit {
 
   onStarted(call: TimedCall, nowMs: number): void {
     // After a pause, whatever had lowered the limit is over.
-    if (call.runningAtStart === 1 && nowMs - this.#lastStartMs > this.#budgetMs(call)) {
-      this.#limit = Math.max(this.#limit, this.#provenRunning)
-    }
+    const isAfterPause =
+      call.runningAtStart === 1 && nowMs - this.#lastStartMs > this.#budgetMs(call)
+    if (isAfterPause && this.#limit !== Number.POSITIVE_INFINITY) this.#lift()
     this.#lastStartMs = nowMs
   }
 
-  /** @param running includes this call. */
-  onAnswered(call: TimedCall, running: number, nowMs: number): void {
+  onAnswered(call: TimedCall, { running, waiting }: Load, nowMs: number): void {
     const tookMs = nowMs - call.sinceMs
     this.#answers += 1
     this.#lastAnswerMs = tookMs
@@ -89,22 +119,30 @@ export class BackendLimit {
     if (this.#answers >= 4) this.#baseMs = Math.min(this.#baseMs, this.#meanMs)
     const targetMs = this.#targetMs(call)
     const isFast = this.#answers < 4 || tookMs <= Math.min(2 * this.#baseMs + noiseMs, targetMs)
+    if (isFast) this.#trend.reset()
+    else this.#trend.add(tookMs, call.runningAtStart, running + waiting)
+    if (this.#misses < missesMin && this.#foreseesTimeouts(call, running + waiting))
+      this.#cut(call, nowMs)
     if (this.#limit === Number.POSITIVE_INFINITY) {
       // In a queue, all calls wait about equally long.
-      if (isFast) this.#onFast(running, nowMs)
+      if (isFast) this.#onFast(call, running, nowMs)
       else if (2 * tookMs < this.#slowestMs) this.#forgetSlowCalls()
-      else this.#onSlow(running, nowMs, tookMs)
+      else this.#onSlowAnswer(call, running, nowMs)
       return
     }
     const ageMs = nowMs - call.arrivedMs
     if (ageMs > this.patienceMs) this.patienceMs += (ageMs - this.patienceMs) / 8
     const isReached = running + 1 > this.#limit
     if (isReached) this.#neededAtMs = nowMs
-    if (this.#misses < missesMin) this.#onUnconfirmed(call, running, tookMs)
+    if (this.#misses < missesMin) this.#onUnconfirmed(call, { running, waiting }, tookMs)
     else if (tookMs <= targetMs) this.#onTimely(call, running, targetMs - tookMs, targetMs)
+    else if (call.sinceMs <= this.#cutAtMs) this.#onEarlier(call, running, tookMs)
     else if (!this.#wasOvertaken(call, running, nowMs) && isReached) this.#onUntimely(call, nowMs)
-    if (nowMs - this.#neededAtMs > Math.max(unusedMsMin, 2 * this.#budgetMs(call)))
-      this.#lift(running)
+    if (nowMs - this.#neededAtMs <= unusedMs + (isFast ? 0 : 2 * this.#budgetMs(call))) return
+    this.#lift()
+    if (isFast) return
+    this.#baseMs = this.#meanMs
+    this.#usualRunning = running
   }
 
   /** The caller of a running call has gone, or its deadline has passed. */
@@ -114,7 +152,8 @@ export class BackendLimit {
       if (tookMs <= this.#baseMs) return
       // After a cold start the base is too high, and answers pass for fast until they are too late.
       if (2 * this.#lastAnswerMs > tookMs) this.#slowAnswers += 1
-      this.#onSlow(running, nowMs)
+      // A growing queue shows in slow answers before it does in timeouts. Timeouts alone are an outage.
+      if (this.#slowAnswers >= 2) this.#onSlow(running, nowMs, true)
       return
     }
     if (this.#wasOvertaken(call, running, nowMs)) return
@@ -124,6 +163,7 @@ export class BackendLimit {
     this.#neededAtMs = nowMs
     this.#missedAtMs = nowMs
     this.#misses += 1
+    this.#isTentative = false
     this.#limit = Math.max(limitMin, Math.min(this.#limit, running) - 1)
   }
 
@@ -144,28 +184,71 @@ export class BackendLimit {
     return this.#baseMs + queueingShare * Math.max(0, this.#budgetMs(call) - this.#baseMs)
   }
 
-  #onFast(running: number, nowMs: number): void {
-    const weight = Math.min(0.25, (nowMs - (this.#fastAtMs ?? nowMs)) / usualOverMs)
+  /** Latency that rises by itself looks like a queue too, but then fewer calls are answered than before. */
+  get #answersFewer(): boolean {
+    return headroom * this.#trend.capacity * this.#usualSpanMs < this.#usualAnswers
+  }
+
+  /** It may be wrong, so it acts only while the calls that it holds back have time to spare. */
+  #foreseesTimeouts(call: TimedCall, demand: number): boolean {
+    if (!this.#trend.showsFlood || this.#answersFewer) return false
+    const budgetMs = this.#budgetMs(call)
+    if (2 * this.#lastAnswerMs > budgetMs) return false
+    // A drift of the latency does not foretell a wait that is several times the present one.
+    const backlogMs = demand / this.#trend.capacity
+    return backlogMs > Math.max(excessMin * budgetMs, 4 * this.#lastAnswerMs)
+  }
+
+  /** By Little's law, so many calls meet the target. */
+  #cut(call: TimedCall, nowMs: number): void {
+    this.#provenRunning = Math.max(limitMin, this.#trend.capacity * this.#targetMs(call))
+    this.#limit = Math.min(this.#limit, this.#provenRunning)
+    this.#misses = missesMin
+    this.#cutAtMs = nowMs
+    this.#neededAtMs = nowMs
+  }
+
+  /** A call from before the cut that was much faster than the capacity allows refutes it. */
+  #onEarlier(call: TimedCall, running: number, tookMs: number): void {
+    if (call.runningAtStart / tookMs <= (2 * this.#provenRunning) / this.#targetMs(call)) return
+    this.#misses = 0
+    this.#limit = headroom * Math.max(running, call.runningAtStart)
+  }
+
+  #onFast(call: TimedCall, running: number, nowMs: number): void {
+    const gapMs = nowMs - (this.#fastAtMs ?? call.sinceMs)
+    const weight = Math.min(0.25, gapMs / usualOverMs)
+    this.#usualAnswers = this.#usualAnswers * (1 - weight) + 1
+    this.#usualSpanMs = this.#usualSpanMs * (1 - weight) + gapMs
     this.#usualRunning += (running - this.#usualRunning) * weight
     this.#fastAtMs = nowMs
     this.#forgetSlowCalls()
   }
 
   #forgetSlowCalls(): void {
+    this.#firstSlow = undefined
     this.#slowestMs = 0
     this.#slowAnswers = 0
     this.#slowCalls = 0
     this.#runningMax = 0
   }
 
-  #onSlow(running: number, nowMs: number, answerMs?: number): void {
-    // A growing queue shows in slow answers before it does in timeouts. Timeouts alone are an outage.
-    if (answerMs === undefined && this.#slowAnswers < 2) return
-    if (answerMs !== undefined) this.#slowAnswers += 1
-    this.#slowestMs = Math.max(this.#slowestMs, answerMs ?? 0)
+  /** In a growing queue, later calls take longer. After a freeze all answers are slow too, but later calls have waited less. */
+  #onSlowAnswer({ sinceMs, runningAtStart }: TimedCall, running: number, nowMs: number): void {
+    const tookMs = nowMs - sinceMs
+    this.#slowAnswers += 1
+    this.#slowestMs = Math.max(this.#slowestMs, tookMs)
+    this.#firstSlow ??= { sinceMs, tookMs }
+    const isGrowing =
+      sinceMs >= this.#firstSlow.sinceMs && tookMs >= headroom * this.#firstSlow.tookMs
+    const mayBeDrift = this.#answersFewer && running < driftGrowthMax * runningAtStart
+    this.#onSlow(running, nowMs, isGrowing && !mayBeDrift)
+  }
+
+  #onSlow(running: number, nowMs: number, suggestsQueue: boolean): void {
     this.#slowCalls += 1
     this.#runningMax = Math.max(this.#runningMax, running)
-    if (this.#slowCalls < slowCallsMin) return
+    if (!suggestsQueue || this.#slowCalls < slowCallsMin) return
     if (running < Math.max(runningMin, 2 * this.#usualRunning)) return
     this.#limit = headroom * this.#runningMax
     this.#provenRunning = this.#usualRunning
@@ -179,10 +262,12 @@ export class BackendLimit {
   }
 
   /** Any answer is good enough until calls time out. */
-  #onUnconfirmed(call: TimedCall, running: number, tookMs: number): void {
+  #onUnconfirmed(call: TimedCall, { running, waiting }: Load, tookMs: number): void {
     this.#timelyStartMs = Math.max(this.#timelyStartMs, call.sinceMs)
     if (call.sinceMs > this.#missedAtMs) this.#misses = 0
-    this.#grow(running, Math.max(0.1, 1 - tookMs / this.#budgetMs(call)))
+    // While none waits, the limit keeps ahead of a drifting latency.
+    const slotsMin = waiting === 0 ? 0.5 : 0.1
+    this.#grow(running, Math.max(slotsMin, 1 - tookMs / this.#budgetMs(call)))
   }
 
   /** The limit doubles in each round trip while nothing queues, and grows ever more slowly towards the target. */
@@ -230,13 +315,13 @@ export class BackendLimit {
     this.#limit = Math.max(descent.fromLimit, this.#provenRunning, runningMin)
   }
 
-  #lift(running: number): void {
+  #lift(): void {
     this.#limit = Number.POSITIVE_INFINITY
     this.patienceMs = Number.POSITIVE_INFINITY
     this.#misses = 0
     this.#descent = undefined
-    this.#baseMs = this.#meanMs
-    this.#usualRunning = running
+    this.#isTentative = true
+    this.#trend.reset()
     this.#forgetSlowCalls()
   }
 }

@@ -150,7 +150,7 @@ export class FairQueue<Item> {
     }
     ticket.state = 'ended'
     if (end !== 'untimed') lane.record(sinceMs, nowMs - sinceMs)
-    if (end === 'answered') lane.backend?.onAnswered(ticket, lane.running, nowMs)
+    if (end === 'answered') lane.backend?.onAnswered(ticket, lane, nowMs)
     if (end === 'abandoned') this.#onAbandoned(ticket, nowMs)
     lane.running -= 1
     this.#running -= 1
@@ -399,6 +399,7 @@ export class FairQueue<Item> {
     const nowMs = this.#nowMs()
     const isNew = nowMs - this.#lastShedMs > episodeGapMs
     this.#lastShedMs = nowMs
+    lane.backend?.onShed()
     observer.count('callsShed', { queue, reason })
     if (!isNew) return
     observer.event('overloadStarted', {

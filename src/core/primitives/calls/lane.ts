@@ -140,6 +140,7 @@ export class Lane<Item> {
   isTooLateAsLast(ticket: Ticket<Item>, nowMs: number): boolean {
     if (!this.#hasEstimate || nowMs - this.#backlogSinceMs < standingAfterMs) return false
     if (this.#lastStartMs <= this.#backlogSinceMs) return false
+    if (this.backend?.isTentative && !this.isNewestFirst) return false
     return nowMs + this.backlogMs + this.neededMs(ticket) > this.dueMs(ticket)
   }
 }

@@ -4,7 +4,7 @@ import { world } from './world.ts'
 
 /**
  * Callers, an adaptive queue, and behind it a pool of workers with a queue of its own. The pool does not notice a caller that leaves.
- * Callers leave after `timeoutMs`, and the queue is told `deadlineMs`.
+ * Callers leave after `timeoutMs`, and the queue is told `deadlineMs`. With `keepsSlots` their work keeps its slot, as a handler does.
  */
 function system({
   workers = Number.POSITIVE_INFINITY,
@@ -12,11 +12,13 @@ function system({
   deadlineMs = timeoutMs,
   slots = Number.POSITIVE_INFINITY,
   readyAtMs = 0,
+  keepsSlots = false,
 }) {
   const time = world()
   const { clock, timers } = time.runtime
   const calls = []
   const pooled = []
+  const backend = { speed: 1 }
   let busy = 0
   let seed = 1
   function random() {
@@ -29,11 +31,12 @@ function system({
       const ticket = pooled.shift()
       busy += 1
       const warmUpMs = Math.max(0, readyAtMs - clock.monotonicMs())
-      timers.schedule(Math.max(1, Math.round(warmUpMs + ticket.item.takesMs)), () => {
+      const takesMs = ticket.item.takesMs / backend.speed
+      timers.schedule(Math.max(1, Math.round(warmUpMs + takesMs)), () => {
         busy -= 1
         ticket.item.end ??= 'ok'
         work()
-        ticket.queue.leave(ticket.ticket)
+        ticket.queue.leave(ticket.ticket, ticket.item.end === 'ok' ? 'answered' : 'failed')
       })
     }
   }
@@ -48,7 +51,7 @@ function system({
         pooled.push({ item: ticket.item, ticket, queue })
         work()
       },
-      shed: ({ item }) => Object.assign(item, { end: 'shed' }),
+      shed: ({ item }) => Object.assign(item, { end: 'shed', shedAtMs: clock.monotonicMs() }),
     })
     queues.push(queue)
   }
@@ -59,8 +62,10 @@ function system({
     const ticket = queue.offer(made, { deadlineMs: made.atMs + deadlineMs })
     timers.schedule(timeoutMs, () => {
       made.end ??= 'timeout'
-      queue.leave(ticket, 'abandoned')
+      if (keepsSlots && ticket.state === 'running') queue.abandon(ticket)
+      else queue.leave(ticket, 'abandoned')
     })
+    return made
   }
   /** Random arrivals. @returns their calls. */
   function load(perSecond, forMs, takesMs) {
@@ -71,7 +76,8 @@ function system({
     })
     return calls.slice(from)
   }
-  return { ...time, load, random, addQueue }
+  const burst = (length, takesMs) => Array.from({ length }, () => call(takesMs()))
+  return { ...time, backend, load, burst, random, addQueue }
 }
 
 const answered = (calls) => calls.filter(({ end }) => end === 'ok').length
@@ -194,4 +200,105 @@ test('a backend whose first answers took most of the timeout is limited too', ()
   const calls = load(80, 5_000, () => 100)
   pass(1_000)
   expect(answered(calls)).toBeGreaterThan(0.9 * 200)
+})
+
+/** The defaults of a procedure. */
+const rpc = { slots: 256, timeoutMs: 30_000, keepsSlots: true }
+
+test.each([0, 1_000, 8_000])('a burst %i ms after a freeze is served whole', (afterMs) => {
+  const { load, burst, pass, runtime } = system({ timeoutMs: 3_000 })
+  load(20, 3_000, () => 500)
+  const takesMs = () => Math.max(500, 8_000 - runtime.clock.monotonicMs())
+  load(20, 5_500 + Math.min(afterMs, 5_000), takesMs)
+  pass(Math.max(0, afterMs - 5_000))
+  const calls = burst(400, () => 1_500)
+  pass(3_000)
+  expect(answered(calls)).toBe(calls.length)
+})
+
+test.each([
+  ['fast calls', 20],
+  ['a pause', 0],
+])('the limit of an overload is lifted after %s', (_, perSecond) => {
+  const { load, burst, pass } = system({ timeoutMs: 3_000 })
+  load(20, 2_000, () => 20)
+  for (const takesMs of [200, 1_000, 2_000, 4_000, 4_000]) load(100, 2_000, () => takesMs)
+  load(perSecond, perSecond === 0 ? 0 : 5_000, () => 20)
+  pass(perSecond === 0 ? 8_000 : 0)
+  const calls = burst(400, () => 1_500)
+  pass(3_000)
+  expect(answered(calls)).toBe(calls.length)
+})
+
+test('a flood on a small pool is refused before calls time out, and leaves no backlog', () => {
+  const { load, pass } = system({ ...rpc, workers: 2 })
+  load(1, 5_000, () => 500)
+  const first = load(20, 30_000, () => 500)
+  const later = load(20, 25_000, () => 500)
+  const after = load(1, 20_000, () => 500)
+  pass(30_000)
+  const flood = [...first, ...later]
+  expect(flood.filter(({ end }) => end === 'timeout').length).toBeLessThan(0.01 * flood.length)
+  expect(answered(flood)).toBeGreaterThan(4 * 55)
+  const waitsMs = later.filter(({ end }) => end === 'shed').map((c) => c.shedAtMs - c.atMs)
+  expect(waitsMs.filter((ms) => ms < 10_000).length).toBeGreaterThan(0.9 * waitsMs.length)
+  expect(answered(after)).toBe(after.length)
+})
+
+test('a pool keeps working through the onset of a fivefold load', () => {
+  const { load, pass } = system({ workers: 10 })
+  load(100, 1_000, () => 50)
+  const calls = load(1_000, 3_000, () => 50)
+  pass(1_000)
+  expect(answered(calls)).toBeGreaterThan(0.9 * 600)
+})
+
+test.each([
+  ['a bulk import on a pool', 10, ({ burst }) => burst(1_200, () => 200)],
+  [
+    'a bulk import of mixed calls',
+    256,
+    ({ burst, random }) => burst(1_200, () => (random() < 0.2 ? 12_000 : 100)),
+  ],
+  ['a flood that a pool works off in time', 2, ({ load }) => load(20, 6_000, () => 500)],
+  [
+    'latencies of 1 ms to 25 s',
+    256,
+    ({ load, random }) => load(50, 60_000, () => 25_000 ** random()),
+  ],
+  ['long polls', 256, ({ load }) => load(5, 90_000, () => 25_000)],
+  [
+    'a tenfold step in latency',
+    256,
+    ({ load }) => [...load(8, 30_000, () => 2_000), ...load(8, 90_000, () => 20_000)],
+  ],
+  [
+    'a tenfold step in latency and load',
+    256,
+    ({ load }) => [...load(1, 30_000, () => 2_000), ...load(10, 90_000, () => 20_000)],
+  ],
+  [
+    'a burst after slow calls',
+    256,
+    ({ burst, pass }) => {
+      const slow = burst(20, () => 12_000)
+      pass(17_000)
+      return [...slow, ...burst(1_000, () => 50)]
+    },
+  ],
+  [
+    'a flood on a pool that warms up in time',
+    2,
+    ({ backend, load }) => {
+      const cold = load(16, 17_000, () => 500)
+      backend.speed = 5
+      return [...cold, ...load(16, 60_000, () => 500)]
+    },
+  ],
+])('every call is served in %s', (_, workers, run) => {
+  const made = system({ ...rpc, workers })
+  made.load(2, 5_000, () => 200)
+  const calls = run(made)
+  made.pass(30_000)
+  expect(answered(calls)).toBe(calls.length)
 })
