@@ -66,9 +66,13 @@ for (const [name, kind] of kinds) {
   defined.push([name, await kind.define(context, written?.[name])])
   groups.push(nodes.splice(0))
 }
-// A writer's nodes run migrations. All at once, they would wait too long for the connections of their one pool.
-for (const group of mode === 'write' ? groups : [groups.flat()])
-  await Promise.all(group.map((one) => one.start()))
+// All at once, the nodes would wait too long for the connections of their one pool. A reader starts several kinds at a time,
+// because work in flight that one resolves can hold up the start of another.
+const unstarted = groups.values()
+async function startInTurn() {
+  for (const group of unstarted) await Promise.all(group.map((one) => one.start()))
+}
+await Promise.all(Array.from({ length: mode === 'write' ? 1 : 8 }, startInTurn))
 
 const results = {}
 for (const [name, kind] of defined) {
