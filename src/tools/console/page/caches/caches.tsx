@@ -1,9 +1,10 @@
 /**
  * The list of caches, and the page of one cache: hit ratios, loads and servers.
  */
+
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
@@ -56,7 +57,7 @@ const Unreported = ({ title }: { readonly title: string }): JSX.Element => (
 )
 
 export function Caches({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const caches = selectCaches(view)
   const rows = caches
     .filter(({ name }) => matches(search, name))

@@ -3,9 +3,9 @@
  */
 
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { LockList } from '../../work/locks/types.ts'
 import { type ConsoleView, session } from '../data/view.ts'
+import { useAddressFlag, useAddressText } from '../frame/address-state.ts'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { formatDuration, pluralize } from '../parts/quantity.tsx'
 import { More, rowsMax, Search } from '../parts/rows.tsx'
@@ -21,8 +21,8 @@ import { type LockRow, selectLockRows } from './lock-rows.ts'
 const lagMaxMs = 2_000
 
 export function Locks({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [text, setText] = useState('')
-  const [withInternal, setWithInternal] = useState(false)
+  const [text, setText] = useAddressText('q')
+  const [withInternal, setWithInternal] = useAddressFlag('internal')
   const readsStore = session.value?.readsStore === true
   const { output, error } = useWork<LockList>(readsStore ? 'locks' : undefined, {
     text,

@@ -56,40 +56,59 @@ function ConfirmDialog({ question }: { readonly question: PendingConfirmation })
     resolve(isConfirmed)
     if (pending.value === question) pending.value = undefined
   }
+  function submit(event: SubmitEvent): void {
+    event.preventDefault()
+    if (verb !== undefined) close(true)
+  }
   return (
     <Modal label={title} closed={() => close(false)}>
-      <h2>{title}</h2>
-      <p>{say}</p>
-      {word !== undefined && (
-        <label>
-          Type <b>{word}</b> to go on
-          <input
-            autocomplete="off"
-            value={typed}
-            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
-          />
-        </label>
-      )}
-      <div class="row">
-        <button type="button" data-first onClick={() => close(false)}>
-          {verb === undefined ? 'Close' : 'Leave it'}
-        </button>
-        {verb !== undefined && (
+      <form onSubmit={submit}>
+        <h2>{title}</h2>
+        <p>{say}</p>
+        {word !== undefined && (
+          <label>
+            Type <b>{word}</b> to go on
+            <input
+              data-first
+              autocomplete="off"
+              value={typed}
+              onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            />
+          </label>
+        )}
+        <div class="row">
           <button
             type="button"
-            class={hard ? 'danger' : 'go'}
-            disabled={word !== undefined && typed !== word}
-            onClick={() => close(true)}
+            data-first={verb === undefined ? true : undefined}
+            onClick={() => close(false)}
           >
-            {verb}
+            {verb === undefined ? 'Close' : 'Leave it'}
           </button>
-        )}
-      </div>
+          {verb !== undefined && (
+            <button
+              type="submit"
+              data-first
+              class={hard ? 'danger' : 'go'}
+              disabled={word !== undefined && typed !== word}
+            >
+              {verb}
+            </button>
+          )}
+        </div>
+      </form>
     </Modal>
   )
 }
 
-/** Moves the focus to the `data-first` element, and restores it on close. */
+/** The Enter that opened a dialog must not confirm it by being held. */
+function ignoreHeldEnter(event: KeyboardEvent): void {
+  if (event.key === 'Enter' && event.repeat) event.preventDefault()
+}
+
+/**
+ * Moves the focus to the first `data-first` element, and restores it on close. It closes when the address changes, as on Back,
+ * because it is about the page that opened it.
+ */
 export function Modal(props: {
   readonly label: string
   closed(): void
@@ -101,15 +120,22 @@ export function Modal(props: {
     const closeOutside = ({ target }: Event): void => {
       if (target === box.current) props.closed()
     }
+    const openedAt = location.hash
+    // The event of the navigation that led here may arrive after the dialog has opened.
+    const closeElsewhere = (): void => {
+      if (location.hash !== openedAt) props.closed()
+    }
     box.current?.showModal()
+    addEventListener('hashchange', closeElsewhere)
     box.current?.addEventListener('click', closeOutside)
     box.current?.querySelector<HTMLElement>('[data-first]')?.focus()
     return () => {
+      removeEventListener('hashchange', closeElsewhere)
       if (previousFocus instanceof HTMLElement) previousFocus.focus()
     }
   }, [])
   return (
-    <dialog ref={box} aria-label={props.label} onClose={props.closed}>
+    <dialog ref={box} aria-label={props.label} onClose={props.closed} onKeyDown={ignoreHeldEnter}>
       {props.children}
     </dialog>
   )

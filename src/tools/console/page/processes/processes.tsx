@@ -1,9 +1,10 @@
 /**
  * The page that lists processes.
  */
+
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'
 import { Head } from '../parts/panel.tsx'
@@ -21,7 +22,7 @@ import { Practice } from './practice.tsx'
 import { type Process, selectEngines, selectProcesses, stateIcons } from './process-list.ts'
 
 export function Processes({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const all = selectProcesses(view)
   const visible = all.filter(({ instance, shown }) => matches(search, instance, shown))
   const [first] = all

@@ -1,10 +1,11 @@
 /**
  * The page of read models: the lag and the rebuilds of search indexes and projections, and what holds them up.
  */
+
 import type { ComponentChildren, JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { SearchIndexStatus } from '../../../../features/search/lifecycle/status.ts'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { type IconName, State, type Tone } from '../parts/icon.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
@@ -147,7 +148,7 @@ function Models<Status>(props: {
 }
 
 export function ReadModels({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const [indexes, projections] = [selectIndexes(view), selectProjections(view)]
   const aggregates = listAggregates(view)
   return (

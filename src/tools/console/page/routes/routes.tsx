@@ -1,9 +1,10 @@
 /**
  * Gateway routes: where each leads, the health of its backends, and its traffic.
  */
+
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { State } from '../parts/icon.tsx'
@@ -18,7 +19,7 @@ const isUp = ({ state }: { readonly state: string }): boolean =>
 const isDown = ({ endpoints }: GatewayRoute): boolean => endpoints?.some(isUp) === false
 
 export function Routes({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const gateways = selectGateways(view)
   const down = gateways.flatMap(({ routes }) => routes.filter(isDown)).length
   return (

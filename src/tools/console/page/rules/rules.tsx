@@ -1,13 +1,14 @@
 /**
  * The page of dynamic rules: each override beside the code's value, every target with its circuits, and the history.
  */
+
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { RuleChange, RuleProcess, RuleTarget } from '../../../../features/rules/types.ts'
 import { formatRuleValues } from '../../../../features/rules/value-text.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { mayAct } from '../data/view.ts'
 import { FormButton } from '../forms/buttons.tsx'
+import { useAddressText } from '../frame/address-state.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { notify, showDialog } from '../parts/dialog.tsx'
 import { State } from '../parts/icon.tsx'
@@ -28,7 +29,7 @@ const circuitStyles = [
 const namesMax = 10
 
 export function Rules(): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const { output, error } = useWork<readonly RuleTarget[]>('rules', {})
   const history = useWork<readonly RuleChange[]>('rule-history', {}, 5_000)
   const isShown = ({ target }: { readonly target: string }): boolean => matches(search, target)

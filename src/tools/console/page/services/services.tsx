@@ -1,11 +1,12 @@
 /**
  * Services: the cause of slowness first, then where their instances run, and their breakers and limits.
  */
+
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import { useHistories } from '../data/histories.ts'
 import { groupBy } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Sparkline } from '../parts/chart.tsx'
 import { ColumnTable } from '../parts/column-table.tsx'
@@ -27,7 +28,7 @@ import { Traffic } from './traffic.tsx'
 import { Upstreams } from './upstreams.tsx'
 
 export function Services({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const unhealthy = selectServices(view).find(isUnhealthy)
   const visible = selectServices(view).filter(({ service, state }) =>
     matches(search, service, state),

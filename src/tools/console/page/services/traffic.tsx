@@ -1,10 +1,12 @@
 /**
  * The call graph, laid out by dagre. A table holds the same, for phones and for graphs that are too large to read.
  */
+
 import dagre from '@dagrejs/dagre'
 import type { JSX } from 'preact'
-import { useMemo, useState } from 'preact/hooks'
+import { useMemo } from 'preact/hooks'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressChoice } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Panel } from '../parts/panel.tsx'
 import { formatDuration, pluralize, rateParts } from '../parts/quantity.tsx'
@@ -17,10 +19,10 @@ const box = { width: 132, height: 44 }
 const choices = [
   { key: 'graph', text: 'Graph' },
   { key: 'table', text: 'Table' },
-]
+] as const
 
 export function Traffic({ view }: { readonly view: ConsoleView }): JSX.Element | null {
-  const [chosen, setChosen] = useState('graph')
+  const [chosen, setChosen] = useAddressChoice('traffic', ['graph', 'table'])
   const services = selectServices(view)
   const edges = services.flatMap(({ outgoing }) => outgoing)
   if (edges.length === 0) return null

@@ -1,9 +1,10 @@
 /**
  * Settings: what can change while the system runs, what its engines cannot promise, and who may do what.
  */
+
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import { type ConsoleView, mayAct, session } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { Head, Panel } from '../parts/panel.tsx'
 import { pluralize } from '../parts/quantity.tsx'
 import { Search } from '../parts/rows.tsx'
@@ -18,7 +19,7 @@ const guards = {
 }
 
 export function Settings({ view }: { readonly view: ConsoleView }): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   return (
     <>
       <Head

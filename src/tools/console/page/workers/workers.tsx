@@ -1,10 +1,12 @@
 /**
  * The workers of jobs and workflows, from the store: of all names, of one name, or of one process.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { WorkWorker } from '../../work/health/types.ts'
 import { view } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf, workHref } from '../frame/route.ts'
 import { State } from '../parts/icon.tsx'
 import { EmptyState, Head, Panel } from '../parts/panel.tsx'
@@ -36,7 +38,7 @@ function summaryOf(workers: readonly WorkWorker[]): string {
 }
 
 export function Workers(): JSX.Element {
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useAddressText('q')
   const { workers, error } = useWorkers()
   const shown = workers?.filter(({ name, process = '', announced }) =>
     matches(search, name, process, announced?.machine ?? '', announced?.release ?? ''),
