@@ -60,8 +60,19 @@ flushExpired()
 if #due == ${maintenanceBatchMax} then return 1 end
 local scanned = math.min(call('ZCARD', key) - keep, ${maintenanceBatchMax} + call('ZCARD', base .. 'due:reporting'), ${trimScannedMax})
 if scanned <= 0 then return 0 end
-local trimmed = 0
-for _, id in ipairs(call('ZRANGE', key, '0', integerText(scanned - 1))) do
+local ids, trimmed = call('ZRANGE', key, '0', integerText(scanned - 1)), 0
+-- Only a job's row tells its tags, its unique key and whether it is reporting. If no job has those, no row is read.
+if tonumber(linger or 0) <= now and call('EXISTS', base .. 'tags', base .. 'due:reporting') == 0 then
+  local keys = {}
+  for at, id in ipairs(ids) do
+    keys[3 * at - 2], keys[3 * at - 1], keys[3 * at] = base .. 'job:' .. id, base .. 'log:' .. id, base .. 'keys:' .. id
+  end
+  call('UNLINK', unpack(keys))
+  call('ZREM', base .. 'due:ended', unpack(ids))
+  call('ZREM', key, unpack(ids))
+  return scanned == ${maintenanceBatchMax} and 1 or 0
+end
+for _, id in ipairs(ids) do
   local job = read(id)
   if not job or job[STATE] == 'ended' then
     if job then job[DUE] = nowText expire(id, job, linger) else put('at:' .. ARGV[1], id, false) end

@@ -157,6 +157,21 @@ engineSuiteWith(describe, { controlled: true })('redis', 'jobs in Redis', () => 
     expect(await keys()).toEqual([expect.stringMatching(/:name$/)])
   })
 
+  test('a trim takes no more commands for more jobs, and deletes their journals', async () => {
+    const { store, add, exchange, commandsOf, keys } = await open()
+    const counts: number[] = []
+    for (const count of [2, 200]) {
+      await add('', count)
+      const entries = [{ key: 'k', value: 'v' }]
+      await exchange({
+        writes: range(count).map((id) => ({ id: `${id}`, entries, move: end(1e6) })),
+      })
+      counts.push((await commandsOf(() => store.admin.trim('a', 'completed', 0))).length)
+    }
+    expect(counts[1]).toBe(counts[0])
+    expect(await keys()).toEqual([expect.stringMatching(/:name$/)])
+  })
+
   test('an expired job is kept for a minute, also after the name has stopped keeping them', async () => {
     const { admin, store, add, exchange, keys } = await open()
     await store.admin.keepExpired('a')

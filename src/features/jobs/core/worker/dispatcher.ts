@@ -51,7 +51,8 @@ interface Member {
 const sizeMax = { names: 200, writes: 500 } as const
 /**
  * Each name in a round trip costs the server more than each job does. After a round trip in which many names had spare slots,
- * the dispatcher pauses for as long as that round trip took, so that the next has more jobs for each name.
+ * the dispatcher pauses for as long as that round trip took, so that the next has more jobs for each name. It does not pause
+ * while a name has a backlog, because that name's slots would stay empty meanwhile.
  */
 const pacing = { namesMin: 8, pauseMaxMs: 10 } as const
 /** A member always has a timer, which keeps the process alive. */
@@ -158,6 +159,7 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): R
     const roundTrip = exchange([...requests.values()])
     sent[0]?.worker.reportIfUnresponsive(roundTrip)
     let underused = 0
+    let hasBacklog = false
     for (const [index, result] of (await roundTrip).entries()) {
       const member = sent[index] as Member
       const outcome = result instanceof Promise ? await result.catch(asError) : result
@@ -168,12 +170,13 @@ function createDispatcher({ clock, timers }: Runtime, { batch }: StoreClient): R
       if (member.state === 'in-flight') member.state = 'idle'
       if (outcome instanceof Error) continue
       const { take } = (requests.get(member) as NamedExchange).exchange
-      const isShort = take && 'limit' in take && outcome.taken.length < take.limit
-      if (isShort && !outcome.isTruncated) underused += 1
+      if (take === undefined || !('limit' in take)) continue
+      if (outcome.isTruncated || outcome.taken.length === take.limit) hasBacklog = true
+      else underused += 1
     }
     inFlight -= 1
     if (failingInFlight === sent[0]) failingInFlight = undefined
-    if (underused >= Math.max(pacing.namesMin, sent.length / 2))
+    if (!hasBacklog && underused >= Math.max(pacing.namesMin, sent.length / 2))
       pause(Math.min(pacing.pauseMaxMs, clock.monotonicMs() - sentAtMs))
     // The first names of a round trip can use up its bytes and its time for maintenance, so the order rotates.
     for (const member of [...sent.slice(1), sent[0] as Member]) {

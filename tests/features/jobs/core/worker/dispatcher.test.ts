@@ -116,6 +116,12 @@ it.each([
   ['7 short takes', named(7, taking), {}, 5],
   ['8 full takes', named(8, taking), { result: { taken: [{}] } }, 5],
   ['8 truncated takes', named(8, taking), { result: { isTruncated: true } }, 5],
+  [
+    '8 short takes and a full one',
+    [...named(8, { count: 2, request: { take: { limit: 2 } } }), { ...taking, name: 'backlog' }],
+    { result: { taken: [{}] } },
+    5,
+  ],
   ['8 short takes among 16 names', [...named(8, taking), ...named(16).slice(8)], {}, 10],
   ['8 short takes among 17 names', [...named(8, taking), ...named(17).slice(8)], {}, 5],
 ])('paces the round trip after %s', async (_title, workers, options, nextMs) => {
