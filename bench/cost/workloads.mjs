@@ -8,7 +8,7 @@ import { names, nextJob, retainedMax, seededRandom } from '../realistic/workload
 const body = 'x'.repeat(100)
 
 /** An operation that ends when a handler has called `handled` with its id. */
-function untilHandled(send) {
+export function untilHandled(send) {
   const waiting = new Map()
   return {
     handled(id) {
