@@ -24,6 +24,8 @@ export interface WebhookState extends TraceHeaders {
   readonly reason?: string
   /** The last attempts, oldest first. Absent in records of 0.2. */
   readonly history?: readonly WebhookAttempt[]
+  /** It has ended, and an operator has deleted its body and the path of its URL. */
+  readonly isDiscarded?: true
 }
 
 export interface WebhookAttempt {

@@ -323,6 +323,8 @@ function requireSame(
   { state }: WebhookDecision,
   sent: { to: string; data: string; id: string },
 ): void {
+  if (state?.isDiscarded)
+    throw new KeyReusedError(`webhook "${sent.id}" has ended and was discarded; use a new id`)
   const before: { readonly data?: unknown } = state === null ? {} : JSON.parse(state.body)
   const canonical = (data: unknown) => storedCanonicalJson('payload', data)
   if (state?.to === sent.to && canonical(before.data) === canonical(JSON.parse(sent.data))) return

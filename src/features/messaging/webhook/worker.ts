@@ -49,6 +49,7 @@ export function webhookListing({
 }: Listable<WebhookState, WebhookEnd>): Listing & { readonly isStuck?: boolean } {
   const { sinceMs, reason, history } = state
   const atMs = history?.at(-1)?.atMs ?? sinceMs
+  if (state.isDiscarded) return { status: 'discarded', atMs }
   if (outcome === 'delivered') return { status: outcome, atMs }
   return reason === undefined
     ? { status: 'waiting', atMs: sinceMs }

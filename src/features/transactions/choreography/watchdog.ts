@@ -11,7 +11,7 @@ import { clampRemainingMs } from '../../../core/runtime/clock-skew.ts'
 import type { Deadlines } from '../../../core/runtime/lifecycle/deadlines.ts'
 import { stepErrorFields } from '../saga/state.ts'
 import { attemptStep, discardResult } from '../saga/step-attempt.ts'
-import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
 import type { BehindMs } from './backlog.ts'
 
 export const choreographyPrefix: string = 'choreography/'
@@ -152,8 +152,10 @@ export function choreographyListing({
   outcome,
 }: Listable<ChoreographyState, End>): TransactionListing {
   const { events, parked, deadlineMs } = state
-  if (outcome !== undefined)
-    return { status: outcome.status, atMs: events.at(-1)?.atMs ?? deadlineMs }
+  if (outcome !== undefined) {
+    const status = isDiscarded({ outcome }) ? 'discarded' : outcome.status
+    return { status, atMs: events.at(-1)?.atMs ?? deadlineMs }
+  }
   return parked
     ? parkedSince(deadlineMs)
     : { status: 'running', atMs: events[0]?.atMs ?? deadlineMs }

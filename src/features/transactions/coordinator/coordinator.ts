@@ -21,6 +21,7 @@ import { type Outage, trackOutage } from '../../../core/runtime/lifecycle/outage
 import { settledWithin } from '../../../core/runtime/sleep.ts'
 import { isSameEmbedded } from '../../../core/values/json/embedded.ts'
 import { checkInput, type InputCheck } from '../steps/checked-input.ts'
+import { discardedError, isDiscarded } from '../steps/listing.ts'
 import { randomGid } from '../steps/step-ids.ts'
 import { adoptedPlan, withTargetHashes } from './adoption.ts'
 import { blockOnChangedDefinition, coordinate } from './phases/coordinate.ts'
@@ -210,7 +211,9 @@ export class Coordinator {
         isAwaited,
       ),
     )
-    const before = opened.status === 'found' ? opened.decision.state : null
+    if (opened.status !== 'found') return
+    if (isDiscarded(opened.decision)) throw discardedError(`${protocolName} "${name}"`, id)
+    const before = opened.decision.state
     if (before === null || isSameEmbedded(before.input, input)) return
     throw new KeyReusedError(
       `${protocolName} "${name}" with id "${id}" was already started with different input`,

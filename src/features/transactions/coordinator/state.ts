@@ -10,7 +10,7 @@ import type { Decision } from '../../../core/primitives/decision/types.ts'
 import { jsonOf, recordBytes } from '../../../core/values/json/embedded.ts'
 import type { FailedAttempt, ResultReader, StepError } from '../saga/state.ts'
 import type { CheckedInput } from '../steps/checked-input.ts'
-import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
 import { toStepSummary } from '../steps/step-summary.ts'
 
 export type ProtocolName = 'TCC' | 'two-phase commit' | 'three-phase commit'
@@ -269,6 +269,7 @@ export function commitListing(
 ): TransactionListing {
   const { state, outcome } = stored
   const { startedAtMs = 0, endedAtMs, parked, mixed } = state ?? {}
+  if (isDiscarded(stored)) return { status: 'discarded', atMs: endedAtMs ?? 0 }
   if (outcome !== undefined && (state === null || endedAtMs !== undefined))
     return { status: mixed === undefined ? outcome.status : 'mixed', atMs: endedAtMs ?? 0 }
   if (parked !== undefined || isBlocked(stored)) return parkedSince(parked?.sinceMs ?? startedAtMs)

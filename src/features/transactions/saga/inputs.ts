@@ -11,6 +11,7 @@ import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { embedText, isSameEmbedded } from '../../../core/values/json/embedded.ts'
 import { splitTypes } from '../../../core/values/json/text.ts'
 import { type CheckedInput, checkInput } from '../steps/checked-input.ts'
+import { discardedError, isDiscarded } from '../steps/listing.ts'
 import type { SagaPlan } from './definition.ts'
 import type { SagaState } from './state.ts'
 import type { StoredSaga } from './view.ts'
@@ -18,7 +19,7 @@ import type { StoredSaga } from './view.ts'
 /** Longer inputs are stored separately. */
 const inlineLengthMax = 4_096
 export const inputLengthMax = 262_144
-const space = 'saga-input'
+export const inputSpace = 'saga-input'
 
 export interface SagaInputStore {
   /**
@@ -36,6 +37,7 @@ export function createInputStore(
   records: RecordStore,
   retainMsDefault: number,
 ): SagaInputStore {
+  const space = inputSpace
   return {
     async store(key, text) {
       // As in 0.6, the JSON alone decides where the input is, so that a repeat finds it.
@@ -107,6 +109,10 @@ export async function joinExisting(
 ): Promise<void> {
   const isSeparate = inputRef.inputLength !== undefined
   const wasSeparate = state?.inputLength !== undefined
+  if (isDiscarded({ outcome })) {
+    if (isSeparate) await inputs.expire(key, 0)
+    throw discardedError(`saga "${name}"`, id)
+  }
   // The input was just stored for a saga that does not need it.
   if (isSeparate && (!wasSeparate || outcome !== undefined)) await inputs.expire(key, retainMs)
   if (state === null) return // cancelled before it was started, whatever the input

@@ -9,7 +9,7 @@ import { parkedWatch } from '../../../core/primitives/decision/parked-watch.ts'
 import type { Listable } from '../../../core/primitives/decision/status-index/format.ts'
 import type { Decision, Decisions } from '../../../core/primitives/decision/types.ts'
 import { jsonOf, restoreEmbedded, typesOf } from '../../../core/values/json/embedded.ts'
-import { parkedSince, type TransactionListing } from '../steps/listing.ts'
+import { isDiscarded, parkedSince, type TransactionListing } from '../steps/listing.ts'
 import { toStepSummary } from '../steps/step-summary.ts'
 import type { DefinitionRegistry } from './definition-registry.ts'
 import {
@@ -159,8 +159,10 @@ export function sagaListing({
   epoch,
   outcome,
 }: Listable<SagaState | null, SagaEnd>): TransactionListing {
-  if (outcome !== undefined)
-    return { status: listedEnds[outcome.outcome.status], atMs: outcome.endedAtMs }
+  if (outcome !== undefined) {
+    const status = isDiscarded({ outcome }) ? 'discarded' : listedEnds[outcome.outcome.status]
+    return { status, atMs: outcome.endedAtMs }
+  }
   const parked = parkedOf(state, epoch)
   return parked ? parkedSince(parked.sinceMs) : { status: 'running', atMs: state?.startedAtMs ?? 0 }
 }

@@ -12,10 +12,11 @@ import { sleep } from '../../../core/runtime/sleep.ts'
 import { embeddedText, embedText } from '../../../core/values/json/embedded.ts'
 import type { Round } from '../coordinator/round.ts'
 import type { BranchState, CommitState } from '../coordinator/state.ts'
+import { discardedError, isDiscarded } from '../steps/listing.ts'
 
 /** With more branches, each result gets its own record. Rewriting the transaction for each would be quadratic. */
 const inlineBranchesMax = 32
-const space = 'commit-result'
+export const resultSpace = 'commit-result'
 
 export const hasResult = ({ result }: Pick<BranchState, 'result'>): boolean =>
   result !== undefined && result !== null
@@ -27,7 +28,11 @@ export async function saveResult(round: Round, index: number): Promise<void> {
   if (state.steps.every(({ status }) => status === 'prepared')) return
   if (state.steps.length <= inlineBranchesMax) return round.save()
   const records = await node.port('records')
-  const record = { space, key: `${state.gid}/${index}`, value: embeddedText(step.result) }
+  const record = {
+    space: resultSpace,
+    key: `${state.gid}/${index}`,
+    value: embeddedText(step.result),
+  }
   await withStoreRetries(node.runtime, () =>
     records.put({ ...record, expected: 'absent', expiresInMs: retainMsDefault }),
   )
@@ -40,7 +45,7 @@ export async function loadResults({ node, state }: Round): Promise<void> {
   const prefix = `${state.gid}/`
   for (let after: string | undefined = prefix; after?.startsWith(prefix); ) {
     const range: { after: string; limit: number } = { after, limit: 200 }
-    const page = await withStoreRetries(node.runtime, () => records.list(space, range))
+    const page = await withStoreRetries(node.runtime, () => records.list(resultSpace, range))
     for (const { key, value } of page) {
       const step = key.startsWith(prefix) && state.steps[Number(key.slice(prefix.length))]
       if (step) step.result = embedText(value)
@@ -72,6 +77,8 @@ export async function addLateResults(
         : step,
     )
     if (steps.every((step, index) => step === state.steps[index])) return undefined
+    // Its steps would be cancelled without their input.
+    if (isDiscarded(document)) throw discardedError(`TCC "${state.name}"`, id)
     isDone = document.status !== 'open' && document.owner === undefined
     if (!isDone) return undefined
     return { ...document, status: 'resolved', state: { ...state, steps, endedAtMs: undefined } }

@@ -90,6 +90,8 @@ export const kinds: Readonly<Record<WorkKind, KindLabels>> = {
     effects: {
       retry: 'The step or compensation at which a transaction is parked runs again.',
       cancel: 'Completed steps are compensated. A saga that is past its pivot is not cancelled.',
+      discard:
+        'This deletes the input, results and errors. The outcome is kept, so that the id cannot run again.',
       force:
         'It ends as mixed, with no further step or compensation. You must repair its partial effects.',
     },
@@ -102,7 +104,8 @@ export const kinds: Readonly<Record<WorkKind, KindLabels>> = {
     hint: 'A name appears here once a webhook was sent.',
     effects: {
       retry: 'It is sent again at once, with a new time limit.',
-      discard: 'The webhook is deleted, and its id can be used again.',
+      discard:
+        'This deletes the body. The id of a delivered webhook stays taken, and that of one given up can be used again.',
     },
   },
   outbox: {

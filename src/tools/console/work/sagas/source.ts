@@ -8,6 +8,7 @@ import type { RecordStore } from '../../../../core/ports/record-store.ts'
 import { decisions, retainMsDefault } from '../../../../core/primitives/decision/decision.ts'
 import type { Decision } from '../../../../core/primitives/decision/types.ts'
 import { commitOperator } from '../../../../features/transactions/coordinator/operator.ts'
+import { discardTransaction } from '../../../../features/transactions/find-transactions/discard.ts'
 import { watchedTransactions } from '../../../../features/transactions/find-transactions/progress.ts'
 import { runOperatorAction } from '../../../../features/transactions/find-transactions/stored-transactions.ts'
 import { isCancellable } from '../../../../features/transactions/saga/definition-registry.ts'
@@ -25,9 +26,10 @@ import { toDetail, toEntry, transactionFamilies } from './views.ts'
 const statuses: readonly WorkStatus[] = [
   { status: 'parked', tone: 'bad', actions: ['retry'] },
   { status: 'running', tone: 'busy', actions: ['cancel'] },
-  { status: 'rolled-back', tone: 'warn', actions: [] },
-  { status: 'mixed', tone: 'warn', actions: [] },
-  { status: 'committed', tone: 'good', actions: [] },
+  { status: 'rolled-back', tone: 'warn', actions: ['discard'] },
+  { status: 'mixed', tone: 'warn', actions: ['discard'] },
+  { status: 'committed', tone: 'good', actions: ['discard'] },
+  { status: 'discarded', tone: 'idle', actions: [] },
 ]
 
 const cancelReason = 'cancelled by an operator'
@@ -65,6 +67,8 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
     const decision = await read(name, id)
     // Also keeps `cancel` from storing a tombstone for an id that was never used.
     if (decision === undefined || !toDetail(decision).actions.includes(action)) return false
+    if (action === 'discard')
+      return discardTransaction({ runtime: node.runtime, records }, decision.key)
     if (action !== 'cancel') {
       const operation = action === 'roll-back' ? 'rollBack' : (action as 'retry' | 'skip' | 'force')
       return runOperatorAction(node, {
@@ -109,6 +113,7 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
         'skip',
         'roll-back',
         'force',
+        'discard',
       ])
       return applyInBatches(target, {
         list: (query) => source.list(name, query),

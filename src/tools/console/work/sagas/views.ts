@@ -142,8 +142,9 @@ export function toEntry(stored: StoredDecision): WorkEntry {
     timeline.findLast((step) => step.status === 'retrying') ??
     timeline.findLast((step) => ['running', 'waiting', 'failed', 'refused'].includes(step.status))
   const at = current && `at ${current.type} ${current.label}`
-  const summary = status === 'committed' ? undefined : at
-  const error = reasonOf(view)?.split('\n')[0]
+  const isDiscarded = status === 'discarded'
+  const summary = isDiscarded ? `was ${view.end?.status}` : status === 'committed' ? undefined : at
+  const error = isDiscarded ? undefined : reasonOf(view)?.split('\n')[0]
   return {
     kind: 'saga',
     name: view.name,
@@ -164,7 +165,7 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   const { epoch, owner, requests } = stored
   const { version, startedAtMs, traceparent, parked, steps = [] } = Object(stored.state)
   const view = family.toView(stored)
-  const reason = reasonOf(view)
+  const reason = status === 'discarded' ? discardedNote : reasonOf(view)
   const hasEnded = status !== 'running' && status !== 'parked'
   const { decision = view.decision, failure } = (hasEnded ? undefined : progressOf(stored)) ?? {}
   const facts: (WorkFact | false)[] = [
@@ -199,7 +200,9 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
       : []),
   ]
   const runningActions: WorkAction[] = canForce ? ['force'] : canCancel ? ['cancel'] : []
-  const actions = status === 'parked' ? parkedActions : hasEnded ? [] : runningActions
+  const mayDiscard = stored.status === 'settled' && status !== 'discarded'
+  const endedActions: WorkAction[] = mayDiscard ? ['discard'] : []
+  const actions = status === 'parked' ? parkedActions : hasEnded ? endedActions : runningActions
   const parkedStep = actions.includes('skip') ? parked?.step : undefined
   return {
     ...entry,
@@ -211,9 +214,12 @@ export function toDetail(stored: StoredDecision): Omit<WorkDetail, 'values'> {
   }
 }
 
+const discardedNote = 'only its outcome is kept, so that its id cannot run again.'
+
 const reasonLabels: Readonly<Record<string, string>> = {
   running: 'Last error',
   parked: 'Parked',
   'rolled-back': 'Rolled back',
   mixed: 'Ended with partial effects',
+  discarded: 'Discarded',
 }

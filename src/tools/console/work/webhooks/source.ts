@@ -10,6 +10,7 @@ import { decisionSpace } from '../../../../core/primitives/decision/conditional-
 import { decisions } from '../../../../core/primitives/decision/decision.ts'
 import { redriveRequest } from '../../../../core/primitives/decision/parked-decisions.ts'
 import type { Decision } from '../../../../core/primitives/decision/types.ts'
+import { discardEndedWebhook } from '../../../../features/messaging/webhook/discard.ts'
 import type { WebhookState } from '../../../../features/messaging/webhook/schedule.ts'
 import { type WebhookEnd, webhookListing } from '../../../../features/messaging/webhook/worker.ts'
 import { applyEach, applyInBatches } from '../batches.ts'
@@ -28,7 +29,8 @@ const prefix = 'webhook/'
 const statuses: readonly WorkStatus[] = [
   { status: 'given-up', tone: 'bad', actions: ['retry', 'discard'] },
   { status: 'waiting', tone: 'busy', actions: ['run-now'] },
-  { status: 'delivered', tone: 'good', actions: [] },
+  { status: 'delivered', tone: 'good', actions: ['discard'] },
+  { status: 'discarded', tone: 'idle', actions: [] },
 ]
 
 const watched: WatchedFamily = {
@@ -46,7 +48,7 @@ function toEntry(stored: StoredWebhook): WorkEntry {
   const last =
     history?.at(-1)?.error ??
     (response === undefined ? undefined : `the receiver answered ${response}`)
-  const error = status === 'delivered' ? undefined : (reason ?? last)
+  const error = status === 'delivered' || status === 'discarded' ? undefined : (reason ?? last)
   return {
     kind: 'webhook',
     ...parseKey(stored.key),
@@ -59,7 +61,7 @@ function toEntry(stored: StoredWebhook): WorkEntry {
 }
 
 function allowedActions({ status, state, owner, requests }: StoredWebhook): readonly WorkAction[] {
-  if (status !== 'open') return state.reason === undefined ? [] : ['discard']
+  if (status !== 'open') return state.isDiscarded ? [] : ['discard']
   if (owner !== undefined || requests.length > 0) return []
   return state.reason === undefined ? ['run-now'] : ['retry', 'discard']
 }
@@ -76,6 +78,10 @@ function toDetail(stored: StoredWebhook): WorkDetail {
     history = [],
   } = stored.state
   const canRetry = stored.status === 'open'
+  const values = [
+    { label: 'URL', value: { json: to } },
+    { label: 'Body', value: toWorkValue(() => JSON.parse(body)) },
+  ]
   return {
     ...toEntry(stored),
     actions: allowedActions(stored),
@@ -88,10 +94,7 @@ function toDetail(stored: StoredWebhook): WorkDetail {
         ? []
         : [{ label: 'Trace', traceId: traceparent.split('-')[1] }]),
     ],
-    values: [
-      { label: 'URL', value: { json: to } },
-      { label: 'Body', value: toWorkValue(() => JSON.parse(body)) },
-    ],
+    values: stored.state.isDiscarded ? [] : values,
     attemptList: history.map(({ attempt, atMs, error }) => ({
       attempt,
       endedAtMs: atMs,
@@ -130,6 +133,8 @@ function createSource(node: HoldfastNode, records: RecordStore): WorkSource {
     const webhook = record && tryParseDecision(record)
     if (record === undefined || webhook === undefined || !allowedActions(webhook).includes(action))
       return false
+    if (action === 'discard' && webhook.outcome === 'delivered')
+      return discardEndedWebhook({ runtime: node.runtime, records }, record.key)
     if (action === 'discard') {
       const deletion = {
         space: decisionSpace,

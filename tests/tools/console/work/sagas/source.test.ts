@@ -220,3 +220,45 @@ it(
     ])
   }),
 )
+
+it(
+  'discards all user data of an ended transaction, and keeps its outcome against a repeat',
+  withNode(async ({ node }) => {
+    const secret = 'ann@mail.test'
+    let calls = 0
+    function echo(input: { refuses?: boolean }) {
+      calls += 1
+      return input.refuses ? refuse(secret) : secret
+    }
+    const order = saga<object>(node, 'order')
+      .each('lines', { items: () => [{ secret }], run: echo, compensate() {} })
+      .step('pay', { run: echo, compensate() {} })
+    const pay = tcc<object>(node, 'pay')
+      .each('lines', {
+        items: () => Array(40).fill({ secret }),
+        try: echo,
+        confirm() {},
+        cancel() {},
+      })
+      .step('card', { try: echo, confirm() {}, cancel() {} })
+    const inputs = { small: { secret }, large: { text: secret.repeat(500) }, no: { refuses: true } }
+    const source = await openSagaSource(node)
+    for (const [name, transaction] of Object.entries({ order, pay })) {
+      await transaction.cancel('early', secret)
+      for (const [id, input] of Object.entries(inputs)) await transaction.run(input, { id })
+      const ids = [...Object.keys(inputs), 'early']
+      expect((await source.act(name, 'discard', { ids })).applied).toBe(4)
+      calls = 0
+      for (const id of ids)
+        await expect(transaction.run(inputs[id] ?? {}, { id })).rejects.toThrow('was discarded')
+      expect(calls).toBe(0)
+      expect((await transaction.wait('small')).status).toBe('committed')
+      expect((await transaction.wait('no')).status).toBe('rolled-back')
+      expect(await source.show(name, 'large')).toMatchObject({ status: 'discarded', values: [] })
+    }
+    const records = await node.port('records')
+    for (const space of [decisionSpace, 'saga-input', 'commit-result'])
+      for (const { value } of await records.list(space, { limit: 1_000 }))
+        expect(value).not.toContain(secret)
+  }),
+)

@@ -28,6 +28,7 @@ it(
         'given-up': 2,
         waiting: 1,
         delivered: 0,
+        discarded: 0,
       })
       const { values, ...waits } = (await source.show('shipped', 'waits')) ?? {}
       const error = 'the receiver answered 503'
@@ -54,6 +55,12 @@ it(
       const { entries } = await source.list('shipped', { status: 'delivered', limit: 10 })
       expect(entries.map(({ id }) => id).sort()).toEqual(['gone', 'waits'])
       expect(await source.find('junk')).toEqual([])
+
+      expect((await source.act('shipped', 'discard', { ids: ['waits'] })).applied).toBe(1)
+      const tombstone = await (await node.port('records')).get('decision', 'webhook/shipped/waits')
+      expect(tombstone?.value).not.toMatch(/t0ken|waits|answered/)
+      expect(await shipped.find('waits')).toMatchObject({ status: 'delivered' })
+      await expect(send('waits')).rejects.toThrow('was discarded')
     },
     { observe: [] },
   ),
