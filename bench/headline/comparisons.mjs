@@ -9,6 +9,7 @@ const jobs = 'Jobs with results, 16 senders'
 const flows = 'Five-step workflows'
 const onRedis = 'holdfast on Redis'
 const uncoordinated = 'the same calls without a coordinator'
+const plainSql = 'plain SQL'
 const bareClient = 'the bare client'
 
 /** @param peers are all compared by their rate, and the first also by its costs. */
@@ -29,7 +30,27 @@ const realistic = (engine, [peer, ...others], memoryAim) => ({
 // biome-ignore format: one row on each line
 export const groups = [
   realistic('Redis', ['BullMQ']),
-  realistic('Postgres', ['pg-boss', 'graphile-worker'], 0.9),
+  realistic('Postgres', ['pg-boss', 'graphile-worker', 'BullMQ'], 0.9),
+  realistic('MySQL', ['Sidequest']),
+  {
+    title: 'Features on MySQL',
+    command: ['peers/mysql.mjs'],
+    rows: [
+      ['lock cycles, 32 callers', 'lock by 32: perSecond', 'Holdfast', 'verrou', 2],
+      ['rate limits, 32 callers', 'limit by 32: perSecond', 'Holdfast', 'rate-limiter-flexible', 2],
+      ['workflows of five steps, 32 callers', 'workflow by 32: perSecond', 'Holdfast', plainSql],
+      ['sagas of three steps, 32 callers', 'saga by 32: perSecond', 'Holdfast', plainSql],
+      ['idempotent calls, 32 callers', 'idempotency by 32: perSecond', 'Holdfast', plainSql],
+      ['outbox, from the send to the handler, 32 callers', 'outbox by 32: perSecond', 'Holdfast', plainSql],
+      ['processor time of an idempotent call, 32 callers', 'idempotency by 32', 'Holdfast', plainSql, 2],
+      ['of a counter change with an id, 32 callers', 'counter by 32', 'Holdfast', plainSql, 1 / 0.75],
+      ['of a saga, 32 callers', 'saga by 32', 'Holdfast', plainSql, 1 / 1.2],
+      ['of a workflow, one caller', 'workflow by 1', 'Holdfast', plainSql, 1 / 3],
+      ['of a lock cycle, one caller', 'lock by 1', 'Holdfast', plainSql, 1 / 1.2],
+      ['of an outbox message, one caller', 'outbox by 1', 'Holdfast', plainSql, 1 / 2.5],
+      ...['workflow', 'saga', 'lock', 'idempotency', 'counter', 'limit', 'outbox'].map((subject) => [`processor time, 32 callers: ${subject}`, `${subject} by 32`, 'Holdfast', 'Holdfast on Postgres', 0.5]),
+    ],
+  },
   {
     title: 'Jobs and workflows',
     command: ['jobs/run.mjs', '--only', 'senders, |Five'],

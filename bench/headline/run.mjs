@@ -27,11 +27,13 @@ const shownPeers = [
   'bullmq',
   'pg-boss',
   'graphile-worker',
+  '@sidequest/engine',
   '@dbos-inc/dbos-sdk',
   'moleculer',
   'connect-redis',
   'connect-pg-simple',
   '@verrou/core',
+  'rate-limiter-flexible',
   'redis-semaphore',
   'redlock',
   'bentocache',
@@ -65,7 +67,7 @@ async function serverVersions() {
   const { enginePath } = await import('../../dist/testing/engines/availability.js')
   const of = (name) =>
     /\d+(\.\d+)+/.exec(run(enginePath(name), ['--version'], { stdio: 'pipe' }))[0]
-  return `Redis ${of('redis')}, Postgres ${of('postgres')}`
+  return `Redis ${of('redis')}, Postgres ${of('postgres')}, MySQL ${of('mysql')}`
 }
 
 function measure(node, { title, command: [script, ...args], rows }) {

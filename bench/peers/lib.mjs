@@ -99,6 +99,7 @@ export async function bench({ subject, contestants, measures, env, seconds = 1, 
   }
   for (const c of field) await c.instance.close?.()
   report(subject, table)
+  return table
 }
 
 /** 1.00 is as good as the best floor of that measure (no floor: as the best), 0.50 half as good. */

@@ -9,21 +9,28 @@ const peer = createRequire(new URL('../peers/package.json', import.meta.url))
 const byName = (make) => Object.fromEntries(names.map(({ name }) => [name, make(name)]))
 const connectionsMax = 10
 
-function poolOf(connectionString) {
+function poolOf(connectionString, max = connectionsMax) {
   const { Pool } = peer('pg')
-  return new Pool({ connectionString, max: connectionsMax, idleTimeoutMillis: 0 })
+  return new Pool({ connectionString, max, idleTimeoutMillis: 0 })
     .on('error', console.error)
     .on('connect', (client) => client.on('error', console.error))
 }
 
+const drivers = {
+  redis: async (url) => (await import('holdfast/drivers/redis')).redis(new (peer('ioredis'))(url)),
+  postgres: async (url) => (await import('holdfast/drivers/postgres')).postgres(poolOf(url)),
+  async mysql(uri) {
+    const pool = peer('mysql2/promise').createPool({ uri, connectionLimit: connectionsMax })
+    return (await import('holdfast/drivers/mysql')).mysql(pool)
+  },
+}
+
 async function ours(url) {
-  const isRedis = url.startsWith('redis')
+  const [engine] = /^(redis|postgres|mysql)/.exec(url)
+  const isRedis = engine === 'redis'
   const { holdfast } = await import('holdfast')
   const { job } = await import('holdfast/jobs')
-  const driver = isRedis
-    ? (await import('holdfast/drivers/redis')).redis(new (peer('ioredis'))(url))
-    : (await import('holdfast/drivers/postgres')).postgres(poolOf(url))
-  const node = holdfast({ namespace: 'bench', otherwise: driver, observe: [] })
+  const node = holdfast({ namespace: 'bench', otherwise: await drivers[engine](url), observe: [] })
   const jobs = byName((name) => job(node, name, isRedis ? { retainedMax } : {}))
   await node.start()
   return {
@@ -39,13 +46,30 @@ async function ours(url) {
 }
 
 /** All queues of a process share a connection, and completed jobs are removed by count. */
-async function bullmq(url) {
-  const { Queue, Worker } = peer('bullmq')
+function bullmqOnRedis(url) {
   const connection = new (peer('ioredis'))(url, { maxRetriesPerRequest: null }).setMaxListeners(0)
+  return bullmq({ connection, removeOnComplete: retainedMax })
+}
+
+/** The queues of a process share a pool, and its workers another, from which each takes a connection to listen on. */
+async function bullmqOnPostgres(url) {
+  const { createPostgresBackend, Queue, setDefaultBackendFactory } = peer('bullmq')
+  setDefaultBackendFactory(createPostgresBackend)
+  const migrating = new Queue('migrating', { connection: { connectionString: url, migrate: true } })
+  await migrating.waitUntilReady()
+  await migrating.close()
+  const inSchema = `${url}?options=${encodeURIComponent('-c search_path=bullmq')}`
+  const connection = poolOf(inSchema).setMaxListeners(0)
+  const ofWorkers = poolOf(inSchema, connectionsMax + names.length).setMaxListeners(0)
+  return bullmq({ connection, ofWorkers })
+}
+
+async function bullmq({ connection, ofWorkers = connection, removeOnComplete }) {
+  const { Queue, Worker } = peer('bullmq')
   const defaultJobOptions = {
     attempts: 10,
     backoff: { type: 'fixed', delay: retryDelayMs },
-    removeOnComplete: retainedMax,
+    removeOnComplete,
   }
   const queues = byName((name) => new Queue(name, { connection, defaultJobOptions }))
   await Promise.all(Object.values(queues).map((queue) => queue.waitUntilReady()))
@@ -54,7 +78,7 @@ async function bullmq(url) {
     async consume(handler) {
       const work = ({ data, attemptsMade }) => handler(data, attemptsMade + 1)
       const workers = names.map(
-        ({ name, concurrency }) => new Worker(name, work, { connection, concurrency }),
+        ({ name, concurrency }) => new Worker(name, work, { connection: ofWorkers, concurrency }),
       )
       await Promise.all(workers.map((worker) => worker.waitUntilReady()))
       return () => Promise.all(workers.map((worker) => worker.close()))
@@ -116,6 +140,46 @@ async function graphileWorker(url) {
   }
 }
 
+/** In its fastest mode: handlers run in the process itself, not in a child and its threads. */
+async function sidequest(url) {
+  const { BenchJob, importSidequest } = await import('./sidequest-job.mjs')
+  const { Engine } = await importSidequest('engine')
+  const engine = new Engine()
+  const config = {
+    backend: {
+      driver: '@sidequest/mysql-backend',
+      config: { connection: url, pool: { min: 0, max: connectionsMax } },
+    },
+    queues: names.map(({ name, concurrency }) => ({ name, concurrency })),
+    maxConcurrentJobs: names.reduce((sum, { concurrency }) => sum + concurrency, 0),
+    jobDefaults: { maxAttempts: 10, backoffStrategy: 'fixed', retryDelay: retryDelayMs },
+    jobPollingInterval: 10,
+    fork: false,
+    runner: 'inline',
+    gracefulShutdown: false,
+    logger: { level: 'silent' },
+  }
+  await engine.configure(config)
+  // Workers that start together would race to create a queue.
+  const backend = engine.getBackend()
+  for (const queue of config.queues) {
+    if (!(await backend.getQueue(queue.name))) await backend.createNewQueue(queue)
+  }
+  return {
+    send: ({ name, input, delayMs }) =>
+      engine
+        .build(BenchJob)
+        .queue(name)
+        .availableAt(new Date(Date.now() + delayMs))
+        .enqueue(input),
+    async consume(handler) {
+      BenchJob.handler = handler
+      await engine.start(config)
+      return () => engine.close()
+    },
+  }
+}
+
 async function formatAlone(url) {
   const { bareFormat } = await import('../jobs/bare-format.mjs')
   const bare = bareFormat(url, retainedMax / processes.workers)
@@ -131,10 +195,12 @@ async function formatAlone(url) {
 }
 
 export const contestants = {
-  Redis: { Holdfast: ours, BullMQ: bullmq, 'our format alone': formatAlone },
+  Redis: { Holdfast: ours, BullMQ: bullmqOnRedis, 'our format alone': formatAlone },
   Postgres: {
     Holdfast: ours,
     'pg-boss': pgBoss,
     'graphile-worker': graphileWorker,
+    BullMQ: bullmqOnPostgres,
   },
+  MySQL: { Holdfast: ours, Sidequest: sidequest },
 }

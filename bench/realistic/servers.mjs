@@ -1,7 +1,8 @@
-/** A new server with its meters. Redis syncs its log once a second, and Postgres at every commit. Linux only. */
-import { readFileSync } from 'node:fs'
-import { postgresServer, redisServer } from 'holdfast/testing/engines'
+/** A new server with its meters. Redis syncs its log once a second, and Postgres and MySQL at every commit. Linux only. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { mysqlServer, postgresServer, redisServer } from 'holdfast/testing/engines'
 import { Redis } from 'ioredis'
+import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
 import { postgresCpuMs } from '../growth/engines.mjs'
 
@@ -51,4 +52,32 @@ async function postgres(overrides) {
   }
 }
 
-export const servers = { Redis: redis, Postgres: postgres }
+/** With a binary log, as hosted servers have it. `fsync: 'off'` means what it does for Postgres. */
+async function mysql({ fsync = 'on' } = {}) {
+  const synced = {
+    'innodb-flush-log-at-trx-commit': '1',
+    'sync-binlog': '1',
+    'innodb-flush-method': 'O_DIRECT',
+  }
+  const sizes = {
+    'innodb-buffer-pool-size': '256M',
+    'innodb-redo-log-capacity': '512M',
+    'thread-cache-size': '200',
+  }
+  const server = await mysqlServer({ settings: fsync === 'on' ? { ...sizes, ...synced } : sizes })
+  const connection = await createConnection(server.url)
+  const [[{ file }]] = await connection.query('select @@pid_file as file')
+  await connection.end()
+  const pid = Number.parseInt(readFileSync(file, 'utf8'), 10)
+  // The server keeps the threads of closed connections, so none of their time is lost.
+  const nsOf = (thread) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10)
+  return {
+    url: server.url,
+    cpuUs: () => readdirSync(`/proc/${pid}/task`).reduce((sum, one) => sum + nsOf(one), 0) / 1_000,
+    memoryBytes: () => memoryOf(pid),
+    stop: () => server.stop(),
+  }
+}
+
+export const servers = { Redis: redis, Postgres: postgres, MySQL: mysql }
