@@ -1,7 +1,14 @@
 export { HoldfastError } from './core/errors/application-errors.ts'
 export type { Outcome, Refusal } from './core/errors/errors.ts'
 export { isHoldfastError, isRefusal, outcomeOf, refuse } from './core/errors/errors.ts'
-export type { Driver, Port, PortDrivers, Stores } from './core/ports/driver.ts'
+export type {
+  Driver,
+  NodePort,
+  NodeStores,
+  Port,
+  PortDrivers,
+  Stores,
+} from './core/ports/driver.ts'
 export type {
   BeginOptions,
   DecidedEnd,

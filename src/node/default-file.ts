@@ -6,9 +6,12 @@
 import { errorMessage } from '../core/errors/describe-error.ts'
 import { ConfigurationError } from '../core/errors/errors.ts'
 import type { Driver, DriverContext, Port, PortDrivers } from '../core/ports/driver.ts'
+import { type RecordPort, recordPorts } from '../core/ports/record-ports.ts'
 import { isLoopback } from '../core/runtime/tls/credentials.ts'
 
-export interface FallbackOptions extends PortDrivers {
+type RecordDrivers = { readonly [Name in RecordPort]?: Driver<'records'> }
+
+export interface FallbackOptions extends PortDrivers, RecordDrivers {
   /** The sign that this process is deployed, such as `NODE_ENV is production`. */
   readonly deployment?: string | undefined
   readonly listen?: string
@@ -50,7 +53,7 @@ export async function createDefaultDriver({
 
 /** @returns the sign that processes on other machines share this namespace, if there is one. */
 export function signOfOtherMachines(options: FallbackOptions, port: Port): string | undefined {
-  for (const name of Object.keys(usedFor) as Port[]) {
+  for (const name of [...(Object.keys(usedFor) as Port[]), ...recordPorts]) {
     const engine = options[name]?.name
     if (engine !== undefined && engine !== 'sqlite') return `the port ${name} is on ${engine}`
   }

@@ -10,7 +10,7 @@ import { type Publications, publications } from '../core/observability/publicati
 import { drainMsOf } from '../core/options/arguments.ts'
 import { checkOptionNames } from '../core/options/option-names.ts'
 import { createPoolHolds } from '../core/options/pool-holds.ts'
-import type { DriverContext, Port } from '../core/ports/driver.ts'
+import type { DriverContext, NodePort } from '../core/ports/driver.ts'
 import type { Events, HoldfastNode } from '../core/ports/node.ts'
 import { keyring } from '../core/primitives/encryption/keyring.ts'
 import type { Timer } from '../core/runtime/clock.ts'
@@ -239,8 +239,8 @@ function createPorts(
 ): { readonly ports: PortOpener; readonly encryption: HoldfastNode['encryption'] } {
   const keys = keyring(context.runtime, context.namespace, options.secrets)
   const lazyPorts = {
-    engineOf: (name: Port) => ports.engineOf(name),
-    port: (name: Port) => ports.port(name),
+    engineOf: (name: NodePort) => ports.engineOf(name),
+    port: (name: NodePort) => ports.port(name),
   }
   const secured =
     options.secrets && createNodeEncryption(keys, lazyPorts, trackedRuntime, context.observer)

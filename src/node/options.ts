@@ -12,8 +12,9 @@ import {
 } from '../core/options/arguments.ts'
 import type { MisuseContext } from '../core/options/misuse.ts'
 import { checkOptionNames, type OptionNames, optionNames } from '../core/options/option-names.ts'
-import type { Driver, Port, PortDrivers } from '../core/ports/driver.ts'
+import type { Driver, NodePort, PortDrivers } from '../core/ports/driver.ts'
 import type { StopOptions } from '../core/ports/node.ts'
+import { recordPorts } from '../core/ports/record-ports.ts'
 import { requireSecrets } from '../core/primitives/encryption/keyring.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { type MutualTls, requireLoopback, requireTls } from '../core/runtime/tls/credentials.ts'
@@ -29,6 +30,26 @@ export interface HoldfastOptions extends PortDrivers {
    * @defaultValue the SQLite file `.holdfast/<namespace>.db`
    */
   readonly otherwise?: Driver<never>
+  /**
+   * The driver for `sessions()`.
+   * @defaultValue the driver of `records`
+   */
+  readonly sessions?: Driver<'records'>
+  /**
+   * The driver for `store()`, and for the stores of other libraries that build on it, such as those of express-session and Keyv.
+   * @defaultValue the driver of `records`
+   */
+  readonly stores?: Driver<'records'>
+  /**
+   * The driver for idempotency keys.
+   * @defaultValue the driver of `records`
+   */
+  readonly idempotency?: Driver<'records'>
+  /**
+   * The driver for `counter()`. Sequences and snowflake ids stay with `records`.
+   * @defaultValue the driver of `records`
+   */
+  readonly counters?: Driver<'records'>
   /**
    * Names this process in logs and in the console, 1 to 200 characters. Prefer a name that is stable across restarts.
    * @defaultValue the host name and process id
@@ -79,7 +100,7 @@ export interface HoldfastOptions extends PortDrivers {
   readonly runtime?: Runtime
 }
 
-export const ports: readonly Port[] = [
+export const ports: readonly NodePort[] = [
   'leases',
   'registry',
   'records',
@@ -90,6 +111,7 @@ export const ports: readonly Port[] = [
   'search',
   'database',
   'jobs',
+  ...recordPorts,
 ]
 
 const names = optionNames<HoldfastOptions>(
@@ -116,6 +138,10 @@ const names = optionNames<HoldfastOptions>(
     search: true,
     database: true,
     jobs: true,
+    sessions: true,
+    stores: true,
+    idempotency: true,
+    counters: true,
   },
   {
     locks: 'leases',

@@ -12,7 +12,15 @@ import {
 } from '../core/errors/errors.ts'
 import { silentObserver } from '../core/observability/observer.ts'
 import { requireText } from '../core/options/arguments.ts'
-import type { Driver, DriverContext, Port, Stores } from '../core/ports/driver.ts'
+import type {
+  Driver,
+  DriverContext,
+  NodePort,
+  NodeStores,
+  Port,
+  Stores,
+} from '../core/ports/driver.ts'
+import { isRecordPort, type RecordPort, recordPorts } from '../core/ports/record-ports.ts'
 import { withoutContext } from '../core/runtime/lifecycle/continuation.ts'
 import { openOnce } from '../core/runtime/lifecycle/open-once.ts'
 import {
@@ -24,13 +32,14 @@ import {
 } from './default-file.ts'
 import type { WrapStore } from './encryption/stores.ts'
 import { createNameClaims, type NameClaims } from './name-claims/name-claims.ts'
+import { type OpenEngine, Placement } from './placement.ts'
 
 export interface PortOpener {
-  port<Name extends Port>(name: Name): Promise<Stores[Name]>
-  hasEngine(name: Port): boolean
-  sharesDriver(one: Port, other: Port): boolean
+  port<Name extends NodePort>(name: Name, space?: string): Promise<NodeStores[Name]>
+  hasEngine(name: NodePort): boolean
+  sharesDriver(one: NodePort, other: NodePort): boolean
   /** The name of the driver, if `hasEngine`. */
-  engineOf(name: Port): string | undefined
+  engineOf(name: NodePort): string | undefined
   sharedPort<Name extends Port>(name: Name): Promise<Stores[Name] | undefined>
   registryOf(namespace: string): Promise<Stores['registry']>
   readonly claims: NameClaims
@@ -54,6 +63,9 @@ interface OpenStores extends Partial<Stores> {
   close(): Promise<void>
 }
 
+/** The port that a driver must offer. */
+const driverPort = (name: NodePort): Port => (isRecordPort(name) ? 'records' : name)
+
 export function createPortOpener(context: DriverContext, options: PortOpenerOptions): PortOpener {
   const opened = new Map<Driver<never>, Promise<OpenStores>>()
   /** By namespace. Each opens only a registry. */
@@ -63,29 +75,33 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
   let closed = false
   const checkDefaultFile = openOnce(() => requireNoStrandedWork(context, configuredDriver))
   /** The name of the driver behind each opened port. */
-  const engines: Partial<Record<Port, string>> = {}
-  const capabilities: Partial<Record<Port, unknown>> = {}
+  const engines: Partial<Record<NodePort, string>> = {}
+  const capabilities: Partial<Record<NodePort, unknown>> = {}
+  const placements = new Map<RecordPort, Placement>()
   let disposers: readonly (() => void)[] | undefined
 
-  function configuredDriver(name: Port): Driver<never> | undefined {
+  function configuredDriver(name: NodePort): Driver<never> | undefined {
     const explicit = Object.hasOwn(options, name) ? options[name] : undefined
+    if (isRecordPort(name)) return explicit ?? configuredDriver('records')
     // Jobs default to the driver of the queues.
     const followsQueues = name === 'jobs' && Object.hasOwn(options.queues?.offers ?? {}, name)
     return explicit ?? (followsQueues ? options.queues : options.otherwise)
   }
 
-  async function resolveDriver(name: Port): Promise<Driver<never>> {
+  async function resolveDriver(name: NodePort): Promise<Driver<never>> {
     const configured = configuredDriver(name)
     if (configured !== undefined) return configured
-    const sign = signOfOtherMachines(options, name)
-    if (sign !== undefined) return refuseFallback(context, options, name, sign)
+    const sign = signOfOtherMachines(options, driverPort(name))
+    if (sign !== undefined) return refuseFallback(context, options, driverPort(name), sign)
     return getDefaultDriver()
   }
 
   /** Returns the ports that the driver is configured for. The default file serves those without a driver. */
-  function portsServedBy(driver: Driver<never>): readonly Port[] {
-    const offered = Object.keys(driver.offers) as Port[]
+  function portsServedBy(driver: Driver<never>): readonly NodePort[] {
+    const offered = Object.keys(driver.offers) as NodePort[]
+    if (offered.includes('records')) offered.push(...recordPorts)
     const configured = offered.filter((name) => configuredDriver(name) === driver)
+    if (configured.some(isRecordPort) && !configured.includes('records')) configured.push('records')
     return configured.length > 0
       ? configured
       : offered.filter((name) => configuredDriver(name) === undefined)
@@ -119,27 +135,30 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     return opening
   }
 
-  function requireOpen(name: Port): void {
+  function requireOpen(name: NodePort): void {
     requireText('name of the port', name, 100)
     if (closed) throw new ClosedError(`the node was stopped; its ${name} are closed`)
   }
 
-  async function openStore<Name extends Port>(
+  async function openStore<Name extends NodePort>(
     name: Name,
     driver: Driver<never>,
-  ): Promise<Stores[Name]> {
-    if (!Object.hasOwn(driver.offers, name)) {
+    { isRaw = false } = {},
+  ): Promise<NodeStores[Name]> {
+    const offered = driverPort(name)
+    if (!Object.hasOwn(driver.offers, offered)) {
       throw new CapabilityMissingError(
         `driver "${driver.name}" does not offer ${name}; expected one that does: holdfast({ ${name}: … })`,
         { details: { driver: driver.name, port: name } },
       )
     }
     const stores = await open(driver)
-    let store = stores[name] as Stores[typeof name] | undefined
+    let store = stores[offered] as NodeStores[Name] | undefined
     if (store !== undefined && stores.moveMark !== undefined) {
       const { wrapMovedStore } = await import('./moved/stores.ts')
       store = wrapMovedStore(context, stores.moveMark, name, store)
     }
+    if (store !== undefined && isRaw) return store
     engines[name] = driver.name
     capabilities[name] = Object(store).capabilities
     disposers ??= [
@@ -150,13 +169,36 @@ export function createPortOpener(context: DriverContext, options: PortOpenerOpti
     throw new CapabilityMissingError(`driver "${driver.name}" offers ${name}, but opened none`)
   }
 
+  async function openEngine(name: RecordPort | 'records'): Promise<OpenEngine> {
+    const driver = await resolveDriver(name)
+    const store = await openStore(name, driver, { isRaw: true })
+    return { name: driver.name, store, moveMark: (await open(driver)).moveMark }
+  }
+
+  function placementOf(port: RecordPort): Placement {
+    const placement =
+      placements.get(port) ??
+      new Placement(context, {
+        port,
+        sharesDriver: opener.sharesDriver(port, 'records'),
+        openOwn: () => openEngine(port),
+        openRecords: () => openEngine('records'),
+      })
+    placements.set(port, placement)
+    return placement
+  }
+
   const opener: PortOpener = {
     claims,
-    hasEngine: (name) => Object.hasOwn(configuredDriver(name)?.offers ?? {}, name),
+    hasEngine: (name) => Object.hasOwn(configuredDriver(name)?.offers ?? {}, driverPort(name)),
     sharesDriver: (one, other) => configuredDriver(one) === configuredDriver(other),
     engineOf: (name) => (opener.hasEngine(name) ? configuredDriver(name)?.name : undefined),
-    async port(name) {
+    async port(name, space) {
       requireOpen(name)
+      if (isRecordPort(name) && opener.hasEngine('records')) {
+        await placementOf(name).require(space)
+        requireOpen(name)
+      }
       return openStore(name, await resolveDriver(name))
     },
     async sharedPort(name) {

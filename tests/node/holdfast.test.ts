@@ -4,6 +4,7 @@ import { lock } from '../../src/api/coordination.ts'
 import { sleep } from '../../src/api/runtime.ts'
 import type { Driver, DriverContext } from '../../src/core/ports/driver.ts'
 import type { Part } from '../../src/core/ports/node.ts'
+import { recordPorts } from '../../src/core/ports/record-ports.ts'
 import { holdfast } from '../../src/node/holdfast.ts'
 import { withNode } from '../../src/testing/with-node.ts'
 
@@ -75,7 +76,7 @@ describe('a node', () => {
       const node = another({ database: database as never, otherwise: otherwise as never })
       await node.port('database')
       await node.port('leases')
-      expect(heard).toEqual(['one', ['database'], 'other', ['leases', 'records']])
+      expect(heard).toEqual(['one', ['database'], 'other', ['leases', 'records', ...recordPorts]])
       await node.stop()
     }),
   )

@@ -13,6 +13,7 @@ import type { LeaseStore } from './lease-store.ts'
 import type { LogStore } from './log-store.ts'
 import type { QueueStore } from './queue-store.ts'
 import type { RateStore } from './rate-store.ts'
+import type { RecordPort } from './record-ports.ts'
 import type { RecordStore } from './record-store.ts'
 import type { Registry } from './registry.ts'
 import type { SearchStore } from './search/search-store.ts'
@@ -34,6 +35,10 @@ export interface Stores {
 }
 export type Port = keyof Stores
 
+/** The ports of a node: those of drivers, and those that are split off from `records`. */
+export type NodeStores = Stores & { readonly [Name in RecordPort]: RecordStore }
+export type NodePort = Port | RecordPort
+
 export interface DriverContext {
   readonly runtime: Runtime
   /** Prefixes every key on every engine. */
@@ -44,7 +49,7 @@ export interface DriverContext {
   /** Whether `NODE_ENV` is `production`. */
   readonly production?: boolean
   /** The ports that the node will use. Default: all that the driver offers. */
-  readonly ports?: readonly Port[]
+  readonly ports?: readonly NodePort[]
   /** The node's record store, for state that the engine cannot hold. Never await it within `open`. */
   records?(): Promise<RecordStore>
 }

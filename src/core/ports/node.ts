@@ -8,7 +8,7 @@ import type { Publications } from '../observability/publications.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { MutualTls } from '../runtime/tls/credentials.ts'
 import type { Encryption } from './data/encryption.ts'
-import type { Driver, Port, Stores } from './driver.ts'
+import type { Driver, NodePort, NodeStores, Port, Stores } from './driver.ts'
 
 /** Something that runs in the background until it is stopped. */
 export interface Running extends AsyncDisposable {
@@ -106,14 +106,17 @@ export interface HoldfastNode extends Running {
   ): Promise<unknown>
   /** Calls the listeners of `on`. Add your own events to `Events`. */
   emit<Name extends keyof Events>(name: Name, event: Events[Name]): void
-  /** Returns the store behind a port, and opens it on first use. */
-  port<Name extends Port>(name: Name): Promise<Stores[Name]>
+  /**
+   * Returns the store behind a port, and opens it on first use.
+   * @param space for `sessions`, `stores`, `idempotency` and `counters`: the caller's space of records. It is refused while its data is on another engine.
+   */
+  port<Name extends NodePort>(name: Name, space?: string): Promise<NodeStores[Name]>
   /** Whether an engine that offers this port is configured. It opens nothing. */
-  hasEngine(name: Port): boolean
+  hasEngine(name: NodePort): boolean
   /** Whether the same driver is configured for both ports. It opens nothing. */
-  sharesDriver?(one: Port, other: Port): boolean
+  sharesDriver?(one: NodePort, other: NodePort): boolean
   /** The name of the port's driver, such as `postgres`, if `hasEngine`. It opens nothing. */
-  engineOf?(name: Port): string | undefined
+  engineOf?(name: NodePort): string | undefined
   /**
    * The store behind a port, if all processes that share the registry share it too: it is on the registry's engine, or on a
    * server. Otherwise `undefined`, and nothing is opened or reported.

@@ -25,7 +25,7 @@ export interface EncryptedRecords extends RecordStore {
 }
 
 /** No engine can list its spaces, so this space has a record for each one that `reencrypt` must visit. */
-const spaceIndex = 'encrypted-spaces'
+export const spaceIndex = 'encrypted-spaces'
 /** At this size the cache of indexed spaces is cleared, and spaces are written to the index again. */
 const indexedMax = 10_000
 const pageMax = 100

@@ -3,7 +3,7 @@
  */
 
 import type { Observer } from '../../core/observability/observer.ts'
-import type { Port, Stores } from '../../core/ports/driver.ts'
+import type { NodePort, NodeStores } from '../../core/ports/driver.ts'
 import type { LogStore } from '../../core/ports/log-store.ts'
 import type { QueueStore } from '../../core/ports/queue-store.ts'
 import type { Keyring } from '../../core/primitives/encryption/keyring.ts'
@@ -13,13 +13,20 @@ import { encryptedLogs, encryptedQueues } from './messages.ts'
 import { encryptedRecords } from './records.ts'
 import { type EncryptionAccess, type NodeKeyring, withUsageTracking } from './rotation/usage.ts'
 
-type SomeStores = { -readonly [Name in Port]?: Stores[Name] }
+type SomeStores = { -readonly [Name in NodePort]?: NodeStores[Name] }
 type Wrapper<Store> = (inner: Store, encryption: NodeKeyring, observer: Observer) => Store
-export type WrapStore = <Name extends Port>(name: Name, store: Stores[Name]) => Stores[Name]
+export type WrapStore = <Name extends NodePort>(
+  name: Name,
+  store: NodeStores[Name],
+) => NodeStores[Name]
 
 /** docs/guides/node/encryption.md says what stays readable in the other ports. */
-const wrappers: { readonly [Name in Port]?: Wrapper<Stores[Name]> } = {
+const wrappers: { readonly [Name in NodePort]?: Wrapper<NodeStores[Name]> } = {
   records: encryptedRecords,
+  sessions: encryptedRecords,
+  stores: encryptedRecords,
+  idempotency: encryptedRecords,
+  counters: encryptedRecords,
   queues: withNameTracking('queue', encryptedQueues),
   logs: withNameTracking('log', encryptedLogs),
   cache: encryptedCache,
@@ -32,15 +39,15 @@ export interface NodeEncryption {
 
 export function createNodeEncryption(
   keys: Keyring,
-  ports: Pick<EncryptionAccess, 'engineOf'> & { port(name: Port): Promise<unknown> },
+  ports: Pick<EncryptionAccess, 'engineOf'> & { port(name: NodePort): Promise<unknown> },
   runtime: Pick<Runtime, 'tasks' | 'timers'>,
   observer: Observer,
 ): NodeEncryption {
   const raw: SomeStores = {}
   const wrapped: SomeStores = {}
-  async function rawPort<Name extends Port>(name: Name): Promise<Stores[Name]> {
+  async function rawPort<Name extends NodePort>(name: Name): Promise<NodeStores[Name]> {
     await ports.port(name)
-    return raw[name] as Stores[Name]
+    return raw[name] as NodeStores[Name]
   }
   const encryption = withUsageTracking(
     keys,

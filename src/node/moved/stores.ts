@@ -3,26 +3,28 @@
  * here continues the source's versions, fencing tokens and deduplication ids.
  */
 
-import type { DriverContext, Port, Stores } from '../../core/ports/driver.ts'
+import type { DriverContext, NodePort, NodeStores } from '../../core/ports/driver.ts'
 import type { Lease, LeaseAnswer, LeaseStore } from '../../core/ports/lease-store.ts'
+import { isRecordPort } from '../../core/ports/record-ports.ts'
 import type { DuePage, RecordStore, StoredRecord } from '../../core/ports/record-store.ts'
 import type { Registry, RegistryEntry } from '../../core/ports/registry.ts'
 import {
   additionSpace,
   type MovablePort,
+  markOf,
   movedError,
   parseMark,
 } from '../../core/ports/transfer/move-mark.ts'
 import { additionDigest } from '../../drivers/shared/transfer/addition-digest.ts'
 
 /** @throws {ConfigurationError} the port was moved away, or its move is unfinished. */
-export function wrapMovedStore<Name extends Port>(
+export function wrapMovedStore<Name extends NodePort>(
   context: DriverContext,
   mark: string,
   name: Name,
-  store: Stores[Name],
-): Stores[Name] {
-  const portMark = parseMark(mark).ports[name as MovablePort]
+  store: NodeStores[Name],
+): NodeStores[Name] {
+  const portMark = markOf(parseMark(mark), name as MovablePort)
   if (portMark === undefined) return store
   const refusal = movedError(context.namespace, name, portMark)
   if (refusal) throw refusal
@@ -30,17 +32,18 @@ export function wrapMovedStore<Name extends Port>(
   // Not a copy, because a job store has getters.
   if (name === 'jobs') return Object.assign(store, { wasMoved: true, earlierEngines })
   if (name === 'queues' || name === 'logs') return Object.assign(store, { earlierEngines })
-  let result: Stores[Port] = store
+  let result: NodeStores[NodePort] = store
   if (portMark.additionsUntilMs !== undefined) {
     result = withAdditions(context, result as RecordStore, portMark.additionsUntilMs)
   }
   if (portMark.offset !== undefined) {
     const offset = BigInt(portMark.offset)
-    if (name === 'records') result = offsetRecords(result as RecordStore, offset)
+    if (name === 'records' || isRecordPort(name))
+      result = offsetRecords(result as RecordStore, offset)
     if (name === 'leases') result = offsetLeases(result as LeaseStore, offset)
     if (name === 'registry') result = offsetRegistry(result as Registry, offset)
   }
-  return result as Stores[Name]
+  return result as NodeStores[Name]
 }
 
 function withAdditions(

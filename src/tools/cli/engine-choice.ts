@@ -1,14 +1,16 @@
 /**
  * The engine of a command that opens a node: `--file` or `--engine`.
  */
+
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { InvalidArgumentError } from '../../core/errors/errors.ts'
 import { shownValue } from '../../core/options/arguments.ts'
-import type { Driver, Port } from '../../core/ports/driver.ts'
+import type { Driver, NodePort } from '../../core/ports/driver.ts'
 import type { HoldfastNode } from '../../core/ports/node.ts'
+import { recordPorts } from '../../core/ports/record-ports.ts'
 import { sqlite } from '../../drivers/sqlite/driver.ts'
 import { commandNode } from '../../node/holdfast.ts'
 import type { HoldfastOptions } from '../../node/index.ts'
@@ -19,13 +21,13 @@ export interface EngineChoice {
   readonly engine: string | undefined
 }
 
-export type EngineModule = Pick<HoldfastOptions, 'otherwise' | Port> & {
+export type EngineModule = Pick<HoldfastOptions, 'otherwise' | NodePort> & {
   /** For `holdfast reencrypt`. */
   readonly databases?: readonly Driver<'database'>[]
 }
 
 /** The ports for which the module may export a driver of their own. */
-const ports = ['records', 'queues', 'logs', 'jobs', 'database', 'search'] as const
+const ports = ['records', 'queues', 'logs', 'jobs', 'database', 'search', ...recordPorts] as const
 
 export const importEngineModule = (path: string): Promise<EngineModule> =>
   import(pathToFileURL(resolve(path)).href)
@@ -33,7 +35,7 @@ export const importEngineModule = (path: string): Promise<EngineModule> =>
 export async function loadEngines({
   file,
   engine,
-}: EngineChoice): Promise<Pick<HoldfastOptions, 'otherwise' | Port>> {
+}: EngineChoice): Promise<Pick<HoldfastOptions, 'otherwise' | NodePort>> {
   if (engine === undefined) return file === undefined ? {} : { otherwise: sqlite(file) }
   if (file !== undefined) {
     throw new InvalidArgumentError('--file and --engine were given; expected one of them')

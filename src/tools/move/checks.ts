@@ -174,7 +174,6 @@ export async function foreignLeftovers({
 
 /** The features that need records which are never forgotten, by their spaces. */
 const needLastingRecords = new Map([
-  ['counter', 'counters'],
   ['sequence', 'sequences'],
   ['snowflake', 'snowflake ids'],
   ['http-fence', 'HTTP fences'],

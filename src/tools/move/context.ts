@@ -28,6 +28,8 @@ export interface MoveOptions {
 export interface Move extends Stores {
   readonly options: MoveOptions
   readonly ports: readonly MovablePort[]
+  /** Also those that move under the mark of `records`. */
+  readonly copiedPorts: readonly MovablePort[]
   readonly id: string
   progress(text: string): void
 }

@@ -2,6 +2,7 @@
  * Moves a namespace from one engine to another: checks, marks both sides so that no node starts, copies, compares, and opens the
  * target. Every step is safe to repeat, so the same call continues after a crash.
  */
+
 import { type MovablePort, type MoveMark, parseMark } from '../../core/ports/transfer/move-mark.ts'
 import {
   type Leftover,
@@ -26,6 +27,7 @@ import type { Move, MoveOptions } from './context.ts'
 import { planMove, portsIn } from './plan.ts'
 import { hasRates } from './rates.ts'
 import { listIndexes, readModelLeftovers } from './read-models.ts'
+import { findFollowers, withRecordsOf } from './record-ports.ts'
 import { markSource, revivesTarget, run, sameStoreError } from './run.ts'
 import { listMovedIndexes, planSearch } from './search-indexes.ts'
 import { kindsOf, openStore, type Store, type TargetMark } from './store.ts'
@@ -73,15 +75,19 @@ async function moveBetween(
     sourceMark: parseMark(sourceText),
     targetMark: parseMark(targetText) as TargetMark,
   }
-  const plan = planMove({ namespace, source, target, ...marks, ports: options.ports, replace })
+  const followers = await findFollowers(source, marks.sourceMark)
+  const request = { namespace, ports: options.ports, followers, replace }
+  const plan = planMove({ source, target, ...marks, ...request })
   const { ports } = plan
+  const copiedPorts = ports.includes('records') ? [...ports, ...followers] : ports
   const id = 'id' in plan ? plan.id : runtime.random.id('move')
   const move: Move = {
     options,
     namespace,
-    source,
-    target,
+    source: withRecordsOf(source, copiedPorts),
+    target: withRecordsOf(target, copiedPorts),
     ports,
+    copiedPorts,
     kinds: kindsOf(ports),
     id,
     progress,

@@ -1,10 +1,13 @@
 /**
  * Decides from the marks of both sides whether a command begins a move, continues one, or has nothing to do.
  */
+
 import { CapabilityMissingError, ConfigurationError } from '../../core/errors/errors.ts'
+import { isRecordPort, type RecordPort } from '../../core/ports/record-ports.ts'
 import {
   type MovablePort,
   type MoveMark,
+  markOf,
   movablePorts,
 } from '../../core/ports/transfer/move-mark.ts'
 import type { Store, TargetMark } from './store.ts'
@@ -26,6 +29,8 @@ export interface PlanInput {
   readonly sourceMark: MoveMark
   readonly targetMark: TargetMark
   readonly ports: readonly MovablePort[] | undefined
+  /** The ports that move with `records`. */
+  readonly followers: readonly RecordPort[]
   readonly replace: boolean
 }
 
@@ -36,10 +41,10 @@ export const portsIn = (mark: MoveMark, state: string): readonly MovablePort[] =
 export function planMove(input: PlanInput): Plan {
   const { namespace, source, target, sourceMark, targetMark, replace } = input
   const wanted = wantedPorts(input)
-  const peerOf = (mark: MoveMark, port: MovablePort): string => mark.ports[port]?.peer ?? ''
+  const peerOf = (mark: MoveMark, port: MovablePort): string => markOf(mark, port)?.peer ?? ''
   const hasArrived = (port: MovablePort): boolean =>
-    targetMark.ports[port]?.state === 'arrived' &&
-    targetMark.ports[port].id === sourceMark.ports[port]?.id
+    markOf(targetMark, port)?.state === 'arrived' &&
+    markOf(targetMark, port)?.id === markOf(sourceMark, port)?.id
 
   const [incomplete] = portsIn(sourceMark, 'arriving')
   if (incomplete) {
@@ -62,7 +67,7 @@ export function planMove(input: PlanInput): Plan {
     )
   }
 
-  const left = portsIn(sourceMark, 'left').filter((port) => wanted.includes(port))
+  const left = wanted.filter((port) => markOf(sourceMark, port)?.state === 'left')
   const ports = wanted.filter((port) => !left.includes(port))
   const elsewhere = left.find((port) => !hasArrived(port))
   if (elsewhere && (input.ports !== undefined || hasNoDataPorts(ports))) {
@@ -101,12 +106,21 @@ export function planMove(input: PlanInput): Plan {
 const hasNoDataPorts = (ports: readonly MovablePort[]): boolean =>
   ports.every((port) => port === 'leases' || port === 'registry' || port === 'rates')
 
-function wantedPorts({ source, target, ports }: PlanInput): readonly MovablePort[] {
+function wantedPorts(input: PlanInput): readonly MovablePort[] {
+  const { source, target, sourceMark, targetMark, ports, followers } = input
   const findLacking = (port: MovablePort): Store | undefined =>
-    [source, target].find(({ driver }) => !Object.hasOwn(driver.offers, port))
+    [source, target].find(
+      ({ driver }) => !Object.hasOwn(driver.offers, isRecordPort(port) ? 'records' : port),
+    )
   for (const port of ports ?? []) {
     const store = findLacking(port)
     if (store) throw new CapabilityMissingError(`${store.title} does not offer the port ${port}`)
   }
-  return movablePorts.filter((port) => ports?.includes(port) ?? !findLacking(port))
+  const isWanted = (port: MovablePort): boolean => ports?.includes(port) ?? !findLacking(port)
+  return movablePorts.filter((port) => {
+    if (!isRecordPort(port)) return isWanted(port)
+    // Without a mark of its own, that of `records` speaks for it.
+    const hasOwnMark = port in sourceMark.ports || port in targetMark.ports
+    return ports?.includes(port) || (hasOwnMark && isWanted('records') && followers.includes(port))
+  })
 }

@@ -10,9 +10,11 @@ import {
   OutcomeUnknownError,
   StoreBusyError,
 } from '../../core/errors/errors.ts'
+import { isRecordPort, placementSpace } from '../../core/ports/record-ports.ts'
 import {
   type MovablePort,
   type MoveMark,
+  markOf,
   type PortMark,
   parseMark,
 } from '../../core/ports/transfer/move-mark.ts'
@@ -27,6 +29,7 @@ import { copyMarkers } from './markers.ts'
 import type { Plan } from './plan.ts'
 import { copyRates, hasOldRates, hasRates } from './rates.ts'
 import { refillOldIndexes } from './read-models.ts'
+import { mergeSharedSpaces } from './record-ports.ts'
 import { compareIndexes, copyIndexes, listCopiedIndexes } from './search-indexes.ts'
 import type { Checkpoint, TargetMark } from './store.ts'
 import {
@@ -44,6 +47,8 @@ const waitMsMax = 2_000n
 /** Whether the target's caches and search indexes may be from an earlier use, and have missed every change since. */
 export const revivesTarget = ({ ports, replace = false }: MoveOptions): boolean =>
   ports === undefined || replace
+
+const holdsRecords = (port: MovablePort): boolean => port === 'records' || isRecordPort(port)
 
 export const sameStoreError = (): Error =>
   new InvalidArgumentError('the source and the target are the same store; expected two')
@@ -104,7 +109,7 @@ function withPorts<Mark extends MoveMark>(
 ): Mark {
   const marked = ports.map((port) => [
     port,
-    { ...mark.ports[port], state, id, peer, ...more(port) },
+    { ...markOf(mark, port), state, id, peer, ...more(port) },
   ])
   return { ...mark, ports: { ...mark.ports, ...Object.fromEntries(marked) } }
 }
@@ -153,9 +158,9 @@ async function markTarget(move: Move, claim: Claim, keptIndexes: readonly string
         offset: inherited = '0',
         additionsUntilMs,
         earlierEngines = [],
-      } = sourceMark.ports[port] ?? {}
-      const offset = larger(BigInt(inherited) + gap, BigInt(mark.ports[port]?.offset ?? 0))
-      const hasNumbers = port === 'records' || port === 'leases' || port === 'registry'
+      } = markOf(sourceMark, port) ?? {}
+      const offset = larger(BigInt(inherited) + gap, BigInt(markOf(mark, port)?.offset ?? 0))
+      const hasNumbers = holdsRecords(port) || port === 'leases' || port === 'registry'
       return {
         offset: hasNumbers && offset > 0n ? String(offset) : undefined,
         additionsUntilMs,
@@ -218,6 +223,7 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     { kept, position: searchPosition },
     { confirm: claim.confirm, save: (searchPosition) => save({ searchPosition }) },
   )
+  if (kinds.includes('records')) await mergeSharedSpaces(move, claim.confirm)
   const additionsUntilMs = kinds.includes('records') ? await copyAdditions(move, claim.confirm) : 0
   let rates = 0
   if (move.ports.includes('rates')) {
@@ -248,6 +254,8 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
     progress("waiting for the target's clock to pass the source's fencing tokens")
     await sleep(options.runtime.timers, behindMs)
   }
+  for (const port of move.copiedPorts.filter(isRecordPort))
+    await target.clearSpace(placementSpace(port))
   await markSource(move, 'leaving')
   const complete = databasesOf(move) && { database: undefined, search: undefined }
   await claim.update((mark) => ({
@@ -257,8 +265,8 @@ async function transfer(move: Move, claim: Claim): Promise<readonly KindSummary[
       'arrived',
       source.place,
       (port) => {
-        const untilMs = Math.max(additionsUntilMs, mark.ports.records?.additionsUntilMs ?? 0)
-        return port === 'records' && untilMs > 0 ? { additionsUntilMs: untilMs } : {}
+        const untilMs = Math.max(additionsUntilMs, mark.ports[port]?.additionsUntilMs ?? 0)
+        return holdsRecords(port) && untilMs > 0 ? { additionsUntilMs: untilMs } : {}
       },
     ),
     run: undefined,

@@ -1,11 +1,13 @@
 /**
  * The source or the target of a move, and what the move stores in the target while it runs.
  */
+
 import { errorMessage } from '../../core/errors/describe-error.ts'
 import { CapabilityMissingError, HoldfastError, isHoldfastError } from '../../core/errors/errors.ts'
 import { silentObserver } from '../../core/observability/observer.ts'
 import type { Driver } from '../../core/ports/driver.ts'
 import { joinedNamesSpace } from '../../core/ports/queue-store.ts'
+import { isPlacementSpace, isRecordPort } from '../../core/ports/record-ports.ts'
 import type { Collection, TransferItem } from '../../core/ports/transfer/collection.ts'
 import {
   additionSpace,
@@ -24,6 +26,8 @@ export interface StoreAddress {
 export interface Store extends StoreAddress, Transfer {
   /** `the source (data/shop.db)` */
   readonly title: string
+  /** Whether it shows only the records of some ports. */
+  readonly isPartial?: boolean
 }
 
 export interface TargetMark extends MoveMark {
@@ -71,7 +75,9 @@ export interface Position {
 export const allKinds: readonly CollectionKind[] = ['jobs', 'queues', 'logs', 'records']
 
 export const kindsOf = (ports: readonly MovablePort[]): readonly CollectionKind[] =>
-  allKinds.filter((kind) => ports.includes(kind))
+  allKinds.filter(
+    (kind) => ports.includes(kind) || (kind === 'records' && ports.some(isRecordPort)),
+  )
 
 export async function openStore(
   role: string,
@@ -121,8 +127,8 @@ export async function findForeignNames(
 export async function listNames(store: Store, kind: CollectionKind): Promise<readonly string[]> {
   const names = new Set(await getCollection(store, kind).names())
   for (const name of await findForeignNames(store, kind, [...names])) names.delete(name)
-  if (kind === 'records') names.delete(joinedNamesSpace)
-  return [...names].sort()
+  const isLocal = (name: string): boolean => name === joinedNamesSpace || isPlacementSpace(name)
+  return [...names].filter((name) => kind !== 'records' || !isLocal(name)).sort()
 }
 
 /** Remembered ids expire within days, and on MariaDB they include those of other namespaces, which may be running. */

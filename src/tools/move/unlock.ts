@@ -1,10 +1,20 @@
 /**
  * `holdfast move --unlock`.
  */
+
 import { ConfigurationError, StoreBusyError } from '../../core/errors/errors.ts'
-import { type MovablePort, type PortMark, parseMark } from '../../core/ports/transfer/move-mark.ts'
+import { isRecordPort, placementSpace } from '../../core/ports/record-ports.ts'
+import {
+  type MovablePort,
+  type MoveMark,
+  markOf,
+  movablePorts,
+  type PortMark,
+  parseMark,
+} from '../../core/ports/transfer/move-mark.ts'
 import type { MoveOptions } from './context.ts'
 import { portsIn } from './plan.ts'
+import { findPlacedPorts } from './record-ports.ts'
 import { openStore } from './store.ts'
 
 /** Lets nodes work on the source of a move again. @returns the ports that were locked, and where they went. */
@@ -22,11 +32,18 @@ export async function unlockSource(
       )
     }
     // An unfinished move is given up as a whole.
-    const left = portsIn(mark, 'left').filter((port) => options.ports?.includes(port) ?? true)
-    const locked = [...portsIn(mark, 'leaving'), ...left]
-    if (locked.length === 0) return []
-    const opened = locked.map((port) => [port, { ...mark.ports[port], state: 'open' }])
+    const locked = [...portsIn(mark, 'leaving'), ...findLeftPorts(mark, options.ports)]
+    const placed = (await findPlacedPorts(source)).filter(
+      (port) => locked.includes(port) || options.ports?.includes(port),
+    )
+    if (locked.length === 0 && placed.length === 0) return []
     await source.prepare([])
+    for (const port of placed) await source.clearSpace(placementSpace(port))
+    const neverMoved = placed
+      .filter((port) => !locked.includes(port))
+      .map((port) => ({ port, state: 'left', id: '', peer: 'the other engine' }) as const)
+    if (locked.length === 0) return neverMoved
+    const opened = locked.map((port) => [port, { ...markOf(mark, port), state: 'open' }])
     const next = JSON.stringify({
       ...mark,
       ports: { ...mark.ports, ...Object.fromEntries(opened) },
@@ -34,8 +51,17 @@ export async function unlockSource(
     if (!(await source.swapMark(text, next))) {
       throw new StoreBusyError(`a "holdfast move" has just changed ${source.title}; run this again`)
     }
-    return locked.map((port) => ({ ...(mark.ports[port] as PortMark), port }))
+    return [...locked.map((port) => ({ ...(markOf(mark, port) as PortMark), port })), ...neverMoved]
   } finally {
     await source.close()
   }
+}
+
+function findLeftPorts(mark: MoveMark, named: MoveOptions['ports']): readonly MovablePort[] {
+  if (named === undefined) return portsIn(mark, 'left')
+  const movedWithRecords = (port: MovablePort): boolean =>
+    isRecordPort(port) && mark.ports[port]?.id === mark.ports.records?.id
+  return movablePorts
+    .filter((port) => markOf(mark, port)?.state === 'left')
+    .filter((port) => named.includes(port) || (named.includes('records') && movedWithRecords(port)))
 }

@@ -17,6 +17,7 @@ import { unlockSource } from '../../../src/tools/move/unlock.ts'
 import { expectRecords, golden, namespace as oldNamespace } from '../../golden/0.1/fixture.ts'
 import { project, runSql } from '../../golden/stores.mjs'
 import { expectLimitsMove } from './rates.ts'
+import { recordPortCases } from './record-ports.ts'
 import { addressIn, command, move, storeFactory, suiteOn, withNode, wordsOf } from './stores.ts'
 
 const newStore = storeFactory()
@@ -40,6 +41,8 @@ async function numbersOf(node): Promise<bigint[]> {
 }
 
 suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
+  recordPortCases(newStore, 'postgres')
+
   for (const aheadMs of [1_500, 3_600_000]) {
     test(`numbers go on rising on engines whose clocks are ${aheadMs} ms behind`, async ({
       expect,
@@ -166,7 +169,7 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
   test('the summary names what stays, and what the target cannot do', async ({ expect }) => {
     const [from, to] = [await newStore('postgres'), await newStore('redis')]
     await withNode(from, async (node) => {
-      await counter(node, 'stock').add('soap', 1)
+      await sequence(node, 'orders').next()
       const book = tcc(node, 'book', { version: 1 }).step('seat', {
         try() {},
         confirm() {},
@@ -184,7 +187,7 @@ suiteOn(['postgres', 'redis'], 'after holdfast move', () => {
       'unsent outbox messages and their dead letters: 1; they are sent only if',
     )
     expect(stdout).toContain('does not offer search, database')
-    expect(stdout).toContain('counters, TCC transactions and commit protocols refuse to run on it')
+    expect(stdout).toContain('sequences, TCC transactions and commit protocols refuse to run on it')
     await withNode(from, (node) => node.port('database'))
   })
 

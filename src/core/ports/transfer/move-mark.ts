@@ -2,7 +2,9 @@
  * What `holdfast move` stores in its source and its target, one JSON document for each namespace. A driver reads it when it opens.
  * This is a stored format.
  */
+
 import { ConfigurationError } from '../../errors/errors.ts'
+import { isRecordPort } from '../record-ports.ts'
 
 export const movablePorts = [
   'jobs',
@@ -12,6 +14,10 @@ export const movablePorts = [
   'leases',
   'registry',
   'rates',
+  'sessions',
+  'stores',
+  'idempotency',
+  'counters',
 ] as const
 export type MovablePort = (typeof movablePorts)[number]
 
@@ -48,6 +54,10 @@ export const additionSpace = 'moved-additions'
 
 export const parseMark = (text: string | undefined): MoveMark =>
   text === undefined ? { ports: {} } : (JSON.parse(text) as MoveMark)
+
+/** A port that is split off from `records` has their mark, until it moves without them. */
+export const markOf = ({ ports }: MoveMark, port: MovablePort): PortMark | undefined =>
+  ports[port] ?? (isRecordPort(port) ? ports.records : undefined)
 
 /** @returns why a node must not use this port. */
 export function movedError(

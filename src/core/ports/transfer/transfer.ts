@@ -55,6 +55,8 @@ export interface Transfer {
   swapMark(expected: string | undefined, next: string): Promise<boolean>
   /** Deletes the namespace's data of this kind. Safe to repeat after a crash. */
   clear(kind: CollectionKind): Promise<void>
+  /** Deletes the records of one space, and the ids that it remembers. Safe to repeat after a crash. */
+  clearSpace(space: string): Promise<void>
   /** Deletes the namespace's cache entries. */
   clearCache?(): Promise<void>
   /** Releases the resources of the transfer. */

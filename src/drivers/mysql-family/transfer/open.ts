@@ -9,7 +9,12 @@ import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { markValidMs } from '../../shared/connection/move-guard.ts'
 import { scopeOf } from '../../shared/names.ts'
 import { type ActivitySearch, sqlActivity } from '../../shared/transfer/sql-activity.ts'
-import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import {
+  clearSql,
+  clearSqlCache,
+  clearSqlSpace,
+  type Deletions,
+} from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
@@ -191,6 +196,7 @@ export async function mysqlTransfer(
     },
     rates: sqlRates(store),
     clearCache: () => clearSqlCache(store),
+    clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),
   }
 }

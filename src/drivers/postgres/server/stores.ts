@@ -5,7 +5,7 @@
 import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { isSlowPoll } from '../../../core/options/slow-poll.ts'
 import { reportFindings } from '../../../core/ports/data/server-findings.ts'
-import type { DriverContext, DriverStores, Port } from '../../../core/ports/driver.ts'
+import type { DriverContext, DriverStores, NodePort } from '../../../core/ports/driver.ts'
 import type { SearchStore } from '../../../core/ports/search/search-store.ts'
 import type { SqlSchema } from '../../../core/runtime/migrations/sql-schema.ts'
 import { ensureSchema, revokeDefaultGrants } from '../../../core/runtime/migrations/sql-target.ts'
@@ -61,7 +61,7 @@ export interface PostgresClients {
 }
 
 /** These ports have their own tables, which are created on first use. */
-const lazyPorts: readonly Port[] = ['database', 'search', 'cache', 'jobs']
+const lazyPorts: readonly NodePort[] = ['database', 'search', 'cache', 'jobs']
 
 /** Reports the settings that weaken a guarantee. @throws if the server cannot be used. */
 async function checkServer(

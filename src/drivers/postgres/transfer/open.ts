@@ -9,7 +9,12 @@ import { locationSql } from '../../../core/runtime/text/database-location.ts'
 import { markValidMs } from '../../shared/connection/move-guard.ts'
 import { unreported } from '../../shared/connection/outages.ts'
 import { scopeOf } from '../../shared/names.ts'
-import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import {
+  clearSql,
+  clearSqlCache,
+  clearSqlSpace,
+  type Deletions,
+} from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { listNamespaces, loadForeignTest } from '../../shared/transfer/sql-owners.ts'
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
@@ -121,6 +126,7 @@ export async function postgresTransfer(
     },
     rates: sqlRates(store),
     clearCache: () => clearSqlCache(store),
+    clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),
   }
 }

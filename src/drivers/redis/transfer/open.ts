@@ -99,6 +99,7 @@ export function redisTransfer(
           (await connection.script(swapScript, markerKey, [expected ?? '', next])) === 1,
         rates: redisRateItems(connection, namespace),
         clearCache: () => deleteMatching(connection, `${cachePrefix(connection, namespace)}*`),
+        clearSpace: records.clearSpace,
         clear: (kind) => clearCollection(connection, namespace, kind),
         close: async () => unprefixed.close(),
       }

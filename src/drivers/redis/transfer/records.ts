@@ -63,6 +63,7 @@ const parseTime = (score: string): number | undefined =>
 export interface RedisRecordItems extends Collection<RecordItem> {
   highestVersion(): Promise<bigint>
   readonly additions: Transfer['additions']
+  readonly clearSpace: Transfer['clearSpace']
 }
 
 export function redisRecordItems(context: RedisTransferContext): RedisRecordItems {
@@ -144,6 +145,15 @@ export function redisRecordItems(context: RedisTransferContext): RedisRecordItem
         await connection.script(writeScript, bucketKeys(name, bucket), values)
       }
       return undefined
+    },
+
+    async clearSpace(space) {
+      for await (const keys of scanKeys(connection, `${pattern}${escapeGlob(space)}}:*`)) {
+        const own = keys.filter((key) => parseKey(key)?.[1].startsWith(`${space}}:`))
+        await Promise.all(
+          own.map((key) => connection.command('UNLINK', connection.keyPrefix + key)),
+        )
+      }
     },
 
     async additions(after) {

@@ -51,11 +51,11 @@ export async function requireNotMoved(
   current: string | undefined,
 ): Promise<void> {
   if (current === known) return
-  const { movablePorts, movedError, parseMark } = await import(
+  const { markOf, movablePorts, movedError, parseMark } = await import(
     '../../../core/ports/transfer/move-mark.ts'
   )
   for (const port of movablePorts) {
-    const [before, mark] = [known, current].map((text) => parseMark(text).ports[port])
+    const [before, mark] = [known, current].map((text) => markOf(parseMark(text), port))
     if (mark === undefined || ports?.includes(port) === false) continue
     // The node has refused this port from its start, and may use the others.
     if (before !== undefined && movedError(namespace, port, before)) continue

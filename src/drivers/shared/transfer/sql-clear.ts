@@ -42,6 +42,18 @@ const logDeletions: Deletions = [
   ['log', 'id = ?'],
 ]
 
+/** The remembered ids on MariaDB have no namespace, and stay until they expire. */
+const recordTables = {
+  sqlite: ['document', 'document_addition'],
+  postgres: ['record', 'record_addition'],
+  mysql: ['record'],
+}
+
+export async function clearSqlSpace(store: SqlStore, space: string): Promise<void> {
+  for (const table of recordTables[store.dialect])
+    await deleteRows(store, table, 'space = ?', [scopeOf(store.namespace, space)])
+}
+
 /** @param jobDeletions their parameter is the scope of a job name. */
 export async function clearSql(
   store: SqlStore,
@@ -50,14 +62,9 @@ export async function clearSql(
 ): Promise<void> {
   const { dialect, namespace } = store
   if (kind === 'records') {
-    // The move marker is kept. The remembered ids on MariaDB have no namespace, and stay until they expire.
-    const tables = {
-      sqlite: ['document', 'document_addition'],
-      postgres: ['record', 'record_addition'],
-      mysql: ['record'],
-    }
+    // The move marker is kept.
     const values = [...prefixRange(scopeOf(namespace, '')), scopeOf(namespace, joinedNamesSpace)]
-    for (const table of tables[dialect])
+    for (const table of recordTables[dialect])
       await deleteRows(store, table, 'space > ? and space < ? and space <> ?', values)
     return
   }

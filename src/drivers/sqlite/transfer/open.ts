@@ -6,7 +6,12 @@ import type { DriverContext } from '../../../core/ports/driver.ts'
 import type { Transfer } from '../../../core/ports/transfer/transfer.ts'
 import { ensureSchema } from '../../../core/runtime/migrations/sql-target.ts'
 import { namespaceOfScope } from '../../shared/connection/namespaces.ts'
-import { clearSql, clearSqlCache, type Deletions } from '../../shared/transfer/sql-clear.ts'
+import {
+  clearSql,
+  clearSqlCache,
+  clearSqlSpace,
+  type Deletions,
+} from '../../shared/transfer/sql-clear.ts'
 import { sqlLeftovers } from '../../shared/transfer/sql-leftovers.ts'
 import { sqlRates } from '../../shared/transfer/sql-rates.ts'
 import { sqlAdditions, sqlMark } from '../../shared/transfer/sql-records.ts'
@@ -66,6 +71,7 @@ export async function sqliteTransfer(path: string, context: DriverContext): Prom
     },
     rates: sqlRates(store),
     clearCache: () => clearSqlCache(store),
+    clearSpace: (space) => clearSqlSpace(store, space),
     clear: (kind) => clearSql(store, kind, jobDeletions),
     close: file.close,
   }

@@ -119,7 +119,7 @@ function createCounter(node: HoldfastNode, name: string, retainMs: number): Coun
     const bounds = { ...(min === undefined ? {} : { min }), ...(max === undefined ? {} : { max }) }
     const once = id === undefined ? {} : { id, retainMs }
     async function prepare() {
-      const records = await node.port('records')
+      const records = await node.port('counters', space)
       if (id === undefined) return { records }
       const onRejected = await recordAmount(
         { records, timers: node.runtime.timers, signal },
@@ -167,7 +167,7 @@ function createCounter(node: HoldfastNode, name: string, retainMs: number): Coun
         requireOpen()
         const recordKey = path(key)
         const record = await calls.run(async () =>
-          (await node.port('records')).get(space, recordKey),
+          (await node.port('counters', space)).get(space, recordKey),
         )
         return BigInt(record?.value ?? 0)
       },

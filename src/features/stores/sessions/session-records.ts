@@ -76,10 +76,10 @@ export function createSessionRecords(
 ): SessionRecords {
   const space = `session:${name}`
   const epochs = `session-epoch:${name}`
-  const storage = () => customStorage ?? node.port('records')
+  const storage = () => customStorage ?? node.port('sessions', space)
   const index = customStorage
     ? undefined
-    : createOwnerIndex(name, () => node.port('records'), ageMaxMs)
+    : createOwnerIndex(name, () => node.port('sessions', space), ageMaxMs)
   const unusedMsMax = idleMs + touchEveryMs(idleMs)
 
   async function ownership(owner: string | undefined): Promise<Ownership> {

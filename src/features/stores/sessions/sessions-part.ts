@@ -262,7 +262,7 @@ export function createSessionsPart<Data>(
         const claims = await inOrder(id, () => decode(id))
         if (claims !== undefined) await remove(claims)
       }),
-    start: async () => void (customStorage ?? (await node.port('records'))),
+    start: async () => void (customStorage ?? (await node.port('sessions', `session:${name}`))),
   }
 }
 

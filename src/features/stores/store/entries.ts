@@ -30,7 +30,7 @@ export function createEntries(node: HoldfastNode, name: string, lifecycle: Lifec
   const subject = `the store "${name}"`
   const space = entrySpacePrefix + name
   const open = openOnce(async () => {
-    const records = await node.port('records')
+    const records = await node.port('stores', space)
     const { valueMaxBytes, idlePollMs } = records.capabilities
     const engine = records.entries ?? composedEntries(node.runtime, subject, records)
     const sweep = engine.sweep?.bind(engine, space)

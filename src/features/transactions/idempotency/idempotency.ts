@@ -34,6 +34,7 @@ import {
   createIdempotentKeys,
   type IdempotentAnswer,
   type IdempotentKeys,
+  keySpace,
 } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
 import { decodeResponse, isSameRequest, keyPrefixOf } from './key-record.ts'
@@ -236,11 +237,11 @@ function createIdempotency(
   let keys: IdempotentKeys | undefined
 
   async function open(): Promise<IdempotentKeys> {
-    const records = await node.port('records')
+    const records = await node.port('idempotency', keySpace)
     const { due, dueStepMs } = records.capabilities
     if (!due) {
       throw new CapabilityMissingError(
-        `the idempotency "${name}" needs records with due times, to find work whose process has crashed; name another engine under \`records\``,
+        `the idempotency "${name}" needs records with due times, to find work whose process has crashed; name another engine under \`idempotency\``,
       )
     }
     requireInteger(`ttlMs of the idempotency "${name}"`, ttlMs, dueStepMs, 3_600_000)

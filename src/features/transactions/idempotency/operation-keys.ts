@@ -43,7 +43,7 @@ export function conversionOf(node: HoldfastNode): OpenOnce<true> {
     conversions.get(node) ??
     openOnce(async () => {
       // No work has run yet, whatever became of a copy.
-      await convert(node, await node.port('records')).catch(throwReadError)
+      await convert(node, await node.port('idempotency', keySpace)).catch(throwReadError)
       return true as const
     })
   conversions.set(node, conversion)

@@ -35,11 +35,11 @@ export function createUnscopedReader(
     await records.put({ space: markerSpace, key: prefix, expected: 'absent', value: `${untilMs}` })
     return untilMs
   }
-  const untilMs = openOnce(async () => readUntilMs(await node.port('records')))
+  const untilMs = openOnce(async () => readUntilMs(await node.port('idempotency', keySpace)))
 
   return async (key) => {
     if (clock.wallMs() >= (await untilMs().catch(throwReadError))) return undefined
-    const records = await node.port('records')
+    const records = await node.port('idempotency', keySpace)
     const stored = await records.get(keySpace, key).catch(throwReadError)
     return stored && decodeKey(key, stored.value)
   }

@@ -2,6 +2,8 @@
  * Scans the encrypted values of a namespace for a key rotation, and reports what it cannot inspect.
  */
 
+import { errorMessage } from '../../../core/errors/describe-error.ts'
+import { ConfigurationError } from '../../../core/errors/errors.ts'
 import { baseQueueName } from '../../../core/ports/data/encryption.ts'
 import type { StoredValue, StoredValues } from '../../../core/ports/data/stored-values.ts'
 import type { DatabaseStore } from '../../../core/ports/database-store.ts'
@@ -9,6 +11,7 @@ import type { Port, Stores } from '../../../core/ports/driver.ts'
 import type { LogStore } from '../../../core/ports/log-store.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { QueueStore } from '../../../core/ports/queue-store.ts'
+import { type RecordPort, recordPorts } from '../../../core/ports/record-ports.ts'
 import { engineFamily } from '../../../core/ports/transaction.ts'
 import type { PortMark } from '../../../core/ports/transfer/move-mark.ts'
 import { isMissingTable } from '../../../core/sql/join/join.ts'
@@ -72,6 +75,7 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
     }
     yield* recordValues(records)
   } else scan.unchecked('record', 'no engine for records was given')
+  yield* splitRecordValues(scan)
 
   // Outboxes come before their destinations, so that a job that is relayed during the scan is met again.
   const nodeDatabase = await openStore('database')
@@ -109,6 +113,21 @@ async function* storedValues(scan: Scan, uses: Usage[]): AsyncIterable<StoredVal
   for (const use of uses) {
     const reason = whyUnchecked(scan, use, tableKinds)
     if (reason !== undefined) scan.unchecked(use.kind, reason)
+  }
+}
+
+/** The records of sessions, stores, idempotency keys and counters that are not with the others. */
+async function* splitRecordValues({ node, keys, unchecked }: Scan): AsyncIterable<StoredValue> {
+  const scanned: (RecordPort | 'records')[] = ['records']
+  for (const port of recordPorts.filter((name) => node.hasEngine(name))) {
+    // A port is refused if its data is on an engine that was not given.
+    const store = await keys.rawPort(port).catch((error: unknown) => {
+      if (!(error instanceof ConfigurationError)) throw error
+      unchecked('record', errorMessage(error))
+    })
+    if (store === undefined || scanned.some((other) => node.sharesDriver?.(port, other))) continue
+    scanned.push(port)
+    yield* recordValues(store)
   }
 }
 

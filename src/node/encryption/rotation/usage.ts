@@ -5,7 +5,7 @@
 import { errorFields } from '../../../core/errors/describe-error.ts'
 import { ClosedError } from '../../../core/errors/errors.ts'
 import type { Observer } from '../../../core/observability/observer.ts'
-import type { Port, Stores } from '../../../core/ports/driver.ts'
+import type { NodePort, NodeStores, Port } from '../../../core/ports/driver.ts'
 import type { Keyring } from '../../../core/primitives/encryption/keyring.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 
@@ -19,9 +19,9 @@ export interface Usage {
 
 /** What a rotation needs of the node besides its public interface. */
 export interface EncryptionAccess {
-  engineOf(port: Port): string | undefined
+  engineOf(port: NodePort): string | undefined
   /** The store without encryption. */
-  rawPort<Name extends Port>(port: Name): Promise<Stores[Name]>
+  rawPort<Name extends NodePort>(port: Name): Promise<NodeStores[Name]>
 }
 
 export interface NodeKeyring extends Keyring, EncryptionAccess {

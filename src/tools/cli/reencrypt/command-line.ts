@@ -8,7 +8,7 @@ import { type Command, command } from '../command-line/command.ts'
 import { flag, optional } from '../command-line/option.ts'
 import { printText } from '../command-line/output.ts'
 import { listOf, text } from '../command-line/value-kinds.ts'
-import { storeForms, storeOptions } from '../store/store-options.ts'
+import { recordPortOptions, storeForms, storeOptions } from '../store/store-options.ts'
 import { nodeOptions } from '../transactions/command-line.ts'
 import { formatReport } from './report.ts'
 
@@ -18,7 +18,7 @@ export const reencrypt: Command = command({
   notes:
     'HOLDFAST_SECRETS has the secrets, the newest first, with commas between them; the other commands read it, too. ' +
     'Without --store, --file and --engine it takes HOLDFAST_STORE, or else the file in .holdfast. ' +
-    'The module of --engine may also export "records", "queues", "logs", "jobs" and "database", and a list "databases".',
+    'The module of --engine may also export "records", "queues", "logs", "jobs", "database", "sessions", "stores", "idempotency" and "counters", and a list "databases".',
   options: {
     ...nodeOptions,
     store: optional(text('URL'), storeForms),
@@ -26,6 +26,7 @@ export const reencrypt: Command = command({
     queues: storeOptions.queues,
     jobs: storeOptions.jobs,
     database: storeOptions.database,
+    ...recordPortOptions,
     check: flag('rewrites nothing, and exits with 1 unless the older secrets are unused'),
     ignore: optional(
       listOf(text('KIND', 100)),

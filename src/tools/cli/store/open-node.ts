@@ -1,12 +1,14 @@
 /**
  * A node on the store of an application, for an operator. It creates no database, table or namespace.
  */
+
 import { existsSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import process from 'node:process'
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import type { Driver } from '../../../core/ports/driver.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
+import { recordPorts } from '../../../core/ports/record-ports.ts'
 import { nodeRuntime } from '../../../core/runtime/nodejs/node-runtime.ts'
 import { sqlite } from '../../../drivers/sqlite/driver.ts'
 import { commandNode } from '../../../node/holdfast.ts'
@@ -60,7 +62,7 @@ async function openEngines(values: StoreValues) {
 export async function openNode(values: StoreValues): Promise<HoldfastNode> {
   const { drivers, found } = await openEngines(values)
   const allNamespaces = new Set(found)
-  for (const port of ['queues', 'jobs', 'database', 'leases'] as const) {
+  for (const port of ['queues', 'jobs', 'database', 'leases', ...recordPorts] as const) {
     const url = values[port]
     if (url === undefined) continue
     const { driver, namespaces } = await open(`--${port}`, url, values)

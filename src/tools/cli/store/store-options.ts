@@ -1,6 +1,7 @@
 /**
  * The options with which `holdfast console` and `holdfast work` name a store.
  */
+import type { RecordPort } from '../../../core/ports/record-ports.ts'
 import { type Option, optional } from '../command-line/option.ts'
 import { text } from '../command-line/value-kinds.ts'
 
@@ -10,7 +11,9 @@ type Name = 'namespace' | 'schema' | 'queues' | 'jobs' | 'database' | 'engine'
 
 export interface StoreValues
   extends Readonly<Record<'store' | 'namespace' | 'schema' | 'engine', string | undefined>>,
-    Readonly<Partial<Record<'queues' | 'jobs' | 'database' | 'leases', string | undefined>>> {}
+    Readonly<
+      Partial<Record<'queues' | 'jobs' | 'database' | 'leases' | RecordPort, string | undefined>>
+    > {}
 
 export const storeOptions: Readonly<Record<Name, Option<string | undefined>>> = {
   namespace: optional(text('NAME', 100), 'the namespace (default: the only one in the store)'),
@@ -31,6 +34,14 @@ export const leasesOption: Option<string | undefined> = optional(
   text('URL'),
   'the engine of locks and elections, if it is another',
 )
+
+/** For commands that read all stored data. */
+export const recordPortOptions: Readonly<Record<RecordPort, Option<string | undefined>>> = {
+  sessions: optional(text('URL'), 'the engine of sessions, if it is another'),
+  stores: optional(text('URL'), 'the engine of stores, if it is another'),
+  idempotency: optional(text('URL'), 'the engine of idempotency keys, if it is another'),
+  counters: optional(text('URL'), 'the engine of counters, if it is another'),
+}
 
 export const storeNotes: string =
   'Without a store it takes HOLDFAST_STORE from the environment, which keeps a password out of the process list, or else the file in .holdfast. ' +

@@ -67,7 +67,7 @@ describe('keys of node.idempotency()', () => {
       const later = await newNode()
       idempotency(later.node, 'other', options)
       await later.node.start()
-      expect(later.calls).toEqual(['get'])
+      expect(later.calls).toEqual(['list', 'get'])
     }),
   )
 
