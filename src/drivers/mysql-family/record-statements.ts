@@ -1,12 +1,26 @@
 /**
  * The queries for records in MySQL and MariaDB. `routines/records.sql` has the procedures.
  */
-import { nowUs } from './sql.ts'
+import { nowUs, varchar } from './sql.ts'
 
 const isLive = `value is not null and (expires is null or expires > ${nowUs})`
 
 export const getStatement: string = `select name, value, cast(version as char) as version
   from holdfast_record where space = ? and name = ? and ${isLive}`
+
+/**
+ * For MariaDB. The second parameter is a JSON array of spaces and names. A value of more bytes than the first comes as the empty
+ * string.
+ */
+export const getManyStatement: string = `select place, if(length(value) > ?, '', value) as value,
+    cast(version as char) as version
+  from json_table(?, '$[*]' columns (
+      place for ordinality,
+      asked_space ${varchar(210)} path '$[0]',
+      asked_name ${varchar(512)} path '$[1]'
+    )) as asked
+    straight_join holdfast_record force index (primary) on space = asked_space and name = asked_name
+  where ${isLive}`
 
 export const listStatement: string = `select name, value, cast(version as char) as version
   from holdfast_record where space = ? and name > ? and ${isLive} order by name limit ?`

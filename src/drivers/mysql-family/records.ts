@@ -1,9 +1,8 @@
 /**
- * `RecordStore` on MySQL and MariaDB. Each write is one procedure call, and due records are claimed with `SKIP LOCKED`.
+ * `RecordStore` on MySQL and MariaDB. The calls of one event loop tick share one procedure call and one commit, and due records
+ * are claimed with `SKIP LOCKED`.
  */
 
-import { InvalidArgumentError } from '../../core/errors/errors.ts'
-import { shownValue } from '../../core/options/arguments.ts'
 import { maintenanceBytesMax } from '../../core/ports/jobs/job-exchange.ts'
 import type {
   RecordCapabilities,
@@ -12,26 +11,15 @@ import type {
   Taken,
 } from '../../core/ports/record-store.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
-import { orderByKey } from '../../core/runtime/lifecycle/calls/key-order.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { polledChanges } from '../shared/polling/polled-changes.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
-import {
-  requireAddition,
-  requirePage,
-  requireRecordName,
-  requireTake,
-  requireWrite,
-  retainMsDefault,
-} from '../shared/record-arguments.ts'
-import type { MysqlConnection, MysqlStatements, MysqlValue } from './client.ts'
+import { requirePage, requireTake } from '../shared/record-arguments.ts'
+import { batchedRecords } from '../shared/records/batched-records.ts'
+import type { MysqlConnection } from './client.ts'
 import { mysqlEntries } from './entries.ts'
-import {
-  getStatement,
-  lastWakeStatement,
-  listDueStatement,
-  listStatement,
-} from './record-statements.ts'
+import { batchSizeMax, mysqlRecordBatches } from './record-batches.ts'
+import { lastWakeStatement, listDueStatement, listStatement } from './record-statements.ts'
 
 const capabilities: RecordCapabilities = {
   valueMaxBytes: 4_000_000,
@@ -80,60 +68,23 @@ export function mysqlRecords(
       return Number((rows[0] as { readonly more: number } | undefined)?.more) === 1
     },
   )
-  async function write(
-    procedure: string,
-    values: readonly MysqlValue[],
-    statements: MysqlStatements = connection,
-  ): Promise<string | null> {
-    const [rows = []] = await statements.call(procedure, values)
-    return (rows[0] as { readonly answer: string | null }).answer
-  }
-  const inOrder = orderByKey()
+  const { get, put, add } = batchedRecords(mysqlRecordBatches(connection, scope), {
+    timers,
+    capabilities,
+    sizeMax: batchSizeMax,
+    scheduleSweep,
+  })
 
   return {
     capabilities,
     entries: mysqlEntries(connection, timers, scope, scheduleSweep),
+    get,
+    add,
 
-    async get(space, key) {
-      requireRecordName(space, key)
-      const [row] = await connection.query<Row>(getStatement, [scope(space), key])
-      return row && parseRecord(row)
-    },
-
-    async put(request) {
-      requireWrite(request, capabilities)
-      const { space, key, expected, value = null, dueInMs = null, expiresInMs = null } = request
-      if (expiresInMs !== null) scheduleSweep()
-      const values = [
-        scope(space),
-        key,
-        expected === 'absent' ? null : expected,
-        value,
-        dueInMs === 'never' ? -1 : dueInMs,
-        expiresInMs,
-        request.wakes ? 1 : 0,
-      ]
-      // A write without a value extends a claim.
-      const statements = value === null ? connection.urgent : connection
-      const version = await write('holdfast_record_put', values, statements)
-      if (version === null) return undefined
-      if (request.wakes) changes.notify(scope(space))
-      return BigInt(version)
-    },
-
-    async add(space, key, addition) {
-      requireRecordName(space, key)
-      requireAddition(addition)
-      const { by, min = null, max = null, id = null, retainMs = retainMsDefault } = addition
-      const values = [scope(space), key, by, min, max, id, retainMs]
-      scheduleSweep()
-      const sum = await inOrder(`${space}\0${key}`, () => write('holdfast_record_add', values))
-      if (sum === '') {
-        throw new InvalidArgumentError(
-          `the record ${shownValue(key)} of ${space} does not hold a number`,
-        )
-      }
-      return sum === null ? undefined : BigInt(sum)
+    async put(write) {
+      const version = await put(write)
+      if (version !== undefined && write.wakes) changes.notify(scope(write.space))
+      return version
     },
 
     async take(space, options) {

@@ -18,6 +18,15 @@ const fromNow = (ms: string): string => `now() + ${ms}::float8 * interval '1 ms'
 export const getStatement: string = `select value, version::text as version from holdfast_record
   where space = $1 and key = $2 and ${isLive}`
 
+/**
+ * Each row is looked up by itself, because a join could scan a whole space that the statistics do not know yet. The arrays are in
+ * subqueries, which hides their length, so that Postgres keeps one plan. A value of over `$3` bytes comes as the empty string.
+ */
+export const getManyStatement: string = `select place::int as place, found.*
+  from unnest((select $1::text[]), (select $2::text[])) with ordinality as asked (space, key, place), lateral (
+    select case when octet_length(value) > $3::int then '' else value end as value, version::text
+    from holdfast_record where space = asked.space and key = asked.key and ${isLive} limit 1) as found`
+
 export const listStatement: string = `select key, value, version::text as version from holdfast_record
   where space = $1 and key > $2 and ${isLive} order by key limit $3`
 

@@ -1,39 +1,26 @@
 /**
- * `RecordStore` on Postgres. The writes of one event loop tick share one statement and one commit, and due records are claimed
+ * `RecordStore` on Postgres. The calls of one event loop tick share one statement and one commit, and due records are claimed
  * with `SKIP LOCKED`.
  */
 
-import { InvalidArgumentError } from '../../core/errors/errors.ts'
-import { shownValue } from '../../core/options/arguments.ts'
 import type {
   RecordCapabilities,
   RecordStore,
   StoredRecord,
   Taken,
 } from '../../core/ports/record-store.ts'
-import { createBatcher, orderBatches } from '../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../core/runtime/clock.ts'
-import { isolateBlocked } from '../shared/connection/blocked-requests.ts'
 import { requireName, scopeOf } from '../shared/names.ts'
 import { recordSweeps } from '../shared/polling/sweeps.ts'
-import {
-  requireAddition,
-  requirePage,
-  requireRecordName,
-  requireTake,
-  requireWrite,
-  retainMsDefault,
-} from '../shared/record-arguments.ts'
+import { requirePage, requireTake } from '../shared/record-arguments.ts'
+import { batchedRecords } from '../shared/records/batched-records.ts'
 import { subscribeWithRetry } from '../shared/subscribe-with-retry.ts'
-import type { PostgresConnection, PostgresStatements } from './client.ts'
-import { isLockTimeout } from './connection/local-settings.ts'
+import type { PostgresConnection } from './client.ts'
 import { postgresEntries } from './entries.ts'
+import { postgresRecordBatches } from './record-batches.ts'
 import {
-  addStatement,
-  getStatement,
   listDueStatement,
   listStatement,
-  putStatement,
   sweepStatement,
   takeStatement,
   wakeChannel,
@@ -64,50 +51,12 @@ export function postgresRecords(
     () => connection.outages('the sweep of expired records in Postgres'),
     async () => (await connection.query<{ more: boolean }>(sweepStatement))[0]?.more === true,
   )
-  const putOne = createWriteBatcher(connection, timers, putStatement)
-  const touchOne = createWriteBatcher(connection.urgent, timers, putStatement)
-  const addOne = createWriteBatcher(connection, timers, addStatement, { isOrdered: true })
+  const batches = postgresRecordBatches(connection, timers, scope)
 
   return {
     capabilities,
     entries: postgresEntries(connection, timers, scope, scheduleSweep),
-
-    async get(space, key) {
-      requireRecordName(space, key)
-      const [row] = await connection.query<Row>(getStatement, [scope(space), key])
-      return row && parseRecord({ ...row, key })
-    },
-
-    async put(write) {
-      requireWrite(write, capabilities)
-      const { space, key, expected, value = null, dueInMs = null, expiresInMs = null } = write
-      if (expiresInMs !== null) scheduleSweep()
-      // A write without a value only moves a time, as a heartbeat does.
-      const version = await (value === null ? touchOne : putOne)([
-        scope(space),
-        key,
-        expected === 'absent' ? null : expected,
-        value,
-        dueInMs === 'never' ? -1 : dueInMs,
-        expiresInMs,
-        write.wakes ? 1 : 0,
-      ])
-      return version === null ? undefined : BigInt(version)
-    },
-
-    async add(space, key, addition) {
-      requireRecordName(space, key)
-      requireAddition(addition)
-      const { by, min = null, max = null, id = null, retainMs = retainMsDefault } = addition
-      scheduleSweep()
-      const sum = await addOne([scope(space), key, by, min, max, id, retainMs])
-      if (sum === '') {
-        throw new InvalidArgumentError(
-          `the record ${shownValue(key)} of ${space} does not hold a number`,
-        )
-      }
-      return sum === null ? undefined : BigInt(sum)
-    },
+    ...batchedRecords(batches, { timers, capabilities, sizeMax: 100, scheduleSweep }),
 
     async take(space, options) {
       requireTake(space, options, capabilities)
@@ -138,46 +87,6 @@ export function postgresRecords(
         return connection.listen(wakeChannel, { message, missed: onChange })
       })
     },
-  }
-}
-
-/** One write: a value for each column of the statement. */
-type WriteValues = readonly (string | number | bigint | null)[]
-type WriteResult = string | null
-
-const batchOptions = { sizeMax: 100, inFlightMax: 4, defer: setImmediate }
-/** A longer value is sent alone, so that other writes do not wait for it. */
-const batchedLengthMax = 16_384
-
-function createWriteBatcher(
-  connection: PostgresStatements,
-  timers: Timers,
-  statement: string,
-  { isOrdered = false } = {},
-): (values: WriteValues) => Promise<WriteResult> {
-  async function send(rows: readonly WriteValues[], lockTimeoutMs: number): Promise<WriteResult[]> {
-    const columns = (rows[0] ?? []).map((_, column) => rows.map((row) => row[column] ?? null))
-    type ResultRow = { readonly place: number; readonly answer: WriteResult }
-    const results: WriteResult[] = []
-    for (const { place, answer: result } of await connection.query<ResultRow>(statement, [
-      ...columns,
-      lockTimeoutMs,
-    ])) {
-      results[place - 1] = result
-    }
-    return results
-  }
-  const keyOf = ([space, key]: WriteValues): string => `${space} ${key}`
-  const sendBatch = isolateBlocked({ timers, send, isLockTimeout, keyOf })
-  const enqueue = createBatcher({
-    ...batchOptions,
-    send: isOrdered ? orderBatches(sendBatch, keyOf) : sendBatch,
-  })
-  return async (values) => {
-    const isLarge = values.some(
-      (value) => typeof value === 'string' && value.length > batchedLengthMax,
-    )
-    return isLarge ? ((await sendBatch([values]))[0] ?? null) : enqueue(values)
   }
 }
 

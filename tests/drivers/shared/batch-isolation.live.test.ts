@@ -17,6 +17,7 @@ import { saga } from '../../../src/api/transactions.ts'
 import { silentObserver } from '../../../src/core/observability/observer.ts'
 import type { Driver } from '../../../src/core/ports/driver.ts'
 import type { Delivery } from '../../../src/core/ports/queue-store.ts'
+import type { RecordStore, RecordWrite } from '../../../src/core/ports/record-store.ts'
 import { mariadb } from '../../../src/drivers/mariadb/driver.ts'
 import { postgres } from '../../../src/drivers/postgres/driver.ts'
 import { sqlite } from '../../../src/drivers/sqlite/driver.ts'
@@ -89,6 +90,57 @@ async function expectOnlyOneWaits(
   expect([await first, await last, await codeOf(call('later'))]).toEqual(['ok', 'ok', 'ok'])
   await query('commit')
   expect(['ok', 'unavailable']).toContain(await held)
+}
+
+type Calls = readonly (() => Promise<unknown>)[]
+
+/** Makes rounds of calls of every kind, with names that differ only where a collation or JSON could confuse them. */
+async function exerciseRecords(
+  records: RecordStore,
+  space: string,
+  runRound: (calls: Calls) => Promise<unknown[]>,
+): Promise<unknown[]> {
+  const keys = ['a', 'A', 'a ', 'ä', '"\\', 'null', '😀', '😁', 'a\n', '😀'.repeat(256)]
+  const changes: readonly Partial<RecordWrite>[] = [
+    { value: '5', dueInMs: 600_000 },
+    { value: '"\\u0000 \\" 😀"', expiresInMs: 600_000 },
+    { dueInMs: 'never', wakes: true },
+    { expiresInMs: 0 },
+    { value: '9223372036854775806' },
+    { value: `"${'long'.repeat(40_000)}"` },
+    { value: 'null', expiresInMs: 0 },
+  ]
+  const read = () => Promise.all(keys.map((key) => records.get(space, key)))
+  const history: unknown[] = []
+  for (let round = 0; round < changes.length; round += 1) {
+    const before = await read()
+    const puts = keys.flatMap((key, index) => {
+      const change = changes[(index + round) % changes.length]
+      const put = (write: Partial<RecordWrite>) => () =>
+        records.put({ space, key, expected: 'absent', ...write }).then(Boolean)
+      const version = before[index]?.version
+      const fitting = put(version ? { ...change, expected: version } : { value: '0', ...change })
+      return [put({ expected: 1n }), fitting, fitting, put({ value: '1', expiresInMs: 0 })]
+    })
+    const additions = keys.flatMap((key) =>
+      [
+        { id: 'x' },
+        { max: 6 },
+        { by: -7, min: 0 },
+        { id: 'x' },
+        { id: `r${round}` },
+        { by: -1 },
+      ].map(
+        (addition) => () =>
+          records.add(space, key, { by: 1, ...addition }).catch(({ code }) => code),
+      ),
+    )
+    const gets = keys.map((key) => async () => (await records.get(space, key))?.value)
+    for (const calls of [puts, gets, additions, gets]) history.push(await runRound(calls))
+    const due = await records.listDue?.(space, { prefix: '', limit: 100 })
+    history.push(due?.map(({ key }) => key).sort())
+  }
+  return history
 }
 
 for (const [engine, start] of [
@@ -164,6 +216,55 @@ for (const [engine, start] of [
       await Promise.all([add('held'), acquire('held')])
       await expectOnlyOneWaits(server.url, 'select 1 from holdfast_record', add)
       await expectOnlyOneWaits(server.url, 'select 1 from holdfast_lease', acquire)
+    })
+
+    test('a locked or refused record delays and fails no other write', async () => {
+      const { records } = await open()
+      const put = (key: string, value = '1') =>
+        records.put({ space: 'writes', key, expected: 'absent', value })
+      await put('held')
+      const name = isPostgres ? 'key' : 'name'
+      const held = `select 1 from holdfast_record where space like '%writes' and ${name} = 'held'`
+      await expectOnlyOneWaits(server.url, held, put)
+
+      const query = await application(server.url)
+      await query("alter table holdfast_record add constraint no_13 check (value <> '13')")
+      onTestFinished(async () => {
+        await query('alter table holdfast_record drop constraint no_13')
+      })
+      const puts = [put('b'), put('c', '13'), put('c')]
+      expect(await Promise.all(puts.map(codeOf))).toEqual(refusedInTheMiddle)
+      expect(await records.get('writes', 'c')).toMatchObject({ value: '1' })
+      const sums = [12, 1, 2].map((by) =>
+        records.add('writes', 'sum', { by }).catch(() => 'refused'),
+      )
+      // MySQL stores only the last sum of a round trip.
+      expect(await Promise.all(sums)).toEqual(isPostgres ? [12n, 'refused', 14n] : [12n, 13n, 15n])
+    })
+
+    test('concurrent calls on records share statements, and end as they do one by one', async () => {
+      const { records } = await open()
+      const inTurn = await exerciseRecords(records, 'in-turn', async (calls) => {
+        const results: unknown[] = []
+        for (const call of calls) results.push(await call())
+        return results
+      })
+      const atOnce = await exerciseRecords(records, 'at-once', (calls) =>
+        Promise.all(calls.map((call) => call())),
+      )
+      expect(atOnce).toEqual(inTurn)
+      if (isPostgres) return
+
+      const query = await application(server.url)
+      const commits = async () =>
+        Number((await query("show global status like 'Com_commit'"))[0]?.Value)
+      const before = await commits()
+      const keys = Array.from({ length: 32 }, (_, index) => `k${index}`)
+      await Promise.all(keys.map(() => records.add('shared', 'hot', { by: 1 })))
+      await Promise.all(
+        keys.map((key) => records.put({ space: 'shared', key, expected: 'absent', value: '1' })),
+      )
+      expect((await commits()) - before).toBeLessThan(16)
     })
 
     if (engine === 'mariadb') {

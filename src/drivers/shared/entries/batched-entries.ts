@@ -7,12 +7,9 @@ import type {
   EntryWrite,
   VersionedEntry,
 } from '../../../core/ports/data/entry-store.ts'
-import {
-  createBatcher,
-  type SendBatch,
-  splitOnRefusal,
-} from '../../../core/primitives/calls/batcher.ts'
+import { createBatcher, type SendBatch } from '../../../core/primitives/calls/batcher.ts'
 import type { Timers } from '../../../core/runtime/clock.ts'
+import { batchedReads, type ReadBatch } from '../connection/batched-reads.ts'
 
 export interface EntryRead {
   readonly key: string
@@ -20,18 +17,12 @@ export interface EntryRead {
 }
 
 export interface EntryBatches {
-  /** A value that is longer than `bytesMax` may be returned as the empty string. */
-  read(
-    reads: readonly EntryRead[],
-    bytesMax: number,
-  ): Promise<readonly (VersionedEntry | undefined)[]>
+  readonly read: ReadBatch<EntryRead, VersionedEntry>
   /** The keys are distinct. Either every write has a value, or none has. */
   readonly write: SendBatch<EntryWrite, boolean>
 }
 
 const writtenLengthMax = 16_384
-const readBytesMax = 131_072
-export const unlimited: number = 2 ** 31 - 1
 
 export function batchedEntries(
   { defer }: Timers,
@@ -49,17 +40,8 @@ export function batchedEntries(
   }
 
   function createBatchers({ read, write }: EntryBatches) {
-    const readLong = batcher((reads: readonly EntryRead[]) => read(reads, unlimited), 1)
-    const readBatch = splitOnRefusal(async (reads: readonly EntryRead[]) =>
-      (await read(reads, reads.length === 1 ? unlimited : readBytesMax)).map((entry, index) => {
-        if (entry?.value !== '') return entry
-        const long = readLong(reads[index] as EntryRead)
-        long.catch(() => {}) // its caller gets it when a split batch has ended
-        return long
-      }),
-    )
     return {
-      read: batcher<EntryRead, VersionedEntry | undefined>(readBatch),
+      read: batchedReads({ ...limits, failuresMax: 3, defer }, read),
       write: batcher(write),
       writeLong: batcher(write, 1),
       // Apart from the others, because a full engine still accepts these.

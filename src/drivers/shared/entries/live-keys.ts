@@ -3,7 +3,7 @@
  * of expiries with a growing budget, so it costs about as much as the cheaper of the two, and no request runs for long.
  */
 import type { KeyRange } from '../../../core/ports/data/entry-store.ts'
-import { unlimited } from './batched-entries.ts'
+import { unlimited } from '../connection/batched-reads.ts'
 
 export interface KeyIndexes {
   readonly budgetMax: number
