@@ -23,7 +23,7 @@ export interface LogFilter extends Waiting {
   readonly level?: LogLevel | undefined
   /** Only lines of this level or a more severe one. */
   readonly levelMin?: LogLevel | undefined
-  /** 32 hex digits. */
+  /** A trace id of 32 hex digits, or at least its first 8. The index has only whole ids, so a part is slower to find. */
   readonly trace?: string | undefined
   /** Only lines of this process: the `service` of their file, or its name without folder and extension. */
   readonly process?: string | undefined
@@ -71,6 +71,12 @@ function requireDate(subject: string, value: Date | undefined): void {
     refuse(subject, value, 'a valid Date')
 }
 
+function traceStartFilter(trace = ''): ((line: string) => boolean) | undefined {
+  if (trace === '' || trace.length === 32) return undefined
+  const id = new RegExp(`(?<![\\da-f])${trace}[\\da-f]{${32 - trace.length}}(?![\\da-f])`, 'i')
+  return (line) => id.test(line)
+}
+
 export function parseQuery(
   text: string,
   filter: LogFilter,
@@ -86,14 +92,16 @@ export function parseQuery(
   requireOneOf('levelMin', levelMin, levels)
   if (process !== undefined) requireText('process', process, 255)
   if (machine !== undefined) requireText('machine', machine, 253)
-  if (trace !== undefined && !(typeof trace === 'string' && /^[\da-f]{32}$/i.test(trace))) {
-    refuse('trace', trace, '32 hex digits')
+  if (trace !== undefined && !(typeof trace === 'string' && /^[\da-f]{8,32}$/i.test(trace))) {
+    refuse('trace', trace, '8 to 32 hex digits')
   }
-  const { words, matches } = textFilter(`${text} ${trace ?? ''}`)
+  const { words, matches } = textFilter(`${text} ${trace?.length === 32 ? trace : ''}`)
   if (words.length > termsMax) refuse('text', text, `at most ${termsMax} words`)
   return {
     words,
-    tests: [matches, fieldFilter(filter.where)].filter((test) => test !== undefined),
+    tests: [matches, fieldFilter(filter.where), traceStartFilter(trace)].filter(
+      (test) => test !== undefined,
+    ),
     trace: trace?.toLowerCase(),
     levels: levels.slice(levels.indexOf(levelMin)).filter((one) => one === (level ?? one)),
     process,

@@ -27,7 +27,7 @@ function toChunkQuery(query: LineQuery): ChunkQuery {
   if (query.process !== undefined) equal.push(['process', hashTerm(query.process)])
   const { sinceMs, signal, trace } = query
   const untilMs = query.untilMs - (query.untilMs % minuteMs) + minuteMs - 1
-  return { equal, sinceMs, untilMs, signal, isSelective: trace !== undefined }
+  return { equal, sinceMs, untilMs, signal, isSelective: trace?.length === 32 }
 }
 
 const countIn = ({ counts }: ChunkSummary, level: LogLevel): number =>

@@ -3,7 +3,7 @@
  * untrusted, against the targets that the running processes have reported.
  */
 
-import { InvalidArgumentError } from '../../core/errors/errors.ts'
+import { InvalidArgumentError, refuse } from '../../core/errors/errors.ts'
 import { closestWord } from '../../core/errors/suggestion.ts'
 import {
   requireInteger,
@@ -21,11 +21,12 @@ import { type OwnReport, type Report, readReports } from './reports.ts'
 import { acceptValues, findSetting, requireSetting, toOverrides } from './settings.ts'
 import {
   inEffect,
+  type RulesEdit,
   readStoredRules,
   type StoredOverride,
   type StoredRules,
   valuesOf,
-  withChange,
+  withEdit,
 } from './stored-rules.ts'
 import { listTargets } from './target-list.ts'
 import type {
@@ -51,38 +52,56 @@ export interface OwnProcess extends OwnReport {
   onChanged(): void
 }
 
-/** Returns the change and the overrides that it removes, or `undefined` if there is nothing to change. */
-type Edit = (
-  stored: StoredRules,
-  nowMs: number,
-) => readonly [RuleChange, StoredOverride[]] | undefined
+/** What an operator's page adds to a change. */
+export interface Conditions {
+  /** The `setAtMs` of the target's overrides that the page showed, by name. A change of one that differs now is refused. */
+  readonly seen?: Readonly<Record<string, number>> | undefined
+  /** Each value keeps the expiry of the override that it replaces. A new one gets that of the target's newest override. */
+  readonly keepsExpiry?: boolean | undefined
+}
+
+export interface RuleBook extends DynamicRules {
+  set(
+    target: string,
+    values: RuleValues,
+    options?: SetRuleOptions,
+    conditions?: Conditions,
+  ): Promise<RuleChange>
+  unset(target: string, options?: UnsetRuleOptions, conditions?: Conditions): Promise<boolean>
+}
+
+/** Returns `undefined` if there is nothing to change, and `outdated` if its conditions do not hold. */
+type Edit = (stored: StoredRules, nowMs: number) => RulesEdit | 'outdated' | undefined
 
 export function createRuleBook(
   node: HoldfastNode,
   configuration: Configuration<StoredRules>,
   own?: OwnProcess,
-): DynamicRules {
+): RuleBook {
   const { clock, identity } = node.runtime
   const inOrder = orderByKey()
   const nowMs = (): number => Math.floor(clock.wallMs())
 
   /** `edit` runs first on a plain read: an error in `update` would have the outcome `unknown`, and no edit needs no write. */
   async function write(edit: Edit): Promise<RuleChange | undefined> {
-    let change: RuleChange | undefined
+    let edited: ReturnType<Edit>
     function apply(stored: StoredRules): StoredRules {
-      const edited = edit(stored, nowMs())
-      change = edited?.[0]
-      return edited === undefined ? stored : withChange(stored, ...edited)
+      edited = edit(stored, nowMs())
+      return typeof edited === 'object' ? withEdit(stored, edited) : stored
+    }
+    function result(): RuleChange | undefined {
+      if (edited !== 'outdated') return edited?.change
+      throw refuse('the override was changed, removed or has expired since it was shown')
     }
     apply(await readStoredRules(node))
-    if (change === undefined) return undefined
+    if (result() === undefined) return undefined
     await configuration.update(apply)
     own?.onChanged()
-    return change
+    return result()
   }
 
   return {
-    async set(target, given, options) {
+    async set(target, given, options, { seen, keepsExpiry = false } = {}) {
       requireTarget(target)
       requireObject(`values of ${target}`, given)
       const values = { ...given }
@@ -99,13 +118,22 @@ export function createRuleBook(
         const change = await write((stored, atMs) => {
           const earlier = inEffect(stored, atMs).filter((old) => old.target === target)
           const { named, replaced } = fitToAny(definitions, values, earlier)
-          const expiry = forMs !== undefined && { expiresAtMs: atMs + forMs }
-          return [{ action: 'set', target, values: named, by, atMs, ...expiry }, replaced]
+          if (isOutdated(seen, Object.keys(named), earlier)) return 'outdated'
+          const added = Object.entries(named).map(([name, value]) => {
+            const expiresAtMs = keepsExpiry ? keptExpiry(name, earlier) : forMs && atMs + forMs
+            return { target, name, value, by, setAtMs: atMs, ...(expiresAtMs && { expiresAtMs }) }
+          })
+          const expiry = lastExpiry(added)
+          return {
+            change: { action: 'set', target, values: named, by, atMs, ...expiry },
+            removed: replaced,
+            added,
+          }
         })
         return change as RuleChange
       })
     },
-    async unset(target, options) {
+    async unset(target, options, { seen } = {}) {
       requireTarget(target)
       requireOptions('options of unset()', options)
       checkOptionNames(node, 'unset() of the dynamic rules', options, unsetNames)
@@ -121,10 +149,12 @@ export function createRuleBook(
           const earlier = all.filter((old) => old.target === target)
           if (definitions.length + earlier.length === 0)
             throw unknownTarget(node, target, reports, all)
+          if (isOutdated(seen, names ?? earlier.map(({ name }) => name), earlier)) return 'outdated'
           const removed =
             names?.flatMap((name) => overridesNamed(name, earlier, definitions)) ?? earlier
           if (removed.length === 0) return undefined
-          return [{ action: 'unset', target, values: valuesOf(removed), by, atMs }, removed]
+          const values = valuesOf(removed)
+          return { change: { action: 'unset', target, values, by, atMs }, removed, added: [] }
         })
         return change !== undefined
       })
@@ -135,6 +165,27 @@ export function createRuleBook(
     },
     history: async () => (await readStoredRules(node)).history,
   }
+}
+
+function isOutdated(
+  seen: Conditions['seen'],
+  names: readonly string[],
+  overrides: readonly StoredOverride[],
+): boolean {
+  if (seen === undefined) return false
+  return names.some((name) => overrides.find((old) => old.name === name)?.setAtMs !== seen[name])
+}
+
+/** @param overrides the oldest first. */
+function keptExpiry(name: string, overrides: readonly StoredOverride[]): number | undefined {
+  return (overrides.find((old) => old.name === name) ?? overrides.at(-1))?.expiresAtMs
+}
+
+/** For the history, which has one expiry for a change. */
+function lastExpiry(overrides: readonly StoredOverride[]): Pick<RuleChange, 'expiresAtMs'> {
+  const times = overrides.map(({ expiresAtMs }) => expiresAtMs ?? Number.POSITIVE_INFINITY)
+  const expiresAtMs = Math.max(...times)
+  return Number.isFinite(expiresAtMs) ? { expiresAtMs } : {}
 }
 
 /** @throws {InvalidArgumentError} */

@@ -54,22 +54,16 @@ export function valuesOf(overrides: readonly StoredOverride[]): RuleValues {
   return Object.fromEntries(overrides.map(({ name, value }) => [name, value]))
 }
 
-/** @param removed overrides in effect that the change removes or replaces. */
-export function withChange(
-  stored: StoredRules,
-  change: RuleChange,
-  removed: readonly StoredOverride[],
-): StoredRules {
-  const { action, target, values, by, atMs, expiresAtMs } = change
-  const added = Object.entries(action === 'set' ? values : {}).map(([name, value]) => ({
-    target,
-    name,
-    value,
-    by,
-    setAtMs: atMs,
-    ...(expiresAtMs !== undefined && { expiresAtMs }),
-  }))
-  const overrides = [...inEffect(stored, atMs).filter((old) => !removed.includes(old)), ...added]
+export interface RulesEdit {
+  readonly change: RuleChange
+  /** Overrides in effect that the change removes or replaces. */
+  readonly removed: readonly StoredOverride[]
+  readonly added: readonly StoredOverride[]
+}
+
+export function withEdit(stored: StoredRules, { change, removed, added }: RulesEdit): StoredRules {
+  const kept = inEffect(stored, change.atMs).filter((old) => !removed.includes(old))
+  const overrides = [...kept, ...added]
   if (overrides.length > overridesMax)
     throw new LimitExceededError(`there would be over ${overridesMax} overrides; unset some first`)
   return { ...stored, overrides, history: [change, ...stored.history].slice(0, historyMax) }

@@ -67,7 +67,7 @@ export async function openPage(
 
 /**
  * Looks at the page on a telephone, light and dark, and puts it back as it was.
- * @returns what is wider than the screen, and texts whose contrast is below the 4.5 of WCAG AA.
+ * @returns what is wider than the screen, actions that are hidden, and texts whose contrast is below the 4.5 of WCAG AA.
  */
 export async function flawsOnPhone(page: Page): Promise<string[]> {
   const before = page.viewportSize()
@@ -81,6 +81,9 @@ export async function flawsOnPhone(page: Page): Promise<string[]> {
         .filter((one) => one.scrollWidth > one.clientWidth)
         .map((one) => `too wide: ${one.textContent?.slice(0, 60)}`),
     )
+  // The label of an action ends with an ellipsis, which announces its dialog.
+  const hiddenActions = await page.locator('main .w button', { hasText: /…$/ }).allTextContents()
+  flaws.push(...hiddenActions.map((label) => `hidden: ${label}`))
   for (const colorScheme of ['dark', 'light'] as const) {
     await page.emulateMedia({ colorScheme })
     flaws.push(...(await page.evaluate(faintTexts)).map((text) => `${colorScheme}: ${text}`))

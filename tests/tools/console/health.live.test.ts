@@ -129,11 +129,35 @@ it('shows the locks and leaders of a process that is not inspectable, and evicts
   await page.getByRole('checkbox').check()
   await see('outbox/orders')
   await row.getByRole('button', { name: 'Take away' }).click()
-  await page.getByRole('dialog').getByRole('button', { name: 'Take away' }).click()
+  await page.keyboard.press('Enter')
   await page.getByText(/was taken from/).waitFor()
   await waiting
   await Promise.all(permits.map((permit) => permit.release()))
   expect(open.complaints).toEqual([])
+})
+
+it('does not take a semaphore from a holder that the confirmation did not show', async () => {
+  const printers = semaphore(app, 'printers', { permits: 2 })
+  const first = await printers.acquire('hall')
+  await page.locator('[data-lock*=printers]').getByRole('button', { name: 'Take away' }).click()
+  const second = await printers.acquire('hall')
+  await page.getByRole('dialog').getByRole('button', { name: 'Take away' }).click()
+  await page.getByText(/Nothing happened: .* has another holder now/).waitFor()
+  await Promise.all([first.release(), second.release()])
+})
+
+it('keeps a search over a reload and Back, which closes a confirmation', async () => {
+  const search = page.getByRole('searchbox')
+  await search.fill('reports')
+  await page.reload()
+  await page.locator('nav [data-page=workers]').click()
+  await page.goBack()
+  await expect.poll(() => search.inputValue()).toBe('reports')
+  await page.getByRole('button', { name: 'Take away' }).click()
+  await page.goBack()
+  await page.getByRole('dialog').waitFor({ state: 'detached' })
+  // The reload ends the stream of views.
+  open.complaints.length = 0
 })
 
 it('shows a cache with its hot keys, and removes a key and a tag', async () => {
@@ -168,7 +192,7 @@ it('shows a cache with its hot keys, and removes a key and a tag', async () => {
   await remove('Remove key', page.locator('tr', { hasText: shownKey }), /key .* was removed/)
   expect(await read()).toEqual([2, 1])
   await page.getByRole('textbox', { name: 'Key or tag' }).fill('sale')
-  await remove('Remove tag', page, /^The tag .* was removed/)
+  await remove('Remove tag', page, /tag .*, if there were any, are invalidated/)
   expect(await read()).toEqual([2, 2])
   await go('actions')
   await page
@@ -192,7 +216,7 @@ it('overrides a policy of a process that is not inspectable, and only for operat
   const breaker = circuitBreaker({ failureShareMax: 0.5, openMs: 10_000 })
   const prices = policy(app, oddKey, [timeout({ timeoutMs: 2_000 }), breaker])
   upstream(app, 'stock', { endpoints: ['127.0.0.1:8081', '127.0.0.1:8082'] })
-  dynamicRules(app)
+  const rules = dynamicRules(app)
   const price = () => prices.run(async () => 'ok').catch(({ code }) => code)
   const rowOf = (name) => page.getByRole('table', { name }).locator('tr', { hasText: target })
   const dialog = page.getByRole('dialog')
@@ -213,6 +237,34 @@ it('overrides a policy of a process that is not inspectable, and only for operat
     .filter({ hasText: /timeoutMs=500.*2000.*on-call.*in 1\d min/ })
     .waitFor()
   await picture('rules')
+  await go('overview')
+  await see(`The circuit of ${shownKey} is forced open`)
+  await go('services')
+  await see(`forced open at ${app.runtime.identity.process}`)
+  await picture()
+
+  await go('rules')
+  const expiries = async () =>
+    (await rules.list())[0].settings.flatMap(({ override }) => override?.expiresAtMs ?? [])
+  async function override(fill, reply): Promise<void> {
+    await rowOf('Targets').getByRole('button', { name: 'Override' }).click()
+    await fill()
+    await dialog.getByRole('button', { name: 'Apply' }).click()
+    await page.getByText(reply).waitFor()
+  }
+  const [expiresAtMs] = await expiries()
+  await override(() => dialog.getByLabel('timeoutMs').fill('600'), /now has timeoutMs=600/)
+  expect(await expiries()).toEqual([expiresAtMs, expiresAtMs])
+  await see('timeoutMs=600')
+  await override(() => dialog.getByLabel('Expires after').selectOption('never'), /It never expires/)
+  expect(await expiries()).toEqual([])
+  await rowOf('Overrides').getByText('never').first().waitFor()
+  await override(async () => {
+    await rules.set(`policy/${oddKey}`, { timeoutMs: 700 })
+    await dialog.getByLabel('timeoutMs').fill('800')
+  }, /was changed.* since it was shown. Nothing was changed/)
+  await dialog.getByRole('button', { name: 'Close' }).click()
+  await see('timeoutMs=700')
 
   for (const route of ['set-rule', 'unset-rule']) {
     const data = { target: `policy/${oddKey}`, values: { circuit: 'closed' } }
@@ -227,7 +279,7 @@ it('overrides a policy of a process that is not inspectable, and only for operat
     .locator('tr', { hasText: 'circuit=open timeoutMs=500 for 900 s' })
     .getByText('on-call')
     .waitFor()
-  expect(open.complaints).toEqual([expect.stringContaining('400')])
+  expect(open.complaints).toEqual(['400', '503'].map((code) => expect.stringContaining(code)))
 })
 
 it('says so when the store cannot be read', async () => {

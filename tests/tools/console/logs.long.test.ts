@@ -45,6 +45,12 @@ it('S57: an operator searches by word, level and trace, pages back, and sees a d
   await search(`trace:${trace}`)
   await shows(1)
   expect(await rows.locator('summary').textContent()).toBe('smtp refused <img src=x>')
+  await search('smtp level:WARNING')
+  await shows(100)
+  await search(`level:ERROR trace:${trace.slice(0, 8)}`)
+  await page.reload()
+  await shows(1)
+  complaints.length = 0
   await search('level:loud')
   await page.getByRole('alert').getByText('level is "loud"').waitFor()
 

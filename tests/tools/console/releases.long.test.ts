@@ -35,7 +35,12 @@ it('BG-4, BG-1: an operator drives a good release, and a slow one goes back by i
   await page.getByText('An operator holds it here').waitFor()
   expect(await flawsOnPhone(page)).toEqual([])
   await keepPicture(page, 'releases')
+  const { page: second } = await openPage(browser, `${system.url}#/releases`)
+  await second.getByRole('button', { name: 'Go to 50 %' }).click()
   await act('Go to 50 %', 'Go to', 'has 50 %')
+  await second.getByRole('dialog').getByRole('button', { name: 'Go to' }).click()
+  await second.getByText('Nothing happened: the rollout has gone on to 50 %').waitFor()
+  await second.close()
   await act('Go to 100 %', 'Go to', 'has 100 %')
   await act('Commit now', 'Commit', 'payment 1.0 is committed')
 

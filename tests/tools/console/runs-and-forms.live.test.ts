@@ -154,7 +154,9 @@ it('creates and edits a schedule, with its next times', async () => {
   await button('Create a schedule …').click()
   await field('Key').fill('team-1')
   await field('Cron expression').fill('0 25 * * 1')
-  await errorAt('cron').toEqual([expect.stringContaining('hour')])
+  await errorAt('cron').toEqual([
+    expect.stringMatching(/^The expression .* \(hour\) is "\d+"; expected/),
+  ])
   await field('Cron expression').fill('0 8 * * 1')
   await field('Time zone').fill('Asia/Tokyo')
   await see('in Asia/Tokyo')

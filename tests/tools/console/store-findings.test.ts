@@ -82,9 +82,10 @@ it.each([
   ],
   [
     'a failure was not retained',
-    { recent: { completed: 900, failed: 1, failedAttempts: 1 } },
+    { recent: { completed: 900, failed: 1, failedAttempts: 1 }, forgetsFailures: true },
     ['1 job of mail failed in the last 10 minutes'],
   ],
+  ['all failures were retried', { recent: { completed: 6, failed: 6, failedAttempts: 18 } }, []],
 ])('%s', (_, health, expected) => expect(titles(health)).toEqual(expected))
 
 it('says that a name is paused instead of blaming its workers', () => {

@@ -140,6 +140,14 @@ it('plays by itself, and stops in the millisecond in which the tour needs the re
   expect(await page.textContent('[role=timer]')).toBe(`${nowMs} ms`)
 })
 
+it('extends the link while it plays, past the last action', async () => {
+  const page = await open('#raft&end=700')
+  await press(page, 'Cut off')
+  await press(page, 'Play')
+  await page.waitForURL((url) => Number(/end=(\d+)/.exec(url.hash)?.[1]) > 750)
+  await page.getByRole('button', { name: 'Play', exact: true }).waitFor({ state: 'detached' })
+})
+
 it('warns of a link from another version, and helps when a goal is out of reach', async () => {
   const page = await open('#raft&v=0.0.1&do=0-kill-a~0-kill-b~0-kill-c')
   await shows(page, '.toast', 'from Holdfast 0.0.1')

@@ -99,6 +99,7 @@ const entryNames = optionNames<ScheduleEntry<unknown>>(
   },
 )
 export const inputLengthMax = 131_072
+export const intervalMinMs = 100
 const conflictsMax = 100
 /** The minimum time that a shutdown waits for the runner to release its records. */
 const lastWritesMs = 1_000
@@ -277,7 +278,8 @@ export function validateTiming(
       `a schedule of ${subject} has ${cron === undefined ? 'neither' : 'both'} of cron and everyMs; expected one`,
     )
   }
-  if (everyMs !== undefined) requireInteger(`everyMs of ${subject}`, everyMs, 100, durationMaxMs)
+  if (everyMs !== undefined)
+    requireInteger(`everyMs of ${subject}`, everyMs, intervalMinMs, durationMaxMs)
   else {
     requireText(`cron of ${subject}`, cron, 200)
     requireTimeZone(`timeZone of ${subject}`, timeZone)

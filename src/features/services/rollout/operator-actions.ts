@@ -12,7 +12,14 @@ import type { HoldfastNode } from '../../../core/ports/node.ts'
 import type { RolloutPart } from './rollout-part.ts'
 import type { OperatorRequest } from './rollout-state.ts'
 
-export type RolloutAction = { readonly name: string; readonly id: string } & (
+/** What the operator's page showed. An action that gives a release more users is refused if that has changed. */
+interface Seen {
+  readonly present?: string | undefined
+  readonly step?: number
+  readonly isHeld?: boolean
+}
+
+export type RolloutAction = { readonly name: string; readonly id: string; readonly seen?: Seen } & (
   | OperatorRequest
   | { readonly action: 'roll-back' }
   | { readonly action: 'begin'; readonly release: string }
@@ -28,8 +35,28 @@ export async function operateRollout(node: HoldfastNode, input: RolloutAction): 
   requireText('name', input.name, 100)
   const part = node.findPart('rollout', input.name) as RolloutPart | undefined
   if (part === undefined) throw refuse(`this process has no rollout "${input.name}"`)
+  if (input.seen !== undefined) await requireUnchanged(part, input, input.seen)
   if (!(await applyAction(part, input)))
     throw refuse('the rollout is not running; nothing was changed')
+}
+
+async function requireUnchanged(
+  part: RolloutPart,
+  { action, id }: RolloutAction,
+  seen: Seen,
+): Promise<void> {
+  requireObject('seen', seen)
+  if (action === 'hold' || action === 'roll-back') return
+  if (action === 'begin') {
+    const present = await part.readPresent()
+    if (present !== seen.present) throw refuse(`${present} has become the present release`)
+    return
+  }
+  const state = await part.readState(id)
+  if (state === undefined) return
+  if (state.step !== seen.step)
+    throw refuse(`the rollout has gone on to ${state.percents[state.step]} %`)
+  if (state.isHeld && !seen.isHeld) throw refuse('another operator has put the rollout on hold')
 }
 
 async function applyAction(

@@ -48,6 +48,9 @@ export interface RolloutDefinition {
 
 export interface RolloutPart extends Part {
   readonly verbs: Durable<{ readonly release: string }, End>
+  /** The release that has the users outside a canary, if a rollout has set one. */
+  readPresent(): Promise<string | undefined>
+  readState(id: string): Promise<RolloutState | undefined>
   /** @returns `false`: it is not under way. */
   request(id: string, request: OperatorRequest): Promise<boolean>
 }
@@ -219,6 +222,8 @@ export function rolloutPart(node: HoldfastNode, definition: RolloutDefinition): 
 
   return {
     verbs,
+    readPresent: async () => (await readSplit((await openStores()).records, service)).split.present,
+    readState: async (id) => (await read(keyOf(id)))?.state ?? undefined,
     async request(id, body) {
       const request = { id: runtime.random.id('rollout'), body }
       return (await (await openStores()).stored.request(keyOf(id), request)) === 'stored'

@@ -26,6 +26,7 @@ import { ReadModels } from './read-models/read-models.tsx'
 import { Releases } from './releases/releases.tsx'
 import { Routes } from './routes/routes.tsx'
 import { Rules } from './rules/rules.tsx'
+import { usePolledRules } from './rules/stored-rules.ts'
 import { ServicePage } from './services/service.tsx'
 import { Services } from './services/services.tsx'
 import { ConfigurationPage } from './settings/configurations.tsx'
@@ -75,6 +76,7 @@ const pages: Readonly<Record<NavItem['page'], readonly [Page, ObjectPage?]>> = {
 
 function Console(): JSX.Element {
   useAllNames(session.value?.readsStore === true, route.value.page === 'overview' ? 5_000 : 15_000)
+  usePolledRules(session.value?.readsStore === true, route.value.page)
   if (connection.value === 'locked') return <Login />
   return (
     <>

@@ -12,6 +12,8 @@ import { actionsMax, runMsMax, type World } from '../world/world.ts'
 import { reducesMotion } from './settings.ts'
 
 const { version } = document.documentElement.dataset
+/** Browsers limit how often the URL may be replaced: Safari to 100 times in 30 s. */
+const urlEveryMs = 500
 const limitText: Text = [
   'This run is at its limit. Go back, or begin a new one.',
   '本次运行已达上限。请后退，或重新运行。',
@@ -35,6 +37,7 @@ export class Player {
   #frame = 0
   #stopAtMs: number | undefined
   #isClosed = false
+  #urlUpdatedAtMs = 0
 
   constructor(world: World, link: Link) {
     this.experiment = world.experiment
@@ -227,6 +230,8 @@ export class Player {
         if (this.mode.value !== 'playing') return
         // A tab that was hidden does not catch up.
         await this.#advanceBy(Math.max(0, Math.min(100, realMs - lastMs)) / this.slowdown.value)
+        // A link that ended at the last action would not show what the action led to.
+        if (realMs - this.#urlUpdatedAtMs >= urlEveryMs) this.#updateUrl()
         this.#requestFrame(realMs)
       })
     })
@@ -249,6 +254,7 @@ export class Player {
 
   #updateUrl(): void {
     if (this.#isClosed) return
+    this.#urlUpdatedAtMs = performance.now()
     const { seed, actions, nowMs: endMs } = this.world
     const atMs = this.mode.value !== 'playing' && this.#nowMs < endMs ? this.#nowMs : undefined
     history.replaceState(

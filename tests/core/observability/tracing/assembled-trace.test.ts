@@ -36,7 +36,7 @@ it.each([0, -60_000, 60_000])(
         ['pay', 'call', 'server', 20 + skew, 60],
         ['sign', 'pay', 'internal', 30 + skew, 5],
       ),
-      part('shop', ['order', 'browser', 'server', 0, 100], ['call', 'order', 'client', 10, 80]),
+      part('shop', ['order', undefined, 'server', 0, 100], ['call', 'order', 'client', 10, 80]),
     ])
     expect(trace?.rows.map(({ startMs }) => startMs)).toEqual([0, 10, 20, 30])
     expect(trace).toMatchObject({ name: 'order', tookMs: 100, hasGaps: false })
@@ -51,4 +51,14 @@ it('time in a queue belongs to no process, and a lost parent is a gap', () => {
   ])
   expect(trace?.costs[0]).toEqual({ instance: undefined, ms: 90, share: 0.9 })
   expect(trace?.hasGaps).toBe(true)
+})
+
+it.each([
+  ['a handler without its call', 'server', 'lost', { 'rpc.system.name': 'holdfast' }, true],
+  ['a call without its handler', 'client', undefined, { 'rpc.system.name': 'holdfast' }, true],
+  ['a request from outside', 'server', 'browser', { 'http.request.method': 'GET' }, false],
+])('whether %s is a gap', (_, kind, parentId, attributes, hasGaps) => {
+  const whole = part('shop', ['order', parentId, kind, 0, 5])
+  const spans = whole.spans.map((span) => ({ ...span, attributes }))
+  expect(assemble('t', [{ ...whole, spans }])).toMatchObject({ hasGaps })
 })

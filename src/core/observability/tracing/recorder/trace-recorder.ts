@@ -138,14 +138,19 @@ function parseQuery(query: TraceQuery): Required<TraceQuery> {
 function find({ traces }: TraceBuffer, clock: Clock, query: Required<TraceQuery>): FoundTrace[] {
   const nowMs = clock.monotonicMs()
   const bootMs = clock.wallMs() - nowMs
-  const words = query.text.match(/\S+/g)?.map(textMatcher)
+  // The start of an id may end within a number, which must otherwise match whole.
+  const words = query.text
+    .match(/\S+/g)
+    ?.map((word) => ({ idStart: word.length >= 8 && word.toLowerCase(), isIn: textMatcher(word) }))
   const matches: FoundTrace[] = []
   for (const { traceId, spans, startMs, endMs, open, hasFailed } of traces.values()) {
     const tookMs = (open > 0 ? nowMs : endMs) - startMs
     if (tookMs < query.tookMsMin || (query.failed && !hasFailed)) continue
     if (words !== undefined) {
       const text = [traceId, ...spans.map((span) => span.text())].join(' ')
-      if (!words.every((isIn) => isIn(text))) continue
+      const hasWord = ({ idStart, isIn }: (typeof words)[number]): boolean =>
+        isIn(text) || (idStart !== false && traceId.startsWith(idStart))
+      if (!words.every(hasWord)) continue
     }
     matches.push({ traceId, startMs: bootMs + startMs, tookMs })
   }

@@ -95,7 +95,7 @@ export function HotKeys(props: Props): JSX.Element {
               'actions',
               ({ key, isDigest }) =>
                 !isDigest && <Remove what="key" instance={instance} name={name} id={key} />,
-              'w',
+              'acts',
             ],
           ]}
         />
@@ -147,7 +147,11 @@ function Remove(
       hard
       title={`Remove the ${subject} from ${name}?`}
       say={effects[what]}
-      done={(hadEntry) => `The ${subject} ${hadEntry === false ? 'had no entry' : 'was removed'}.`}
+      done={(hadEntry) =>
+        what === 'tag'
+          ? `Entries with the ${subject}, if there were any, are invalidated.`
+          : `The ${subject} ${hadEntry === false ? 'had no entry' : 'was removed'}.`
+      }
     />
   )
 }

@@ -111,5 +111,10 @@ async function cancel({ instance, kind, name, id }: Row): Promise<void> {
       ? 'Its statement is interrupted. One that writes may still take effect, in whole or in part.'
       : 'Its tasks stop and its files are removed. To run it again, give it a new id.'
   if (!(await showDialog({ title: `Cancel ${name} ${id}?`, say, verb: 'Cancel the job' }))) return
-  await act(instance, 'jobs/cancel', { kind, name, id }, () => `${name} ${id} is cancelled.`)
+  await act(
+    instance,
+    'jobs/cancel',
+    { kind, name, id },
+    () => `${name} ${id}: cancel is requested.`,
+  )
 }

@@ -1,5 +1,6 @@
 /**
- * Ctrl K: finds any page, process, queue, cache, transaction or lock by its name, and asks the store for work with this id or tag.
+ * Ctrl K: finds any page, process, queue, cache, transaction or lock by its name, and asks the store for work with this id or tag,
+ * and the recorders for a trace with this id.
  */
 
 import { type Signal, signal } from '@preact/signals'
@@ -19,6 +20,7 @@ import { matches } from '../parts/rows.tsx'
 import { selectQueues } from '../queues/queue-list.ts'
 import { toParameters } from '../search/filter-parameters.ts'
 import { selectServices } from '../services/service-list.ts'
+import { findTraceIds, useGathered } from '../traces/trace-requests.ts'
 import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
 import { statusText } from '../work/parts.tsx'
@@ -111,13 +113,35 @@ function toMatches(text: string, { entries, tagged = [], failures }: FindResult)
   }
 }
 
+/** `undefined` until the recorders have answered for this text. */
+function useTraceMatches(text: string): StoreMatches | undefined {
+  const found = useGathered(text, async () => {
+    const now = view.peek()
+    const { items = [], silent = [] } = now ? await findTraceIds(now, text) : {}
+    return { items: [{ text, ids: items }], silent }
+  })
+  const [answer] = found?.items ?? []
+  if (found === undefined || answer?.text !== text) return undefined
+  return {
+    things: answer.ids.map((id) => [id, 'trace', hrefOf('traces', id)]),
+    gaps: found.silent.map((instance) => `The traces of ${instance} were not searched.`),
+  }
+}
+
+function useRemoteMatches(text: string): StoreMatches | undefined {
+  const stored = useStoreMatches(text)
+  const traces = useTraceMatches(text)
+  if (stored === undefined || traces === undefined) return undefined
+  return { things: [...stored.things, ...traces.things], gaps: [...stored.gaps, ...traces.gaps] }
+}
+
 export function Find(): JSX.Element {
   const [text, setText] = useState('')
   const close = (): void => {
     isFindOpen.value = false
   }
   const things = view.value === undefined ? [] : listTargets(view.value)
-  const stored = useStoreMatches(text.trim())
+  const stored = useRemoteMatches(text.trim())
   const results = [
     ...(stored?.things ?? []),
     ...things.filter(([name, kind]) => matches(text, name, kind)),

@@ -11,6 +11,7 @@ import { formatTime, pluralize } from '../parts/quantity.tsx'
 import { PracticeNote } from '../processes/practice.tsx'
 import { selectProcesses } from '../processes/process-list.ts'
 import { selectQueues } from '../queues/queue-list.ts'
+import { listRestrictions } from '../services/restrictions.tsx'
 import { isUnhealthy, selectServices } from '../services/service-list.ts'
 import { selectTransactions } from '../transactions/transaction-list.ts'
 import { kinds } from '../work/kinds.ts'
@@ -175,8 +176,12 @@ function Badge(props: {
 }
 
 function countProblems(page: NavItem['page'], now: ConsoleView): [number, string, 'warn' | 'bad'] {
-  if (page === 'services')
-    return [selectServices(now).filter(isUnhealthy).length, 'not well', 'warn']
+  if (page === 'services') {
+    const unwell = selectServices(now).filter(
+      (service) => isUnhealthy(service) || listRestrictions(now, service).length > 0,
+    )
+    return [unwell.length, 'not well', 'warn']
+  }
   if (page === 'queues') {
     const dead = selectQueues(now).reduce((sum, queue) => sum + queue.dead, 0)
     const ageing = selectQueues(now).filter(({ ages }) => ages).length

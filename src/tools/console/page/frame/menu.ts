@@ -2,10 +2,10 @@
  * Which pages the menu lists: those that the application uses. The others keep their addresses and keys.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { RuleTarget } from '../../../../features/rules/types.ts'
 import type { LockList } from '../../work/locks/types.ts'
 import type { WorkKind } from '../../work/types.ts'
 import { type ConsoleView, session, view } from '../data/view.ts'
+import { storedRules } from '../rules/stored-rules.ts'
 import { knownKinds, namesByKind, useWork } from '../work/requests.ts'
 import { type NavItem, navItems, route } from './route.ts'
 
@@ -55,8 +55,7 @@ export function useMenu(): typeof navItems {
   const [now, kindList, results] = [view.value, knownKinds.value, namesByKind.value]
   const seeksLocks = session.value?.readsStore === true && !listed.has('locks')
   const locks = useWork<LockList>(seeksLocks ? 'locks' : undefined, { limit: 0 }, 15_000)
-  const seeksRules = session.value?.readsStore === true && !listed.has('rules')
-  const rules = useWork<readonly RuleTarget[]>(seeksRules ? 'rules' : undefined, {}, 15_000)
+  const rules = storedRules.value
   const isRead =
     (locks.output ?? locks.error) !== undefined &&
     (rules.output ?? rules.error) !== undefined &&

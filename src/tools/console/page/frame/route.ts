@@ -95,7 +95,12 @@ export function workHref({ kind, name, id }: WorkRef, filter: Parameters = {}): 
 export function changeQuery(changes: Parameters): void {
   const query = toQueryString({ ...Object.fromEntries(route.peek().query), ...changes })
   const [path] = location.hash.split('?')
-  history.replaceState(null, '', `${path}${query && `?${query}`}`)
+  replaceRoute(`${path}${query && `?${query}`}`)
+}
+
+/** Goes to the address without a new entry in the browser's history. */
+export function replaceRoute(href: string): void {
+  history.replaceState(null, '', href)
   route.value = parseRoute(location.hash)
 }
 

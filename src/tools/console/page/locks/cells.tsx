@@ -3,6 +3,7 @@
  */
 import type { JSX } from 'preact'
 import { lockLabel } from '../../work/locks/lease-names.ts'
+import { holderId } from '../../work/locks/types.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { mayAct } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
@@ -74,7 +75,7 @@ export function Waiters({ row }: Props): JSX.Element {
 /** It goes through the store if it can, because the holder may be the process that hangs. */
 export function Evict({ row }: Props): JSX.Element | null {
   const { lease, holders, isStored } = row
-  const { holder = '', token, instance = '' } = holders[0] ?? {}
+  const { holder = '', token, instance = '' } = holders.at(-1) ?? {}
   if (!mayAct() || holders.length === 0 || (!isStored && token === undefined)) return null
   const name = visibleText(lockLabel(row))
   const from = holders.length > 1 ? pluralize(holders.length, 'holder') : visibleText(holder)
@@ -89,8 +90,11 @@ export function Evict({ row }: Props): JSX.Element | null {
     })
     if (!isConfirmed) return
     if (isStored) {
-      await request<boolean>('evict', {}, { lease, token }).then(
-        (wasHeld) => notify(wasHeld ? done : 'Nothing happened: that holder no longer has it.'),
+      await request<boolean>('evict', {}, { lease, token, seen: holders.map(holderId) }).then(
+        (wasHeld) =>
+          notify(
+            wasHeld ? done : `Nothing happened: ${name} was released, or has another holder now.`,
+          ),
         ({ message, outcome }) =>
           notify(
             `${outcome === 'unknown' ? 'It may have happened' : 'Nothing happened'}: ${message}`,

@@ -68,7 +68,7 @@ export function Contention(props: {
               ['name', (row) => <LockName row={row} />, 'user-text'],
               ['leader', (row) => <Holders row={row} />, 'user-text'],
               ['token', ({ holders }) => <span class="mono">{holders[0]?.token}</span>, 'num w'],
-              ['leads for', ({ holders }) => <Duration ms={holders[0]?.heldMs} />, 'num'],
+              ['leads for', ({ holders }) => <Duration ms={holders[0]?.heldMs} />, 'num w'],
               ['other candidates', (row) => <Waiters row={row} />, 'user-text w'],
               ['last changes', ({ name }) => formatChanges(name) || 'none seen', 'w'],
               [
@@ -79,7 +79,7 @@ export function Contention(props: {
                     <Evict row={row} />
                   </div>
                 ),
-                'w',
+                'acts',
               ],
             ]}
           />

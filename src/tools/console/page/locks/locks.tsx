@@ -112,7 +112,7 @@ function HeldLocks({ rows }: { readonly rows: readonly LockRow[] }): JSX.Element
             <th scope="col" class="num">
               ends in
             </th>
-            <th scope="col" class="w">
+            <th scope="col" class="acts">
               actions
             </th>
           </tr>
@@ -135,7 +135,7 @@ function HeldLocks({ rows }: { readonly rows: readonly LockRow[] }): JSX.Element
                 <td class="num" data-ends>
                   <Duration ms={remainingMs} />
                 </td>
-                <td class="w">
+                <td class="acts">
                   <Evict row={row} />
                 </td>
               </tr>

@@ -1,8 +1,10 @@
 /**
  * The state of a log search: the query as it is typed, the pages that were loaded, and the live tail.
  */
+
 import { useEffect, useState } from 'preact/hooks'
 import type { FoundLogs } from '../../../../features/logs/find-command.ts'
+import { levelOfField } from '../../../../features/logs/formats/levels.ts'
 import { type Offer, type QueryState, sendCommand } from '../data/commands.ts'
 
 export type Line = FoundLogs['lines'][number]
@@ -17,7 +19,11 @@ const linesMax = 1_000
 
 /** `timeout level:error process:order-1` */
 export function parseQuery(typed: string): Query {
-  const named = [...typed.matchAll(filters)].map(([, name, value]) => [name, value])
+  const named = [...typed.matchAll(filters)].map(([, name = '', value]) => {
+    // Loggers write ERROR or warning, and people copy that.
+    const level = name.startsWith('level') ? levelOfField(value) : undefined
+    return [name, level ?? value]
+  })
   return { ...Object.fromEntries(named), text: typed.replace(filters, '').trim() }
 }
 

@@ -1,12 +1,14 @@
 /**
  * The page Logs: searches lines through the command `logs/<name>/find`. `#/logs/<query>` opens a search.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { FoundLogs } from '../../../../features/logs/find-command.ts'
 import type { LogLevel } from '../../../../features/logs/line-parser.ts'
 import { findOffers, type Offer } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
+import { useAddressText } from '../frame/address-state.ts'
 import { hrefOf } from '../frame/route.ts'
 import { Chart } from '../parts/chart.tsx'
 import { Icon } from '../parts/icon.tsx'
@@ -21,7 +23,7 @@ const countOf = ({ minutes }: FoundLogs, level: LogLevel): number =>
   minutes.reduce((sum, minute) => sum + minute[level], 0)
 
 export function Logs(props: { readonly view: ConsoleView; readonly id?: string }): JSX.Element {
-  const [chosen, choose] = useState<string>()
+  const [chosen, choose] = useAddressText('collection')
   const all = findOffers(props.view, 'logs/')
   const offer = all.find(({ name }) => name === chosen) ?? all[0]
   if (offer === undefined) {
@@ -75,7 +77,12 @@ function Search(props: {
   const { output: found, error } = useLogs(props.offer, request)
   const search = (next: string): void => {
     setRequest({ typed: next, isLive })
-    history.replaceState(null, '', location.pathname + hrefOf('logs', next || undefined))
+    // The route is not told, because it would mount the page anew and take the focus from the field.
+    history.replaceState(
+      null,
+      '',
+      hrefOf('logs', next || undefined) + location.hash.replace(/^[^?]*/, ''),
+    )
   }
   return (
     <>

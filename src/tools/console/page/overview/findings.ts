@@ -3,6 +3,7 @@
  * paused process before the queue that waits for it.
  */
 
+import type { RuleTarget } from '../../../../features/rules/types.ts'
 import type { WorkRef } from '../../work/types.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { isFailing, selectCaches } from '../caches/cache-list.ts'
@@ -14,14 +15,17 @@ import { byName } from '../parts/rows.tsx'
 import { busyPercent, type Process, selectProcesses } from '../processes/process-list.ts'
 import { selectGroups, selectQueues } from '../queues/queue-list.ts'
 import { selectIndexes, selectProjections } from '../read-models/read-model-list.ts'
-import { selectGuards } from '../services/guard-list.ts'
+import { listOverrides } from '../rules/rule-list.ts'
+import { selectGuards, withOverrides } from '../services/guard-list.ts'
 import { describeProblem, isUnhealthy, selectServices, titleOf } from '../services/service-list.ts'
 import {
   selectOrphans,
   selectTransactions,
   selectUnclaimable,
 } from '../transactions/transaction-list.ts'
+import { interventionFindings } from './intervention-findings.ts'
 import { selectViolations } from './invariants.ts'
+import { upkeepFindings } from './upkeep-findings.ts'
 
 export interface Finding {
   readonly tone: 'bad' | 'warn'
@@ -41,14 +45,18 @@ export interface Finding {
 const slowMs = 60_000
 
 /** Returns the most severe findings first. */
-export function collectFindings(view: ConsoleView): readonly Finding[] {
+export function collectFindings(
+  view: ConsoleView,
+  rules: readonly RuleTarget[] = [],
+): readonly Finding[] {
   const findings = [
     ...checkInvariants(view),
     ...checkCluster(view),
     ...checkReadErrors(view),
     ...selectProcesses(view).flatMap((item) => checkProcess(item, view.nowMs)),
+    ...interventionFindings(view, rules),
     ...checkServices(view),
-    ...checkBreakers(view),
+    ...checkBreakers(view, rules),
     ...checkCaches(view),
     ...checkAlerts(view),
     ...checkRefusals(view),
@@ -57,6 +65,7 @@ export function collectFindings(view: ConsoleView): readonly Finding[] {
     ...checkGroups(view),
     ...checkProjections(view),
     ...checkIndexes(view),
+    ...upkeepFindings(view),
   ]
   return [
     ...findings.filter(({ tone }) => tone === 'bad'),
@@ -170,9 +179,9 @@ function checkServices(view: ConsoleView): readonly Finding[] {
   })
 }
 
-function checkBreakers(view: ConsoleView): readonly Finding[] {
-  return selectGuards(view)
-    .filter(({ openAt }) => openAt.length > 0)
+function checkBreakers(view: ConsoleView, rules: readonly RuleTarget[]): readonly Finding[] {
+  return withOverrides(selectGuards(view), listOverrides(rules))
+    .filter(({ openAt, forced }) => openAt.length > 0 && forced === undefined)
     .map(({ name, openAt }) => ({
       tone: 'warn',
       hurt: [formatCount(openAt.length), 'open'],

@@ -2,7 +2,9 @@
  * One list of the findings from the processes and from the store, and what the overview may say if it is empty.
  */
 
+import type { RuleTarget } from '../../../../features/rules/types.ts'
 import type { WorkKind, WorkName } from '../../work/types.ts'
+import type { QueryState } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { selectQueues } from '../queues/queue-list.ts'
 import { selectTransactions } from '../transactions/transaction-list.ts'
@@ -17,6 +19,7 @@ export interface HealthInput {
   readonly readsStore: boolean | undefined
   readonly kinds: readonly WorkKind[]
   readonly answers: StoreResults
+  readonly rules?: QueryState<readonly RuleTarget[]>
   /** Kinds whose last answer is too old to vouch for. */
   readonly stale: readonly WorkKind[]
 }
@@ -33,7 +36,9 @@ export function assessHealth(input: HealthInput): Health {
   const stored = storeFindings(results).filter((finding) => !isDuplicate(finding, view))
   // The store knows more of a slow transaction than its process reports.
   const isRead = results.saga?.output?.names.some(({ examples }) => examples?.length) === true
-  const reported = collectFindings(view).filter(({ hurt }) => !(isRead && hurt[1] === 'slow'))
+  const reported = collectFindings(view, input.rules?.output).filter(
+    ({ hurt }) => !(isRead && hurt[1] === 'slow'),
+  )
   const all = [...reported, ...stored]
   const findings = (['bad', 'warn'] as const).flatMap((tone) =>
     all.filter((finding) => finding.tone === tone),
@@ -51,12 +56,15 @@ function describeUncertainty({
   kinds,
   answers: results,
   stale,
+  rules,
 }: HealthInput): string | undefined {
   if (!isLive) return 'The present state is unknown.'
   if (readsStore === false)
     return 'This console cannot read the store, so it knows only what processes report.'
   const isUnread = (kind: WorkKind): boolean => results[kind] === undefined || stale.includes(kind)
   if (kinds.length === 0 || kinds.some(isUnread)) return 'Reading the store …'
+  if (rules?.error !== undefined) return `The dynamic rules cannot be read: ${rules.error}`
+  if (rules !== undefined && rules.output === undefined) return 'Reading the store …'
   const cut = checkedKinds.find((kind) => results[kind]?.output?.names.some(isCut))
   if (cut !== undefined)
     return `Not all ${kindLabels[cut].title.toLowerCase()} have been checked, so more may need attention.`

@@ -11,6 +11,7 @@ import { EmptyState, Head, Panel } from '../parts/panel.tsx'
 import { formatCount, formatTime, pluralize } from '../parts/quantity.tsx'
 import { rowsMax } from '../parts/rows.tsx'
 import { Resume } from '../processes/practice.tsx'
+import { storedRules } from '../rules/stored-rules.ts'
 import { CallCharts } from '../services/call-columns.tsx'
 import { selectServices } from '../services/service-list.ts'
 import { Traffic } from '../services/traffic.tsx'
@@ -34,6 +35,7 @@ export function Overview({ view }: { readonly view: ConsoleView }): JSX.Element 
     readsStore: session.value && session.value.readsStore === true,
     kinds: knownKinds.value,
     answers: namesByKind.value,
+    rules: storedRules.value,
     stale: staleKinds(),
   })
   const [first, ...others] = findings

@@ -23,6 +23,8 @@ const takeoverMs = 5_000
 /** Busy workers also have free slots, between two jobs. */
 const busyShare = 0.75
 const rising = { countMin: 5, share: 0.1, factor: 2, alwaysShare: 0.5 } as const
+/** Where work that waits for a worker is listed. A run has the status `running` from its start. */
+const readyStatuses = ['waiting', 'running', 'compensating', 'delayed']
 const recently = `in the last ${recentMs / 60_000} minutes`
 
 /** Causes come first, and then larger numbers. */
@@ -34,6 +36,7 @@ export function storeFindings(results: StoreResults): Finding[] {
   const rules = [
     checkStranded,
     checkBacklog,
+    checkIdlePause,
     checkExpired,
     checkFailures,
     checkLateMessages,
@@ -128,7 +131,10 @@ function checkBacklog(info: NameInfo): Finding[] {
       remedy,
       why: `${backlog}${more}`,
       hurt: [formatCount(ready), 'ready'],
-      ...linkTo(info, counts.waiting ? 'waiting' : undefined),
+      ...linkTo(
+        info,
+        readyStatuses.find((status) => counts[status]),
+      ),
     },
   ]
   if (info.pausedUntilMs !== undefined)
@@ -169,6 +175,24 @@ function checkBacklog(info: NameInfo): Finding[] {
   return finding('warn', title, remedy, more)
 }
 
+/** A pause with a backlog is reported with that. */
+function checkIdlePause(info: NameInfo): Finding[] {
+  const { kind, name, isPaused, pausedUntilMs } = info
+  if (!isPaused || !['job', 'workflow', 'message'].includes(kind)) return []
+  if (checkBacklog(info).length + checkLateMessages(info).length > 0) return []
+  return [
+    {
+      tone: 'warn',
+      hurt: ['1', 'paused'],
+      title: `${name} is paused`,
+      why: `Its ${kinds[kind].many} wait until the pause ends.`,
+      remedy:
+        pausedUntilMs === undefined ? 'Resume it on its page.' : 'Its page says when that is.',
+      ...linkTo(info),
+    },
+  ]
+}
+
 /** The backlog must have grown in both halves of the window, so a draining burst does not count. */
 function findGrowthStart({ backlog, ready, oldestMs }: WorkHealth) {
   const [first, middle] = [backlog[0], backlog[Math.floor(backlog.length / 2)]]
@@ -194,6 +218,12 @@ function checkExpired(info: NameInfo): Finding[] {
   ]
 }
 
+/** Whether all that failed lately was retried or discarded. Failures are retained, so each would be listed otherwise. */
+function areFailuresResolved({ health, counts }: NameInfo): boolean {
+  if (health === undefined || health.recent.failed === 0 || health.forgetsFailures) return false
+  return !counts.failed && !counts.delayed
+}
+
 function checkFailures(info: NameInfo): Finding[] {
   const { kind, name, health, counts } = info
   if (health === undefined) return []
@@ -202,6 +232,7 @@ function checkFailures(info: NameInfo): Finding[] {
   const totalOf = (of: Outcomes) => failedOf(of) + of.completed
   const shareOf = (of: Outcomes) => failedOf(of) / Math.max(1, totalOf(of))
   const { recent, earlier } = health
+  if (areFailuresResolved(info)) return []
   const [share, before] = [shareOf(recent), shareOf(earlier)]
   const isRising = share >= Math.max(rising.share, rising.factor * before)
   if (failedOf(recent) < rising.countMin || !(isRising || share >= rising.alwaysShare)) return []
@@ -330,13 +361,14 @@ function checkExamples(info: NameInfo): Finding[] {
 function checkUnretained(info: NameInfo): Finding[] {
   const { kind, name, health, counts } = info
   const failed = health?.recent.failed ?? 0
-  if (failed === 0 || counts.failed || checkFailures(info).length > 0) return []
+  if (failed === 0 || !health?.forgetsFailures) return []
+  if (counts.failed || checkFailures(info).length > 0) return []
   return [
     {
       tone: 'warn',
       hurt: [formatCount(failed), 'failed'],
       title: `${many(failed, kind)} of ${name} failed ${recently}`,
-      why: 'None is listed as failed now: they were retried, discarded, or not retained.',
+      why: 'None is listed as failed now, and failures are retained for less time than that.',
       remedy: 'To keep failures and their errors, raise retainFailedMs.',
       ...linkTo(info),
     },

@@ -4,7 +4,7 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { More, rowsMax } from './rows.tsx'
 
-/** `classes`: `num` aligns digits, `w` hides it on a phone. The first column names the row. */
+/** `classes`: `num` aligns digits, `w` hides it on a phone, `acts` is for buttons, which are never hidden. The first column names the row. */
 export type Column<Row> = readonly [
   title: string,
   cell: (row: Row) => ComponentChildren,

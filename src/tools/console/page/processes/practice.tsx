@@ -97,6 +97,11 @@ function Faults(props: { readonly view: ConsoleView; readonly instance?: string 
 
 function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
   const { instance, pid, paused } = process
+  async function sendToSameProcess(signal: 'SIGKILL' | 'SIGSTOP', done: string): Promise<void> {
+    const isSame = view.value?.processes.some((now) => now.instance === instance && now.pid === pid)
+    if (isSame) await send(instance, signal, done)
+    else notify(`Nothing happened: ${instance} has ended or restarted meanwhile.`)
+  }
   const kill = async (): Promise<void> => {
     const isConfirmed = await showDialog({
       title: `Kill ${instance}?`,
@@ -104,7 +109,7 @@ function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
       verb: 'Kill',
       hard: true,
     })
-    if (isConfirmed) await send(instance, 'SIGKILL', 'is killed')
+    if (isConfirmed) await sendToSameProcess('SIGKILL', 'is killed')
   }
   const pause = async (): Promise<void> => {
     const isConfirmed = await showDialog({
@@ -113,7 +118,7 @@ function Buttons({ process }: { readonly process: ProcessView }): JSX.Element {
       verb: 'Pause',
       hard: true,
     })
-    if (isConfirmed) await send(instance, 'SIGSTOP', 'stands still')
+    if (isConfirmed) await sendToSameProcess('SIGSTOP', 'stands still')
   }
   return (
     <>

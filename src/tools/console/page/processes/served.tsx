@@ -1,10 +1,12 @@
 /**
  * The services that one process serves, and the buttons that take it out of their rotation and put it back.
  */
+
 import type { JSX } from 'preact'
 import { readSections } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { ActionButton } from '../parts/action-button.tsx'
+import type { Serving } from '../services/drains.ts'
 
 export function Served({
   view,
@@ -13,10 +15,11 @@ export function Served({
   readonly view: ConsoleView
   readonly instance: string
 }): JSX.Element {
-  const all = readSections<{ readonly name: string; readonly isPaused: boolean }>(view, 'serving/')
-  const services = all.filter((section) => section.instance === instance)
-  const isLast = (name: string): boolean =>
-    !all.some(
+  const services = readSections<Serving>(view, 'serving/').filter(
+    (section) => section.instance === instance,
+  )
+  const isLast = (name: string, now = view): boolean =>
+    !readSections<Serving>(now, 'serving/').some(
       (section) =>
         section.instance !== instance &&
         section.part.name === name &&
@@ -28,6 +31,10 @@ export function Served({
     title: `Send ${instance} no new calls of ${name}?`,
     say: `${isLast(name) ? 'No other process is known to serve it: new calls will fail.' : 'The others take them.'} Calls in flight are finished. It lasts until you put it back or it restarts.`,
     hard: isLast(name),
+    findChange(now: ConsoleView) {
+      const hasBecomeLast = isLast(name, now) && !isLast(name)
+      return hasBecomeLast ? `${instance} is now the last to serve ${name}` : undefined
+    },
     done: `${instance} gets no new calls.`,
   })
   const putBack = {

@@ -185,7 +185,7 @@ function Consumers(props: { readonly queue: Queue; readonly hasPages: boolean })
             <tr>
               <th scope="col">process</th>
               <th scope="col">in flight</th>
-              <th scope="col" class="w">
+              <th scope="col" class="acts">
                 actions
               </th>
             </tr>
@@ -213,7 +213,7 @@ function Consumers(props: { readonly queue: Queue; readonly hasPages: boolean })
                       </p>
                     ))}
                   </td>
-                  <td class="w">
+                  <td class="acts">
                     <ActionButton
                       instance={instance}
                       command="consumers/pause"

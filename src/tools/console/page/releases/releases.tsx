@@ -113,7 +113,7 @@ function Actions({ of, run }: { readonly of: Published<Rollout>; readonly run: R
   const next = percents[step + 1]
   async function send(action: string, question?: Confirmation): Promise<void> {
     if (question !== undefined && !(await showDialog(question))) return
-    await operate(of.instance, 'rollouts', { action, name, id, step })
+    await operate(of.instance, 'rollouts', { action, name, id, step, seen: { step, isHeld } })
   }
   const back = {
     title: `Roll ${service} back to ${present}?`,
@@ -154,6 +154,7 @@ function Candidates({ of }: { readonly of: Published<Rollout> }): JSX.Element | 
       name,
       release,
       id: `console-${of.atMs}`,
+      seen: { present },
     })
   }
   return (

@@ -8,6 +8,7 @@ import { formatRuleValues } from '../../../../features/rules/value-text.ts'
 import { visibleText } from '../../work/visible-text.ts'
 import { mayAct } from '../data/view.ts'
 import { FormButton } from '../forms/buttons.tsx'
+import { toSentence } from '../forms/form.tsx'
 import { useAddressText } from '../frame/address-state.ts'
 import { type Column, ColumnTable } from '../parts/column-table.tsx'
 import { notify, showDialog } from '../parts/dialog.tsx'
@@ -19,6 +20,8 @@ import { formatRelative, When } from '../parts/when.tsx'
 import { Failure } from '../work/parts.tsx'
 import { useWork } from '../work/requests.ts'
 import { changeRule, RuleForm } from './rule-form.tsx'
+import { listOverrides, type Override } from './rule-list.ts'
+import { storedRules } from './stored-rules.ts'
 
 const circuitStyles = [
   ['open', 'bad', 'bad'],
@@ -30,7 +33,7 @@ const namesMax = 10
 
 export function Rules(): JSX.Element {
   const [search, setSearch] = useAddressText('q')
-  const { output, error } = useWork<readonly RuleTarget[]>('rules', {})
+  const { output, error } = storedRules.value
   const history = useWork<readonly RuleChange[]>('rule-history', {}, 5_000)
   const isShown = ({ target }: { readonly target: string }): boolean => matches(search, target)
   const targets = output?.filter(isShown)
@@ -68,11 +71,7 @@ export function Rules(): JSX.Element {
 const ifOperator = <Row,>(column: Column<Row>): Column<Row>[] => (mayAct() ? [column] : [])
 
 function Overrides({ targets }: { readonly targets: readonly RuleTarget[] }): JSX.Element {
-  const rows = targets.flatMap(({ target, settings }) =>
-    settings.flatMap(({ override, ...setting }) =>
-      override ? [{ target, ...setting, ...override }] : [],
-    ),
-  )
+  const rows = listOverrides(targets)
   return (
     <Panel id="overrides" title="Overrides" aside={pluralize(rows.length, 'override')}>
       {rows.length === 0 ? (
@@ -87,15 +86,11 @@ function Overrides({ targets }: { readonly targets: readonly RuleTarget[] }): JS
             ['override', ({ name, value }) => <b>{`${name}=${value}`}</b>, 'user-text'],
             ['in code', ({ codeValues }) => codeValues.join(' or ') || '–', 'w'],
             ['set by', ({ by }) => visibleText(by), 'user-text w'],
-            [
-              'expires',
-              ({ expiresAtMs }) => (expiresAtMs ? formatRelative(expiresAtMs) : 'never'),
-              'w',
-            ],
-            ...ifOperator<(typeof rows)[number]>([
+            ['expires', ({ expiresAtMs }) => (expiresAtMs ? formatRelative(expiresAtMs) : 'never')],
+            ...ifOperator<Override>([
               'actions',
-              ({ target, name }) => (
-                <button type="button" class="small" onClick={() => void remove(target, name)}>
+              (override) => (
+                <button type="button" class="small" onClick={() => void remove(override)}>
                   Remove …
                 </button>
               ),
@@ -107,13 +102,14 @@ function Overrides({ targets }: { readonly targets: readonly RuleTarget[] }): JS
   )
 }
 
-async function remove(target: string, name: string): Promise<void> {
-  const subject = visibleText(`${name} of ${target}`)
+async function remove({ target, name, value, setAtMs }: Override): Promise<void> {
+  const subject = visibleText(`${name}=${value} of ${target}`)
   const say = 'All processes go back to what the code says within two seconds.'
-  if (!(await showDialog({ title: `Remove the override of ${subject}?`, say, verb: 'Remove' })))
-    return
-  const failure = await changeRule('unset-rule', { target, names: [name] })
-  notify(failure ?? `The override of ${subject} was removed.`)
+  if (!(await showDialog({ title: `Remove the override ${subject}?`, say, verb: 'Remove' }))) return
+  const seen = { [name]: setAtMs }
+  const result = await changeRule<boolean>('unset-rule', { target, names: [name], seen })
+  if (typeof result === 'string') notify(toSentence(result))
+  else notify(`The override ${subject} ${result ? 'was removed' : 'was gone already'}.`)
 }
 
 function Targets({ targets }: { readonly targets: readonly RuleTarget[] }): JSX.Element {

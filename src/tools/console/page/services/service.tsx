@@ -12,6 +12,7 @@ import { percentParts, pluralize, Quantity, timeParts } from '../parts/quantity.
 import { selectProcesses } from '../processes/process-list.ts'
 import { titleOf as rolloutTitleOf, selectRollouts } from '../releases/release-list.ts'
 import { CallCharts, callColumns, EdgeTable } from './call-columns.tsx'
+import { listRestrictions, Restrictions } from './restrictions.tsx'
 import {
   describeProblem,
   type Instance,
@@ -33,6 +34,7 @@ export function ServicePage({
 }): JSX.Element {
   const current = selectServices(view).find(({ service }) => service === id)
   if (current === undefined) return <NotFound up={up} id={id} what="service" />
+  const restrictions = listRestrictions(view, current)
   const edges = [...current.outgoing, ...current.incoming]
   const rollout = selectRollouts(view).find(({ part }) => part.service === id)?.part
   const usages = new Map(selectProcesses(view).map(({ instance, usage }) => [instance, usage]))
@@ -50,6 +52,13 @@ export function ServicePage({
       >
         {rollout && <a href={hrefOf('releases')}>{rolloutTitleOf(rollout)}</a>}
       </Head>
+      {restrictions.length > 0 && (
+        <div class="note warn">
+          <div>
+            <Restrictions of={restrictions} />
+          </div>
+        </div>
+      )}
       <NextStep of={current} />
       <CallCharts names={[id]} />
       <Panel id="instances" title="Instances">

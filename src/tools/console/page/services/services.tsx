@@ -3,6 +3,7 @@
  */
 
 import type { JSX } from 'preact'
+import { visibleText } from '../../work/visible-text.ts'
 import { useHistories } from '../data/histories.ts'
 import { groupBy } from '../data/published.ts'
 import type { ConsoleView } from '../data/view.ts'
@@ -15,7 +16,8 @@ import { Head, Panel } from '../parts/panel.tsx'
 import { formatDuration } from '../parts/quantity.tsx'
 import { matches, rowsMax, Search } from '../parts/rows.tsx'
 import { callColumns, latencyCell, serviceLink } from './call-columns.tsx'
-import { selectGuards } from './guard-list.ts'
+import type { OverriddenGuard } from './guard-list.ts'
+import { currentGuards, listRestrictions, Restrictions } from './restrictions.tsx'
 import {
   isUnhealthy,
   type Service,
@@ -52,7 +54,10 @@ export function Services({ view }: { readonly view: ConsoleView }): JSX.Element 
           classOf={(row) => (isUnhealthy(row) ? 'hot' : '')}
           columns={[
             ['service', ({ service }) => serviceLink(service)],
-            ['state', stateOf],
+            [
+              'state',
+              (row) => <ServiceState of={row} restrictions={listRestrictions(view, row)} />,
+            ],
             ['itself', (row) => latencyCell(row, row.ownMs), 'num w'],
             ...callColumns(),
             ['instances', ({ instances }) => instances.length, 'num w'],
@@ -83,6 +88,20 @@ export function Services({ view }: { readonly view: ConsoleView }): JSX.Element 
   )
 }
 
+function ServiceState(props: {
+  readonly of: Service
+  readonly restrictions: readonly string[]
+}): JSX.Element {
+  const { of, restrictions } = props
+  const onlyLooksWell = of.state === 'well' && restrictions.length > 0
+  return (
+    <>
+      {!onlyLooksWell && stateOf(of)}
+      <Restrictions of={restrictions} />
+    </>
+  )
+}
+
 function stateOf({ state, waitsFor }: Service): JSX.Element {
   if (state === 'well') return <State icon="ok">well</State>
   if (state === 'waits') return <State icon="wait">waits for {waitsFor}</State>
@@ -94,7 +113,7 @@ function stateOf({ state, waitsFor }: Service): JSX.Element {
 }
 
 function Guards(props: { readonly view: ConsoleView; readonly search: string }): JSX.Element {
-  const guards = selectGuards(props.view).filter(({ name }) => matches(props.search, name))
+  const guards = currentGuards(props.view).filter(({ name }) => matches(props.search, name))
   return (
     <Panel id="guards" title="Breakers and limits" size="c8">
       {guards.length === 0 ? (
@@ -106,23 +125,34 @@ function Guards(props: { readonly view: ConsoleView; readonly search: string }):
           keyOf={({ name, rule }) => `${name} ${rule}`}
           classOf={({ openAt }) => (openAt.length > 0 ? 'hot' : '')}
           columns={[
-            ['name', ({ name }) => name],
+            ['name', ({ name }) => visibleText(name), 'user-text'],
             ['rule', ({ rule }) => rule, 'w'],
-            [
-              'state',
-              ({ openAt, use }) =>
-                openAt.length > 0 ? (
-                  <State icon="warn" tone="warn">
-                    open at {openAt.join(', ')}
-                  </State>
-                ) : (
-                  use
-                ),
-            ],
+            ['state', (guard) => <GuardState {...guard} />, 'user-text'],
           ]}
         />
       )}
     </Panel>
+  )
+}
+
+function GuardState({ openAt, use, forced, overrides }: OverriddenGuard): JSX.Element {
+  const circuit = forced ? `forced ${forced}` : openAt.length > 0 && 'open'
+  const values = overrides.map(({ name, value }) => `${name}=${value}`).join(' ')
+  return (
+    <>
+      {circuit ? (
+        <State icon="warn" tone="warn">
+          {circuit} {openAt.length > 0 && `at ${openAt.join(', ')}`}
+        </State>
+      ) : (
+        use
+      )}
+      {values !== '' && (
+        <div>
+          <a href={hrefOf('rules')}>overridden: {values}</a>
+        </div>
+      )}
+    </>
   )
 }
 

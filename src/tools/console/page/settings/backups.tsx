@@ -2,41 +2,12 @@
  * Backups: how far back each reaches, how old its log and its last drill are, and what fails.
  */
 import type { JSX } from 'preact'
-import { groupBy, readSections } from '../data/published.ts'
 import { type ConsoleView, mayAct } from '../data/view.ts'
 import { ColumnTable } from '../parts/column-table.tsx'
 import { EmptyState, Panel } from '../parts/panel.tsx'
 import { formatTime, timeParts } from '../parts/quantity.tsx'
 import { act } from '../processes/operate.ts'
-
-interface BackupPart {
-  readonly name: string
-  readonly logEveryMs: number
-  readonly location?: string
-  readonly sinceMs?: number
-  readonly baseMs?: number
-  readonly untilMs?: number
-  readonly verifiedMs?: number
-  readonly drillMs?: number
-  readonly isDrilling?: boolean
-  readonly gaps?: readonly Record<'afterMs' | 'beforeMs', number>[]
-  readonly failures?: readonly Record<'step' | 'error', string>[]
-}
-type Row = BackupPart & { readonly instance: string }
-
-const steps: Readonly<Record<string, string>> = { base: 'base backup', log: 'upload of the log' }
-
-/** For each backup, uses the report of the process that archived most recently. */
-function selectBackups(view: ConsoleView): Row[] {
-  const rows = readSections<BackupPart>(view, 'backups/').map(({ part, instance }) => ({
-    ...part,
-    instance,
-  }))
-  const rank = ({ untilMs = 0, failures = [] }: Row): number => untilMs + failures.length
-  return [...groupBy(rows, ({ name }) => name).values()].map((all) =>
-    all.reduce((a, b) => (rank(b) > rank(a) ? b : a)),
-  )
-}
+import { type Backup, describeFailures, isLogOverdue, selectBackups } from './backup-list.ts'
 
 const formatDateTime = (ms: number): string =>
   `${new Date(ms).toLocaleDateString('en', { month: 'short', day: 'numeric' })}, ${formatTime(ms)}`
@@ -45,8 +16,8 @@ export function Backups({ view }: { readonly view: ConsoleView }): JSX.Element {
   const rows = selectBackups(view)
   const ago = (ms?: number): string =>
     ms ? `${timeParts(view.nowMs - ms).join(' ')} ago` : 'never'
-  const archived = ({ untilMs = 0, logEveryMs }: Row) => (
-    <span class={view.nowMs - untilMs > 3 * logEveryMs + 10_000 ? 'bad' : ''}>{ago(untilMs)}</span>
+  const archived = (backup: Backup) => (
+    <span class={isLogOverdue(backup, view.nowMs) ? 'bad' : ''}>{ago(backup.untilMs)}</span>
   )
   if (rows.length === 0) {
     return (
@@ -80,7 +51,7 @@ export function Backups({ view }: { readonly view: ConsoleView }): JSX.Element {
   )
 }
 
-function Verify({ instance, name, isDrilling = false }: Row): JSX.Element {
+function Verify({ instance, name, isDrilling = false }: Backup): JSX.Element {
   const begin = () =>
     act(
       instance,
@@ -95,15 +66,16 @@ function Verify({ instance, name, isDrilling = false }: Row): JSX.Element {
   )
 }
 
-function Problems({ name, failures = [], gaps = [] }: Row): JSX.Element {
+function Problems(backup: Backup): JSX.Element {
+  const { name, gaps = [] } = backup
   const times = gaps.map(
     ({ afterMs, beforeMs }) => `from ${formatDateTime(afterMs)} to ${formatDateTime(beforeMs)}`,
   )
   return (
     <>
-      {failures.map(({ step, error }) => (
-        <p key={step} class="note bad">
-          The {steps[step] ?? step} of {name} fails: {error}
+      {describeFailures(backup).map((failure) => (
+        <p key={failure} class="note bad">
+          {failure}
         </p>
       ))}
       {times.length > 0 && (

@@ -44,8 +44,12 @@ export interface AssembledTrace {
   readonly processes: number
   readonly failures: number
   readonly isOpen: boolean
-  /** Spans were dropped, or some lack their parent. */
+  /** Spans were dropped, or lack their parent or their handler. Times and costs are then those of the rest. */
   readonly hasGaps: boolean
+  /** It begins with an HTTP request whose caller has a span, which may be in a system that the console does not know. */
+  readonly lacksCaller: boolean
+  /** Sent messages without a consumer's span. They may still wait, or be part of a batch with a trace of its own. */
+  readonly unconsumed: number
 }
 
 const byStart = (a: RecordedSpan, b: RecordedSpan): number => a.startMs - b.startMs
@@ -77,7 +81,10 @@ export function assemble(traceId: string, parts: readonly TracePart[]): Assemble
 
   const rows = roots.flatMap((root) => buildRows(root, 0, 0))
   if (rows[0] === undefined) return undefined
-  const { name, startMs, parentId: caller } = rows[0]
+  const { name, startMs } = rows[0]
+  const lacksCaller = rows[0].parentId !== undefined && 'http.request.method' in rows[0].attributes
+  const caller = lacksCaller ? rows[0].parentId : undefined
+  const leaves = rows.filter(({ id }) => children.get(id)?.length === 0)
   const endMs = Math.max(...rows.map(endOf))
   return {
     traceId,
@@ -91,8 +98,17 @@ export function assemble(traceId: string, parts: readonly TracePart[]): Assemble
     isOpen: rows.some(({ isOpen }) => isOpen),
     hasGaps:
       traceParts.some(({ dropped }) => dropped > 0) ||
-      roots.some(({ parentId }) => parentId !== caller),
+      roots.some(({ parentId }) => parentId !== caller) ||
+      rows.some(lacksHandler),
+    lacksCaller,
+    unconsumed: leaves.filter(({ kind, error }) => kind === 'producer' && !error).length,
   }
+}
+
+/** A call that was answered had a handler. */
+function lacksHandler({ kind, attributes, callee, error, isOpen }: SpanRow): boolean {
+  const isRpc = kind === 'client' && attributes['rpc.system.name'] === 'holdfast'
+  return isRpc && callee === undefined && error === undefined && !isOpen
 }
 
 /** Estimates clock skew from two rules: a child starts after its parent, and a successful call contains its handler. */

@@ -22,6 +22,14 @@ export interface Gathered<Item> {
 export const listRecorders = (view: ConsoleView): string[] =>
   findOffers(view, 'traces/find').map(({ instance }) => instance)
 
+/** Recorders that still run and do not answer, such as a paused process. */
+export function listSilentRecorders({ processes, silentSnapshots }: ConsoleView): string[] {
+  return processes
+    .filter(({ pid }) => pid !== null)
+    .map(({ instance }) => instance)
+    .filter((instance) => 'traces/find' in Object(silentSnapshots[instance]?.commands))
+}
+
 async function queryAll<Item>(
   instances: readonly string[],
   command: string,
@@ -61,6 +69,15 @@ export async function findTraces(
   const responsive = instances.filter((instance) => !matches.silent.includes(instance))
   const read = await readTraces(responsive, [...traceIds].slice(0, tracesShown))
   return { items: read.items.toSorted(compare), silent: [...matches.silent, ...read.silent] }
+}
+
+/** The ids that begin with these digits. The console shows the first 8 of an id. */
+export async function findTraceIds(view: ConsoleView, digits: string): Promise<Gathered<string>> {
+  if (!/^[\da-f]{8,32}$/i.test(digits)) return { items: [], silent: [] }
+  const text = digits.toLowerCase()
+  const { items, silent } = await queryAll<FoundTrace>(listRecorders(view), 'traces/find', { text })
+  const ids = items.map(({ traceId }) => traceId).filter((traceId) => traceId.startsWith(text))
+  return { items: [...new Set(ids)], silent }
 }
 
 const pollEveryMs = 2_000

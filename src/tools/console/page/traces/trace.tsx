@@ -7,10 +7,17 @@ import { useState } from 'preact/hooks'
 import { findOffers } from '../data/commands.ts'
 import type { ConsoleView } from '../data/view.ts'
 import { hrefOf } from '../frame/route.ts'
+import { Icon } from '../parts/icon.tsx'
 import { Head, Panel } from '../parts/panel.tsx'
 import { formatTime, pluralize } from '../parts/quantity.tsx'
 import type { AssembledTrace } from './assembled-trace.ts'
-import { fetchLogLines, listRecorders, readTraces, useGathered } from './trace-requests.ts'
+import {
+  fetchLogLines,
+  listRecorders,
+  listSilentRecorders,
+  readTraces,
+  useGathered,
+} from './trace-requests.ts'
 import { fineTime, placeOf, Silent, shareOf, slowMs } from './trace-words.tsx'
 import { Traces } from './traces.tsx'
 import { Waterfall } from './waterfall.tsx'
@@ -39,7 +46,12 @@ function Trace({ view, id }: Props): JSX.Element {
   const lines = useGathered([trace?.rows.length, findOffers(view, 'logs/')], () =>
     fetchLogLines(view, id),
   )
-  const silent = <Silent instances={[...(read?.silent ?? []), ...(lines?.silent ?? [])]} />
+  const unanswered = [
+    ...listSilentRecorders(view),
+    ...(read?.silent ?? []),
+    ...(lines?.silent ?? []),
+  ]
+  const silent = <Silent instances={unanswered} />
   if (read === undefined) return <p class="q">Reading the trace …</p>
   if (trace === undefined) {
     const say = 'Each process keeps its last recent, slow and failed traces, until it ends.'
@@ -60,21 +72,39 @@ function Trace({ view, id }: Props): JSX.Element {
     <>
       <Title trace={trace} />
       {silent}
-      <Costs trace={trace} />
+      {trace.hasGaps ? <Gaps /> : <Costs trace={trace} />}
       <Panel id="spans" title="Spans" aside={choice}>
         <Waterfall trace={trace} lines={showsLines ? (lines?.items ?? []) : undefined} />
-        {trace.hasGaps && (
-          <p class="more">Spans are missing: their process has ended, or has not kept them.</p>
+        {trace.lacksCaller && <p class="more">The spans of the caller are missing here.</p>}
+        {trace.unconsumed > 0 && (
+          <p class="more">
+            For {pluralize(trace.unconsumed, 'message')}, the spans of the consumer are missing
+            here: it has not run yet, runs in batches, or has not kept them.
+          </p>
         )}
       </Panel>
     </>
   )
 }
 
+/** It takes the place of the costs, which would charge the time of the missing spans to their callers. */
+function Gaps(): JSX.Element {
+  return (
+    <div class="note warn">
+      <Icon name="warn" />
+      <div>
+        <b>Spans are missing</b>, so it is unknown where the time went. Their process has ended,
+        does not answer, records no traces, or has not kept this one.
+      </div>
+    </div>
+  )
+}
+
 function Title({ trace }: { readonly trace: AssembledTrace }): JSX.Element {
   const { traceId, name, tookMs, isOpen, startMs, rows, processes, failures } = trace
-  const [largestCost] = trace.costs
-  const took = `${name} ${isOpen ? 'has run for' : 'took'} ${fineTime(tookMs).join(' ')}`
+  const largestCost = trace.hasGaps ? undefined : trace.costs[0]
+  const verb = `${isOpen ? 'has run for' : 'took'}${trace.hasGaps ? ' at least' : ''}`
+  const took = `${name} ${verb} ${fineTime(tookMs).join(' ')}`
   const size = `${pluralize(rows.length, 'span')} in ${pluralize(processes, 'process', 'processes')}`
   const errors = failures === 0 ? 'no error' : `${failures} failed`
   return (

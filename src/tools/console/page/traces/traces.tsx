@@ -1,23 +1,41 @@
 /**
  * Traces: a search over what all processes have recorded, with the place where most of the time went.
  */
+
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TraceQuery } from '../../../../core/observability/tracing/recorded-trace.ts'
 import type { ConsoleView } from '../data/view.ts'
-import { hrefOf } from '../frame/route.ts'
+import { useAddressChoice } from '../frame/address-state.ts'
+import { hrefOf, navigations, replaceRoute, route } from '../frame/route.ts'
 import { Icon, State } from '../parts/icon.tsx'
 import { EmptyState, Head } from '../parts/panel.tsx'
 import { formatTime, Quantity } from '../parts/quantity.tsx'
 import { Pick } from '../parts/rows.tsx'
+import { type Parameters, toQueryString } from '../work/requests.ts'
 import type { AssembledTrace } from './assembled-trace.ts'
-import { findTraces, listRecorders, tracesShown, useGathered } from './trace-requests.ts'
+import {
+  findTraces,
+  listRecorders,
+  listSilentRecorders,
+  tracesShown,
+  useGathered,
+} from './trace-requests.ts'
 import { fineTime, placeOf, Silent, shareOf, slowMs } from './trace-words.tsx'
 
-interface Search extends TraceQuery {
-  readonly service?: string
-  /** Differs at each press of the button, so that the same search is made again. */
-  readonly requestedAtMs?: number
+interface Search extends Required<Pick<TraceQuery, 'text' | 'tookMsMin' | 'failed'>> {
+  readonly service: string
+}
+
+/** @param text from a link such as `#/traces/o-17`. */
+function parseSearch(query: URLSearchParams, text: string): Search {
+  const tookMsMin = Math.floor(Number(query.get('took'))) || 0
+  return {
+    text: (query.get('q') ?? text).slice(0, 200),
+    service: query.get('service') ?? '',
+    tookMsMin: Math.max(0, Math.min(tookMsMin, 86_400_000)),
+    failed: query.has('failed'),
+  }
 }
 
 const orders = [
@@ -32,14 +50,20 @@ export function Traces({
   readonly view: ConsoleView
   readonly text?: string
 }): JSX.Element {
-  const [search, setSearch] = useState<Search>({ text })
-  const [order, setOrder] = useState<'slowest' | 'newest'>('slowest')
+  const search = parseSearch(route.value.query, text)
+  const [order, setOrder] = useAddressChoice('order', ['slowest', 'newest'])
+  // Each press of the button searches again, also for the same.
+  const [presses, setPresses] = useState(0)
+  function submit(fields: Parameters): void {
+    replaceRoute(`${hrefOf('traces')}?${toQueryString({ ...fields, order })}`)
+    setPresses(presses + 1)
+  }
   const recorders = listRecorders(view)
   const processes = view.processes.filter(({ instance }) => recorders.includes(instance))
   const searched = processes
     .filter(({ service }) => !search.service || service === search.service)
     .map(({ instance }) => instance)
-  const found = useGathered([search, order, recorders], () =>
+  const found = useGathered([search, order, recorders, presses], () =>
     findTraces(recorders, searched, { ...search, order }),
   )
   return (
@@ -51,11 +75,12 @@ export function Traces({
         <Pick label="First" choices={orders} chosen={order} choose={(key) => setOrder(key)} />
       </Head>
       <SearchForm
-        text={text}
+        key={navigations.count}
+        shown={search}
         services={[...new Set(processes.map(({ service }) => service))]}
-        search={setSearch}
+        search={submit}
       />
-      <Silent instances={found?.silent ?? []} />
+      <Silent instances={[...listSilentRecorders(view), ...(found?.silent ?? [])]} />
       <Finding traces={found?.items ?? []} />
       <section class="panel">
         {recorders.length === 0 ? (
@@ -71,42 +96,51 @@ export function Traces({
 }
 
 function SearchForm(props: {
-  readonly text: string
+  readonly shown: Search
   readonly services: readonly string[]
-  search(search: Search): void
+  search(fields: Parameters): void
 }): JSX.Element {
+  const [service, setService] = useState(props.shown.service)
   function submit(event: SubmitEvent): void {
     event.preventDefault()
     const form = new FormData(event.currentTarget as HTMLFormElement)
-    props.search({
-      text: String(form.get('text')),
-      service: String(form.get('service')),
-      tookMsMin: Number(form.get('took')),
-      failed: form.has('failed'),
-      requestedAtMs: event.timeStamp,
-    })
+    props.search(Object.fromEntries([...form].map(([name, value]) => [name, String(value)])))
   }
   return (
     <form class="row trace-search" onSubmit={submit}>
       <input
         type="search"
-        name="text"
+        name="q"
         maxLength={200}
-        defaultValue={props.text}
+        defaultValue={props.shown.text}
         aria-label="Search traces"
         placeholder="Trace, order, route or text"
       />
-      <select name="service" aria-label="Service">
+      <select
+        name="service"
+        aria-label="Service"
+        value={service}
+        onChange={({ currentTarget }) => setService(currentTarget.value)}
+      >
         <option value="">All services</option>
-        {props.services.map((service) => (
-          <option key={service}>{service}</option>
+        {props.services.map((name) => (
+          <option key={name}>{name}</option>
         ))}
       </select>
       <label>
-        at least <input type="number" name="took" min={0} max={86_400_000} placeholder="0" /> ms
+        at least{' '}
+        <input
+          type="number"
+          name="took"
+          min={0}
+          max={86_400_000}
+          placeholder="0"
+          defaultValue={props.shown.tookMsMin || ''}
+        />{' '}
+        ms
       </label>
       <label>
-        <input type="checkbox" name="failed" /> only with errors
+        <input type="checkbox" name="failed" defaultChecked={props.shown.failed} /> only with errors
       </label>
       <button type="submit" class="go">
         Search
@@ -118,7 +152,7 @@ function SearchForm(props: {
 /** Says so if most of the slow ones have one cause. */
 function Finding({ traces }: { readonly traces: readonly AssembledTrace[] }): JSX.Element | null {
   const causes = traces
-    .filter(({ tookMs }) => tookMs >= slowMs)
+    .filter(({ tookMs, hasGaps }) => tookMs >= slowMs && !hasGaps)
     .map(({ costs }) => costs[0]?.instance)
   const countOf = (cause: unknown): number => causes.filter((other) => other === cause).length
   const cause = causes.find((one) => countOf(one) > Math.max(1, causes.length / 2))
@@ -187,8 +221,10 @@ function Results({
 }
 
 function Row(props: { readonly trace: AssembledTrace; readonly longestMs: number }): JSX.Element {
-  const { traceId, name, tookMs, costs, failures, isOpen, rows, startMs } = props.trace
-  const largestCost = costs[0] && `${placeOf(costs[0])}, ${shareOf(costs[0])}`
+  const { traceId, name, tookMs, costs, failures, isOpen, rows, startMs, hasGaps } = props.trace
+  const largestCost = hasGaps
+    ? 'spans are missing'
+    : costs[0] && `${placeOf(costs[0])}, ${shareOf(costs[0])}`
   const isSlow = tookMs >= slowMs
   return (
     <tr data-trace={traceId}>

@@ -2,7 +2,7 @@
  * Merges the dynamic rules of several services, which may share a store or have separate ones.
  */
 import type { RuleChange, RuleTarget } from '../../../../features/rules/types.ts'
-import type { OperatorRules } from '../../work/rules/types.ts'
+import type { OperatorRules, UnsetRuleRequest } from '../../work/rules/types.ts'
 import { type Provider, queryAll } from './store-directory.ts'
 
 export function createMergedRules(providers: () => readonly Provider[]): OperatorRules {
@@ -23,6 +23,18 @@ export function createMergedRules(providers: () => readonly Provider[]): Operato
     return all.slice(0, 1).map(({ rules }) => rules)
   }
 
+  /** The page shows the overrides of the first store, so only that one can check what the operator saw. */
+  async function changeAll<Request extends UnsetRuleRequest, Result>(
+    request: Request,
+    change: (rules: OperatorRules, request: Request) => Promise<Result>,
+  ): Promise<Result[]> {
+    const [first, ...others] = await locate(Object(request).target)
+    if (first === undefined) return []
+    const result = await change(first, request)
+    const unchecked = { ...request, seen: undefined }
+    return [result, ...(await Promise.all(others.map((rules) => change(rules, unchecked))))]
+  }
+
   return {
     async list() {
       const merged = new Map<string, RuleTarget>()
@@ -37,15 +49,10 @@ export function createMergedRules(providers: () => readonly Provider[]): Operato
       const distinct = new Map(all.map((change) => [JSON.stringify(change), change]))
       return [...distinct.values()].sort((a, b) => b.atMs - a.atMs)
     },
-    async set(request) {
-      const owners = await locate(Object(request).target)
-      const [change] = await Promise.all(owners.map((rules) => rules.set(request)))
-      return change as RuleChange
-    },
-    async unset(request) {
-      const owners = await locate(Object(request).target)
-      return (await Promise.all(owners.map((rules) => rules.unset(request)))).includes(true)
-    },
+    set: async (request) =>
+      (await changeAll(request, (rules, each) => rules.set(each)))[0] as RuleChange,
+    unset: async (request) =>
+      (await changeAll(request, (rules, each) => rules.unset(each))).includes(true),
   }
 }
 

@@ -33,6 +33,20 @@ export function toRefusal(error: unknown): FormRefusal | undefined {
   return { field: typeof field === 'string' ? field : undefined, message: error.message }
 }
 
+/** The checks are those of the code, whose messages name its options, its cron library and the patterns of its schemas. */
+const formTerms: readonly (readonly [RegExp, string])[] = [
+  [/^cron of the set is (".*") in the time zone "[^"]*"/, 'the expression $1 is not valid'],
+  [/^cron of the set/, 'the expression'],
+  [/^a schedule of the set/, 'the schedule'],
+  [/CronPattern: invalid configuration format .* are required\./, 'it needs five to seven fields'],
+  [/: CronPattern: .*(?=; expected)/, ''],
+  [/(Invalid string: )?must match pattern \/.*/s, 'it has the wrong format'],
+]
+
+function inFormTerms(message: string): string {
+  return formTerms.reduce((text, [pattern, term]) => text.replace(pattern, term), message)
+}
+
 /** Runs `check`, and attributes its validation errors to the field. */
 export async function checkField<Result>(
   field: string,
@@ -42,8 +56,15 @@ export async function checkField<Result>(
     return await check()
   } catch (error) {
     if (toRefusal(error) === undefined) throw error
-    throw formError(errorMessage(error), field, error)
+    throw formError(inFormTerms(errorMessage(error)), field, error)
   }
+}
+
+/** A form takes durations in other units than milliseconds, so the message does not quote the number. */
+export function requireDuration(subject: string, ms: number, minMs: number): void {
+  if (Number.isInteger(ms) && ms >= minMs && ms <= durationMaxMs) return
+  const daysMax = Math.floor(durationMaxMs / 86_400_000)
+  throw formError(`${subject} must be from ${minMs / 1_000} seconds to ${daysMax} days`)
 }
 
 /** The year 9999. */
@@ -56,7 +77,7 @@ const checks: Readonly<Record<string, (value: never) => void>> = {
   group: (group) => requireKey('the group', group),
   tags: (tags) => requireTags('the tags', tags),
   attemptsMax: (count) => requireInteger('the number of attempts', count, 1, 1_000_000),
-  timeoutMs: (ms) => requireInteger('the timeout in milliseconds', ms, 1, durationMaxMs),
+  timeoutMs: (ms) => requireDuration('the timeout', ms, 1),
 }
 const removable = ['priority', 'group', 'tags', 'attemptsMax', 'timeoutMs']
 

@@ -9,6 +9,7 @@ import { decodeValue, encodeValue } from '../../../../features/jobs/core/values.
 import {
   chooseFormat,
   inputLengthMax,
+  intervalMinMs,
   storeSchedule,
   validateTiming,
 } from '../../../../features/jobs/schedules/schedules.ts'
@@ -43,6 +44,7 @@ import {
   formError,
   hashRevision,
   parseInput,
+  requireDuration,
   requireNewId,
 } from './fields.ts'
 import type { FormFields, FormState, SubmitResult } from './types.ts'
@@ -87,7 +89,10 @@ async function parseTiming(
       { ...(settings as ScheduleTiming), ...pickBounds(stored?.timing) },
       nowOf(node),
     )
-  if (everyMs !== undefined) return checkField('everyMs', check({ cron, everyMs }))
+  if (everyMs !== undefined) {
+    await checkField('everyMs', () => requireDuration('the interval', everyMs, intervalMinMs))
+    return checkField('everyMs', check({ cron, everyMs }))
+  }
   await checkField('timeZone', check({ cron: '0 0 * * *', timeZone })).catch((cause: unknown) => {
     const message = `the time zone is not valid; expected an IANA name such as Europe/Berlin`
     throw formError(message, 'timeZone', cause)

@@ -11,6 +11,8 @@ import {
 import type { JobCounts, JobName, JobStore } from '../../../../core/ports/jobs/job-store.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { bucketStartMs } from '../../../../features/jobs/core/history/recorder.ts'
+import { resolveRetainMs } from '../../../../features/jobs/core/options.ts'
+import type { SharedOptions } from '../../../../features/jobs/core/types.ts'
 import { readAnnouncedWorkers } from '../../../../features/jobs/core/worker/presence.ts'
 import { describeLimits, findStrandedJob } from './obstacles.ts'
 import { type BacklogSample, type Outcomes, recentMs, type WorkHealth } from './types.ts'
@@ -73,6 +75,10 @@ export function createHealthReader(node: HoldfastNode): (store: JobStore) => Pro
         limits: workers && describeLimits(workers),
         stranded: workers && (await findStrandedJob(store, name, workers, clock.wallMs())),
         workers: workers && { count: workers.length, concurrency },
+        forgetsFailures: workers?.some(
+          ({ definition }) =>
+            resolveRetainMs((definition ?? {}) as SharedOptions, 'failed') < recentMs,
+        ),
         backlog: sampleBacklog(name, ready),
         recent: outcomes?.recent.get(name) ?? noOutcomes,
         earlier: outcomes?.earlier.get(name) ?? noOutcomes,

@@ -17,6 +17,8 @@ export interface WorkHealth {
   readonly limits?: WorkLimits | undefined
   /** A job that all live workers keep skipping. If `version` is absent, they cannot read it. */
   readonly stranded?: { readonly id: string; readonly version?: number | undefined } | undefined
+  /** Whether a live worker retains failed work for less than `recentMs`. */
+  readonly forgetsFailures?: boolean | undefined
   /** `ready` as this console saw it in the last two minutes, oldest first. */
   readonly backlog: readonly BacklogSample[]
   /** The last `recentMs`, and about an hour before that. */

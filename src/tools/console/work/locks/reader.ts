@@ -9,7 +9,7 @@ import { limitCall } from '../../../../core/runtime/lifecycle/calls/call-limit.t
 import { inspectLease } from '../../../../features/coordination/lock/inspection.ts'
 import { findStore, readEach } from '../stores.ts'
 import { type LockName, parseLeaseName } from './lease-names.ts'
-import type { Eviction, StoredLock } from './types.ts'
+import { type Eviction, holderId, type StoredLock } from './types.ts'
 
 const timeoutMs = 10_000
 
@@ -64,12 +64,16 @@ export async function readBusyLocks(
 }
 
 /**
- * The token keeps a stale page from evicting a later holder, unless that holder acquires the lease between the check and the
+ * The token and `seen` keep a stale page from evicting a later holder, unless that holder acquires the lease between the check and the
  * eviction.
  */
-export async function evictLease(node: HoldfastNode, { lease, token }: Eviction): Promise<boolean> {
+export async function evictLease(
+  node: HoldfastNode,
+  { lease, token, seen }: Eviction,
+): Promise<boolean> {
   const holders = await withStore(node, (store) => store.read(lease))
   if (token !== undefined && !holders.some((holder) => String(holder.token) === token)) return false
+  if (seen !== undefined && holders.some((holder) => !seen.includes(holderId(holder)))) return false
   const wasHeld = await withStore(node, (store) => inspectionOf(store).evict(lease), 'unknown')
   if (wasHeld) node.observer.event('leaseEvicted', { name: lease })
   return wasHeld

@@ -5,6 +5,7 @@ import { commandFailure } from '../../../../core/observability/publications.ts'
 import {
   requireInteger,
   requireLength,
+  requireList,
   requireObject,
   requireText,
 } from '../../../../core/options/arguments.ts'
@@ -51,9 +52,10 @@ export function createStoredLocks(node: HoldfastNode, log: ActionLog): StoredLoc
     },
     async evict(eviction, user) {
       requireObject('the eviction', eviction)
-      const { lease, token, reason } = eviction
+      const { lease, token, seen, reason } = eviction
       requireText('lease', lease, leaseLengthMax)
       if (token !== undefined) requireText('token', token, 20)
+      if (seen !== undefined) requireList('seen', seen, 10_000)
       if (reason !== undefined) requireText('reason', reason, 500)
       const finish = await log.begin({ user, action: 'leases/evict', name: lease, detail: reason })
       const wasHeld = await evictLease(node, eviction).catch(async (error: unknown) => {

@@ -10,6 +10,17 @@ export interface StoredHolder extends Omit<LeaseInfo, 'token'> {
   readonly token?: string | undefined
 }
 
+/** Tells the holders of one lease apart. Some engines have no tokens. */
+export function holderId({
+  token,
+  holder,
+}: {
+  token?: bigint | string | undefined
+  holder?: string | undefined
+}): string {
+  return String(token ?? holder)
+}
+
 export interface StoredLock extends LockName {
   readonly holders: readonly StoredHolder[]
   /** Absent if the engine cannot list them. */
@@ -41,6 +52,8 @@ export interface Eviction {
   readonly lease: string
   /** Evicts only if a holder has this token. */
   readonly token?: string | undefined
+  /** The holders that the operator saw, each by `holderId`. Evicts only if no other has come. */
+  readonly seen?: readonly string[] | undefined
   readonly reason?: string | undefined
 }
 
@@ -50,7 +63,7 @@ export interface StoredLocks {
   show(lease: string): Promise<StoredLock>
   /**
    * @param user the operator's name, for the action log.
-   * @returns `false` if the lease was free, or no holder had the token.
+   * @returns `false` if the lease was free, or its holders were not those of the request.
    */
   evict(eviction: Eviction, user?: string): Promise<boolean>
 }

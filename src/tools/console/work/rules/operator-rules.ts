@@ -4,16 +4,12 @@
 
 import { CapabilityMissingError } from '../../../../core/errors/errors.ts'
 import { commandFailure } from '../../../../core/observability/publications.ts'
-import { requireObject, requireText } from '../../../../core/options/arguments.ts'
+import { requireBoolean, requireObject, requireText } from '../../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../../core/ports/node.ts'
 import { lazyModule } from '../../../../core/runtime/lazy-module.ts'
 import { openOnce } from '../../../../core/runtime/lifecycle/open-once.ts'
-import type {
-  DynamicRules,
-  RuleChange,
-  RuleTarget,
-  RuleValues,
-} from '../../../../features/rules/types.ts'
+import type { RuleBook } from '../../../../features/rules/rule-book.ts'
+import type { RuleChange, RuleTarget, RuleValues } from '../../../../features/rules/types.ts'
 import { formatRuleValues } from '../../../../features/rules/value-text.ts'
 import type { ActionIntent, ActionLog } from '../action-log.ts'
 import { findStore } from '../stores.ts'
@@ -26,7 +22,7 @@ const loadStored = lazyModule(() => import('../../../../features/rules/stored-ru
 const unnamedUser = 'console'
 
 export function createOperatorRules(node: HoldfastNode, log: ActionLog): OperatorRules {
-  const book = openOnce(async (): Promise<DynamicRules> => {
+  const book = openOnce(async (): Promise<RuleBook> => {
     const { openStoredRules } = await loadStored()
     return (await loadBook()).createRuleBook(node, openStoredRules(node))
   })
@@ -34,7 +30,7 @@ export function createOperatorRules(node: HoldfastNode, log: ActionLog): Operato
 
   async function logged<Result>(
     intent: ActionIntent,
-    change: (rules: DynamicRules) => Promise<Result>,
+    change: (rules: RuleBook) => Promise<Result>,
   ): Promise<Result> {
     if (!(await hasStore())) throw new CapabilityMissingError('no engine is named for records')
     const finish = await log.begin(intent)
@@ -56,23 +52,31 @@ export function createOperatorRules(node: HoldfastNode, log: ActionLog): Operato
       (await hasStore()) ? (await book()).history() : [],
     async set(request, user) {
       requireObject('the rule', request, ['target', 'values'])
-      const { target, values, forMs } = request
+      const { target, values, forMs, seen, keepsExpiry = false } = request
       requireText('target', target, 512)
       requireObject(`values of ${target}`, values)
+      requireBoolean('keepsExpiry', keepsExpiry)
+      if (seen !== undefined) requireObject('seen', seen)
       const detail = describe(values, forMs)
       return logged({ user, action: 'rules/set', name: target, detail }, (rules) =>
-        rules.set(target, values, { forMs, by: user?.trim() || unnamedUser }),
+        rules.set(
+          target,
+          values,
+          { forMs, by: user?.trim() || unnamedUser },
+          { seen, keepsExpiry },
+        ),
       )
     },
     async unset(request, user) {
       requireObject('the rule', request, ['target'])
-      const { target, names } = request
+      const { target, names, seen } = request
       requireText('target', target, 512)
+      if (seen !== undefined) requireObject('seen', seen)
       const detail = Array.isArray(names)
         ? names.filter(isPlain).join(' ').slice(0, 200)
         : undefined
       return logged({ user, action: 'rules/unset', name: target, detail }, (rules) =>
-        rules.unset(target, { names, by: user?.trim() || unnamedUser }),
+        rules.unset(target, { names, by: user?.trim() || unnamedUser }, { seen }),
       )
     },
   }

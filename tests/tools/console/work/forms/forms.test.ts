@@ -166,7 +166,10 @@ test('creates a schedule whose jobs have the version of the workers', async ({ n
   expect(times.map((atMs) => new Date(atMs).getUTCHours())).toEqual([23, 23, 23, 23, 23])
   expect((await preview({ cron: '0 25 * * *', timeZone: 'UTC' })).refusal.field).toBe('cron')
   expect((await preview({ cron: '0 8 * * *', timeZone: 'Mars' })).refusal.field).toBe('timeZone')
-  expect((await preview({ everyMs: 5 })).refusal.field).toBe('everyMs')
+  expect((await preview({ everyMs: 5 })).refusal).toEqual({
+    field: 'everyMs',
+    message: 'the interval must be from 0.1 seconds to 36500 days',
+  })
 
   const fields = {
     ...(await forms.form(request)).values,
