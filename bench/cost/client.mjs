@@ -49,7 +49,13 @@ async function runSlice() {
   let bytes = getHeapStatistics().used_heap_size - heapBefore
   for (const { beforeGC, afterGC } of collections.stop().statistics)
     bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
-  return { operations: callers * waves, clientUs, bytes, roundTrips }
+  return {
+    operations: callers * waves,
+    clientUs,
+    bytes,
+    roundTrips,
+    residentBytes: process.memoryUsage.rss(),
+  }
 }
 
 process.on('message', async () => process.send(await runSlice()))

@@ -82,6 +82,7 @@ async function runRound(name) {
       'server, µs': each('serverUs'),
       'allocated, kB': each('bytes') / 1_000,
       'round trips': each('roundTrips'),
+      'resident, MB': median(all.map(({ residentBytes }) => residentBytes)) / 1e6,
     }
   })
 }

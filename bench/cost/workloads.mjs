@@ -2,6 +2,8 @@
  * The workloads of `run.mjs`. Each runs in waves: `callers` operations begin together, and the next wave waits until they have ended. The size
  * of a batch therefore does not depend on the speed of the machine. `open` gets a node and the loader of its build, and returns the operation.
  */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { names, nextJob, retainedMax, seededRandom } from '../realistic/workload.mjs'
 
@@ -78,6 +80,18 @@ async function rpcCalls(node, load) {
   return (id) => echoes.echo({ id, body })
 }
 
+/** The server is in the same process. */
+async function upstreamCalls(node, load) {
+  const server = createServer((_, response) => response.end(body)).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const endpoints = [`127.0.0.1:${server.address().port}`]
+  const { fetch } = (await load('services')).upstream(node, 'stock', {
+    endpoints,
+    timeoutMs: 60_000,
+  })
+  return async () => (await fetch('/stock')).text()
+}
+
 /** `waves` make one slice, of about 20 ms. */
 // biome-ignore format: one workload on each line
 export const workloads = {
@@ -94,4 +108,5 @@ export const workloads = {
   'lock cycles, 64 at once, Redis': { callers: 64, waves: 10, open: lockCycles },
   'sagas, Postgres': { callers: 64, waves: 1, open: sagas },
   'RPC calls, Redis': { callers: 64, waves: 10, open: rpcCalls },
+  'upstream calls, Redis': { callers: 64, waves: 1, open: upstreamCalls },
 }
