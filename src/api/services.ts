@@ -31,6 +31,10 @@ export type {
   EndpointsFrom,
 } from '../features/services/discovery/discovery.ts'
 export { discovery } from '../features/services/discovery/discovery.ts'
+export type {
+  ListEndpoints,
+  ListedEndpoint,
+} from '../features/services/discovery/listed-endpoints.ts'
 export type { RegistrationOptions } from '../features/services/discovery/registration.ts'
 export { registration } from '../features/services/discovery/registration.ts'
 export { dns } from '../features/services/dns/dns-endpoints.ts'

@@ -63,6 +63,11 @@ export const services: Section = {
   splitUnknown: warn(
     '{service}: the traffic split cannot be read[: {error}]; the last known split stays in use',
   ),
+  endpointInvalid: warn('{service}: an entry that from has listed is left out[: {error}]'),
+  endpointListEmpty: warn('{service}: from lists no endpoints, so calls fail'),
+  endpointListingFailed: warn(
+    '{service}: from failed to list the endpoints[: {error}]; calls go to the endpoints last known',
+  ),
   nameHasNoRecords: warn(
     '{service}: DNS has no records for {name}, so there are no endpoints; the name must be fully qualified, because search domains are not tried',
   ),

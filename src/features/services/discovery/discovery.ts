@@ -19,6 +19,7 @@ import {
 import { untilAborted } from '../../../core/runtime/lifecycle/until-aborted.ts'
 import type { Endpoint, EndpointSource } from '../endpoint.ts'
 import type { FollowedEndpoints } from './followed-endpoints.ts'
+import { followList, type ListEndpoints } from './listed-endpoints.ts'
 import { requireSegment } from './service-entry.ts'
 import { serviceView } from './service-view.ts'
 
@@ -37,10 +38,10 @@ export interface EndpointsFrom {
 
 export interface DiscoveryOptions {
   /**
-   * Takes the endpoints from `dns(name)`.
+   * Takes the endpoints from `dns(name)`, or from a function that lists them.
    * @defaultValue the registry
    */
-  readonly from?: EndpointsFrom
+  readonly from?: EndpointsFrom | ListEndpoints
   /**
    * A file that caches the registry's list, so that the process can start while the registry is unavailable.
    * @defaultValue no file
@@ -80,12 +81,7 @@ export function discovery(
   requireOptions(`options of the discovery of "${name}"`, options)
   const { from, file, namespace = node.namespace } = options
   if (file !== undefined) requireText(`file of the discovery of "${name}"`, file, 4_096)
-  if (from !== undefined && typeof from?.follow !== 'function') {
-    const shown = shownValue(from)
-    throw new InvalidArgumentError(
-      `from of the discovery of "${name}" is ${shown}; expected dns(…)`,
-    )
-  }
+  requireFrom(`of the discovery of "${name}"`, from)
   requireText(`namespace of the discovery of "${name}"`, namespace, 100)
   checkOptionNames(node, `the discovery of "${name}"`, options, names)
   if (namespace === node.namespace)
@@ -99,6 +95,20 @@ export function discovery(
   const byService = foreignParts.get(node) ?? new Map<string, Set<string>>()
   foreignParts.set(node, byService.set(name, new Set(byService.get(name)).add(partName)))
   return node.part('discovery', partName, options, () => discoveryPart(node, name, options))
+}
+
+/** @throws {InvalidArgumentError} */
+export function requireFrom(subject: string, from: DiscoveryOptions['from']): void {
+  if (from === undefined || typeof from === 'function') return
+  if (typeof from?.follow === 'function') return
+  throw new InvalidArgumentError(
+    `from ${subject} is ${shownValue(from)}; expected dns(…), or a function that lists endpoints`,
+  )
+}
+
+function sourceOf(from: DiscoveryOptions['from']): EndpointsFrom | undefined {
+  if (typeof from !== 'function') return from
+  return { from: 'the list of its function', follow: (node, name) => followList(node, name, from) }
 }
 
 /**
@@ -134,11 +144,9 @@ function lazyRegistry(node: HoldfastNode, namespace: string): Pick<Registry, 'wa
   }
 }
 
-function discoveryPart(
-  node: HoldfastNode,
-  name: string,
-  { from, file, namespace = node.namespace }: DiscoveryOptions,
-): Discovery {
+function discoveryPart(node: HoldfastNode, name: string, options: DiscoveryOptions): Discovery {
+  const { file, namespace = node.namespace } = options
+  const from = sourceOf(options.from)
   const foreignNamespace = namespace === node.namespace ? undefined : namespace
   const engine = node.engineOf?.('registry') ?? 'the default SQLite file'
   const part = observedPart<readonly Endpoint[], StateSource<readonly Endpoint[]> & EndpointSource>(

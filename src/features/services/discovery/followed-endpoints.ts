@@ -1,5 +1,5 @@
 /**
- * Followed endpoints: a list that is kept up to date from somewhere, be it the registry or DNS.
+ * Followed endpoints: a list that is kept up to date from somewhere, be it the registry, DNS or a function.
  */
 import type { EndpointSource } from '../endpoint.ts'
 

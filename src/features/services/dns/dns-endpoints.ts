@@ -3,24 +3,15 @@
  * unreachable. NXDOMAIN empties the list, and a failed lookup leaves it unchanged.
  */
 
-import { ClosedError, InvalidArgumentError } from '../../../core/errors/errors.ts'
+import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireText } from '../../../core/options/arguments.ts'
 import type { HoldfastNode } from '../../../core/ports/node.ts'
-import { backoffMs, withJitterMs } from '../../../core/runtime/backoff.ts'
 import { isDnsName } from '../../../core/runtime/dns/name-resolver.ts'
-import { trackOutage } from '../../../core/runtime/lifecycle/outage.ts'
 import type { Network, ServiceRecord } from '../../../core/runtime/network.ts'
-import { notifier } from '../../../core/runtime/notifier.ts'
-import { sleep } from '../../../core/runtime/sleep.ts'
 import type { EndpointsFrom } from '../discovery/discovery.ts'
-import { endpointList } from '../discovery/endpoint-list.ts'
 import type { FollowedEndpoints } from '../discovery/followed-endpoints.ts'
+import { type LookupResult, lookupTimeoutMs, pollEndpoints } from '../discovery/polled-endpoints.ts'
 import { type Endpoint, endpointAt } from '../endpoint.ts'
-
-const timeoutMs = 5_000
-/** The least time between lookups, however short the TTL and however many calls fail. */
-const lookupGapMs = 1_000
-const retryBackoff = { baseMs: 1_000, capMs: 30_000, jitter: 'equal' } as const
 
 /**
  * Takes endpoints from DNS, for the `from` option of `discovery`. If a lookup fails, the last list stays in use.
@@ -53,83 +44,12 @@ interface DnsName {
 interface DnsSource extends EndpointsFrom, DnsName {}
 
 function follow(this: DnsSource, node: HoldfastNode, service: string): FollowedEndpoints {
-  return followName(node, service, this)
-}
-
-function followName(node: HoldfastNode, service: string, name: DnsName): FollowedEndpoints {
-  const { runtime, observer } = node
-  const { timers, random, tasks } = runtime
-  const closing = new AbortController()
-  const lookups = trackOutage(node, {
-    task: `the lookup of ${name.host}`,
-    fields: { service, name: name.host },
-    failedEvent: 'nameUnresolved',
-    signal: closing.signal,
+  const fields = { service, name: this.host }
+  return pollEndpoints(node, service, {
+    outage: { task: `the lookup of ${this.host}`, fields, failedEvent: 'nameUnresolved' },
+    lookUp: (signal) => lookUp(node.runtime.network, this, signal),
+    onEmpty: () => node.observer.event('nameHasNoRecords', fields),
   })
-  const list = endpointList()
-  const rechecks = notifier(timers)
-  let wasEmpty = false
-
-  /** @returns the delay before the next lookup. */
-  async function refresh(failures: number): Promise<{ readonly waitMs: number; failed: boolean }> {
-    try {
-      const { endpoints, ttlMs } = await lookUp(runtime.network, name, closing.signal)
-      if (closing.signal.aborted) return { waitMs: 0, failed: false }
-      const diff = list.replace(endpoints)
-      if (diff !== undefined) {
-        observer.event('endpointsChanged', { service, count: endpoints.length })
-      }
-      if (endpoints.length === 0 && !wasEmpty)
-        observer.event('nameHasNoRecords', { service, name: name.host })
-      wasEmpty = endpoints.length === 0
-      list.settle()
-      lookups.recovered()
-      return { waitMs: withJitterMs(ttlMs, 0.1, random, 'dns-endpoints'), failed: false }
-    } catch (error) {
-      lookups.failed(error)
-      const waitMs = backoffMs(retryBackoff, random, 'dns-endpoints', failures + 1)
-      return { waitMs, failed: true }
-    }
-  }
-
-  async function follow(): Promise<void> {
-    const { signal } = closing
-    for (let failures = 0; !signal.aborted; ) {
-      rechecks.clear()
-      const { waitMs, failed } = await refresh(failures)
-      failures = failed ? failures + 1 : 0
-      await sleep(timers, lookupGapMs, { signal, background: true }).catch(() => {})
-      await rechecks.wait({
-        timeoutMs: Math.max(0, waitMs - lookupGapMs),
-        signal,
-        background: true,
-      })
-    }
-  }
-
-  const done = new Promise<void>((resolve) => {
-    tasks.spawn(`dns/${service}`, () => follow().finally(resolve))
-  })
-
-  return {
-    endpoints: list.endpoints,
-    subscribe: list.subscribe,
-    ready: list.settled,
-    recheck: rechecks.notify,
-    close() {
-      if (!closing.signal.aborted) {
-        const reason = new ClosedError(`discovery of "${service}" was closed`)
-        closing.abort(reason)
-        list.close(reason)
-      }
-      return done
-    },
-  }
-}
-
-interface LookupResult {
-  readonly endpoints: readonly Endpoint[]
-  readonly ttlMs: number
 }
 
 async function lookUp(
@@ -137,7 +57,7 @@ async function lookUp(
   { host, port }: DnsName,
   signal: AbortSignal,
 ): Promise<LookupResult> {
-  const options = { timeoutMs, signal }
+  const options = { timeoutMs: lookupTimeoutMs, signal }
   if (port === undefined) {
     const { records, ttlMs } = await network.resolve(host, 'SRV', options)
     return { endpoints: preferredEndpoints(records), ttlMs }

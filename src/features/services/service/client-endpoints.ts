@@ -15,12 +15,22 @@ import { isReachable } from '../../../core/primitives/registration/advertised-ad
 import { subscribers } from '../../../core/runtime/notifier.ts'
 import type { Balancer } from '../balancing/balancer.ts'
 import { withWeightOverrides } from '../balancing/weight-overrides.ts'
-import { discovery, type Endpoints } from '../discovery/discovery.ts'
+import {
+  type DiscoveryOptions,
+  discovery,
+  type Endpoints,
+  requireFrom,
+} from '../discovery/discovery.ts'
 import { type Subset, subset } from '../discovery/subset.ts'
 import { type EndpointSource, endpointAt, fixedEndpoints } from '../endpoint.ts'
 import type { Prefer } from '../health/preference.ts'
 
 export interface PoolOptions {
+  /**
+   * In place of `endpoints`: takes them from `dns(name)`, or from a function that lists them.
+   * @defaultValue the registry
+   */
+  readonly from?: NonNullable<DiscoveryOptions['from']>
   /**
    * Narrows the choice to a zone or tag while such an endpoint is healthy.
    * @defaultValue none
@@ -63,11 +73,14 @@ export function requireBalancing(subject: string, options: BalancingOptions): vo
     const shown = shownValue(balancer)
     throw new InvalidArgumentError(`balancer ${subject} is ${shown}; expected powerOfTwo()`)
   }
+  requireFrom(subject, options.from)
+  if (options.from !== undefined && endpoints !== undefined)
+    throw new InvalidArgumentError(`from and endpoints ${subject} are both set; expected one`)
   if (Array.isArray(endpoints)) requireAddresses(subject, endpoints)
   else if (endpoints !== undefined && typeof (endpoints as Endpoints)?.watch !== 'function') {
     const shown = shownValue(endpoints)
     throw new InvalidArgumentError(
-      `endpoints ${subject} are ${shown}; expected discovery(…) or a list of host:port`,
+      `endpoints ${subject} are ${shown}; expected discovery(…) or a list of host:port. A function belongs in from`,
     )
   }
 }
@@ -79,6 +92,15 @@ function requireAddresses(subject: string, addresses: readonly unknown[]): void 
   if (wrong === undefined) return
   const shown = shownValue(wrong)
   throw new InvalidArgumentError(`one of the endpoints ${subject} is ${shown}; expected host:port`)
+}
+
+/** @returns `undefined` if the options name no source. */
+export function configuredEndpoints(
+  node: HoldfastNode,
+  name: string,
+  { from, endpoints }: BalancingOptions,
+): BalancingOptions['endpoints'] {
+  return from === undefined ? endpoints : discovery(node, name, { from })
 }
 
 export function isKeyed(balancer: Balancer | undefined): boolean {

@@ -36,6 +36,7 @@ import {
   type Service,
 } from '../rpc/service.ts'
 import {
+  configuredEndpoints,
   lazyEndpoints,
   requireBalancing,
   subsetSize,
@@ -51,6 +52,7 @@ const names = optionNames<ClientOptions>(
     attemptsMax: true,
     balancer: true,
     prefer: true,
+    from: true,
     endpoints: true,
     endpointsMax: true,
     interceptors: true,
@@ -221,7 +223,12 @@ function clientPart<P extends Procedures>(
       queues.close()
     },
   })
-  const source = lazyEndpoints(node, name, options.endpoints, lifecycle.signal)
+  const source = lazyEndpoints(
+    node,
+    name,
+    configuredEndpoints(node, name, options),
+    lifecycle.signal,
+  )
   const subset = withSubset(node, source, endpointsMax)
 
   const rpc = rpcClient(runtime, service, {

@@ -42,6 +42,7 @@ const names = optionNames<UpstreamOptions>(
   {
     timeoutMs: true,
     attemptsMax: true,
+    from: true,
     endpoints: true,
     endpointsMax: true,
     balancer: true,

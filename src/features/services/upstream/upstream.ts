@@ -19,7 +19,12 @@ import { requireSegment } from '../discovery/service-entry.ts'
 import { resultOfHttpStatus } from '../http/response-result.ts'
 import { requireHeaders } from '../rpc/request.ts'
 import { remainingMsOf } from '../rpc/signal-deadline.ts'
-import { lazyEndpoints, subsetSize, withSubset } from '../service/client-endpoints.ts'
+import {
+  configuredEndpoints,
+  lazyEndpoints,
+  subsetSize,
+  withSubset,
+} from '../service/client-endpoints.ts'
 import type { CallContext, CallScope } from './balanced-call.ts'
 import { balancedFetch, repeatsOf } from './balanced-fetch.ts'
 import { balancedRun, isAnswer } from './balanced-run.ts'
@@ -111,7 +116,7 @@ function upstreamPart(
     },
     close: async (reason) => (await http.settled())?.close(reason),
   })
-  const endpoints = options.endpoints ?? findDiscovery(node, service)
+  const endpoints = configuredEndpoints(node, service, options) ?? findDiscovery(node, service)
   const source = lazyEndpoints(node, service, endpoints, lifecycle.signal)
   const subset = withSubset(node, source, subsetSize('upstream', service, options))
   const limits = overridableLimits(node, service, options, lifecycle.signal)
