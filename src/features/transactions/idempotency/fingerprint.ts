@@ -6,7 +6,11 @@
 import { InvalidArgumentError } from '../../../core/errors/errors.ts'
 import { requireLength } from '../../../core/options/arguments.ts'
 import { sha256Hex } from '../../../core/runtime/sha256.ts'
-import { canonicalJson, storedCanonicalJson } from '../../../core/values/canonical-json.ts'
+import {
+  canonicalJson,
+  plainCanonicalJson,
+  storedCanonicalJson,
+} from '../../../core/values/canonical-json.ts'
 import { jsonForOthers } from '../../../core/values/json/encode.ts'
 import { isNestingError, requireDepth } from '../../../core/values/nesting.ts'
 
@@ -39,6 +43,12 @@ export async function computeFingerprint(
   request: unknown,
   { subject, scope }: FingerprintOptions,
 ): Promise<Fingerprint> {
+  const whole = plainCanonicalJson(request)
+  if (whole !== undefined) {
+    requireLength(subject, whole, lengthMax)
+    const exact = scope === undefined ? '' : exactHash(scope, whole, [])
+    return { request: sha256Hex(whole), exact }
+  }
   const plain = plainJson(subject, request)
   if (plain !== undefined) requireLength(subject, plain, lengthMax)
   const mayLose = plain === undefined || plain.includes('{}') || plain.includes('null')
@@ -49,9 +59,12 @@ export async function computeFingerprint(
   const text = storedCanonicalJson(subject, expanded)
   jsonForOthers(subject, expanded)
   const blobs = await Promise.all(walk.blobs)
-  const exact = walk.isLossy ? sha256Hex(JSON.stringify([scope, text, blobs])) : ''
+  const exact = walk.isLossy ? exactHash(scope, text, blobs) : ''
   return { request: plain === undefined ? exact : sha256Hex(plain), exact }
 }
+
+const exactHash = (scope: string | undefined, text: string, blobs: readonly string[]): string =>
+  sha256Hex(JSON.stringify([scope, text, blobs]))
 
 function plainJson(subject: string, request: unknown): string | undefined {
   try {
