@@ -8,7 +8,8 @@ import { errorMessage } from '../../../core/errors/describe-error.ts'
 import { OutcomeUnknownError } from '../../../core/errors/errors.ts'
 import { isOtherMessage } from '../../../core/ports/data/message-digest.ts'
 import type { Published, QueueMessage } from '../../../core/ports/queue-store.ts'
-import type { RecordStore } from '../../../core/ports/record-store.ts'
+import type { RecordStore, RecordWrite } from '../../../core/ports/record-store.ts'
+import { orderByKey } from '../../../core/runtime/lifecycle/calls/key-order.ts'
 import type { Runtime } from '../../../core/runtime/runtime.ts'
 import { sleep } from '../../../core/runtime/sleep.ts'
 import { createTombstones } from './tombstones.ts'
@@ -67,39 +68,68 @@ const space = 'queue-ids'
 const storingMsMax = 2_000
 const pollMs = 20
 const droppedMax = 50
+/** More than a process usually has in flight. An entry that is not remembered costs a read. */
+const rememberedMax = 1_000
+
+interface KnownEntry {
+  readonly entry: DedupEntry
+  readonly version: bigint
+}
+
+type Change = (entry: DedupEntry) => DedupEntry | 'gone' | undefined
 
 export function createDedupRecords(records: RecordStore, { clock, timers }: Runtime): DedupRecords {
   const cancelled = createTombstones(records)
-  /** A compare-and-set loop. If `change` returns `undefined`, nothing is written. */
-  async function update(
-    key: string,
-    change: (entry: DedupEntry) => DedupEntry | 'gone' | undefined,
-  ): Promise<boolean> {
+  /** What this process has written last. It may be outdated, which only its next write can tell. */
+  const remembered = new Map<string, KnownEntry>()
+  /** The confirmation of a publish and the delivery arrive together, and their writes would conflict. */
+  const inOrder = orderByKey()
+
+  function remember(key: string, known: KnownEntry): void {
+    remembered.set(key, known)
+    if (remembered.size > rememberedMax) remembered.delete(remembered.keys().next().value as string)
+  }
+
+  async function read(key: string): Promise<KnownEntry | undefined> {
+    const record = await records.get(space, key)
+    return record && { entry: JSON.parse(record.value) as DedupEntry, version: record.version }
+  }
+
+  /** @returns `false` on a conflict. */
+  async function replace(key: string, expected: bigint, entry: DedupEntry | 'gone') {
+    remembered.delete(key)
+    const fields = entry === 'gone' ? { expiresInMs: 0 } : { value: JSON.stringify(entry) }
+    const version = await records.put({ space, key, expected, ...fields })
+    if (version !== undefined && entry !== 'gone') remember(key, { entry, version })
+    return version !== undefined
+  }
+
+  /** A compare-and-set loop. If `change` returns `undefined` for the current entry, nothing is written. */
+  async function compareAndSet(key: string, change: Change): Promise<boolean> {
+    const last = remembered.get(key)
+    const guess = last && change(last.entry)
+    if (last && guess && (await replace(key, last.version, guess))) return true
     for (;;) {
-      const record = await records.get(space, key)
-      const updated = record && change(JSON.parse(record.value) as DedupEntry)
-      if (record === undefined || updated === undefined) return false
-      const fields = updated === 'gone' ? { expiresInMs: 0 } : { value: JSON.stringify(updated) }
-      const version = await records.put({ space, key, expected: record.version, ...fields })
-      if (version !== undefined) return true
+      const current = await read(key)
+      const updated = current && change(current.entry)
+      if (current === undefined || updated === undefined) return false
+      if (await replace(key, current.version, updated)) return true
     }
   }
-  /** Changes the state if it is one of `from` and this copy is a candidate. */
-  const transition = (
-    key: string,
-    copy: string,
-    from: readonly DedupEntry['state'][],
-    state: DedupEntry['state'],
-  ): Promise<boolean> =>
-    update(key, (entry) =>
-      entry.copies.includes(copy) && from.includes(entry.state) ? { ...entry, state } : undefined,
-    )
+
+  const update = (key: string, change: Change) => inOrder(key, () => compareAndSet(key, change))
+
+  /** @returns `false` on a conflict. */
+  async function writeClaim(write: Omit<RecordWrite, 'value'>, entry: DedupEntry) {
+    const version = await records.put({ ...write, value: JSON.stringify(entry) })
+    if (version !== undefined) remember(write.key, { entry, version })
+    return version !== undefined
+  }
 
   /** Verifies that the entry still exists afterwards, so that an arriving copy always finds the entry or its tombstone. */
   async function writeTombstones(key: string, { copies, keptMs = 0 }: DedupEntry): Promise<void> {
     await Promise.all(copies.map((copy) => cancelled.add(`${key}:${copy}`, keptMs)))
-    const record = await records.get(space, key)
-    const entry = record && (JSON.parse(record.value) as DedupEntry)
+    const entry = (await read(key))?.entry
     const trackedCopies = entry ? [...entry.copies, ...entry.dropped] : []
     if (!copies.every((copy) => trackedCopies.includes(copy)))
       throw new Error('the deduplication record of the message expired while it was being sent')
@@ -108,15 +138,15 @@ export function createDedupRecords(records: RecordStore, { clock, timers }: Runt
   return {
     async claim(key, copy, { once, digest, expiresInMs }) {
       const write = { space, key, expiresInMs }
-      const first = JSON.stringify({ ...withNewCopy(undefined, copy), keptMs: expiresInMs, digest })
-      if (await records.put({ ...write, expected: 'absent', value: first })) return 'claimed'
+      const first = { ...withNewCopy(undefined, copy), keptMs: expiresInMs, digest }
+      if (await writeClaim({ ...write, expected: 'absent' }, first)) return 'claimed'
       let lastVersion: bigint | undefined
       let sinceMs = clock.monotonicMs()
       for (;;) {
-        const record = await records.get(space, key)
+        const record = await read(key)
         if (record?.version !== lastVersion) sinceMs = clock.monotonicMs()
         lastVersion = record?.version
-        const entry = record && (JSON.parse(record.value) as DedupEntry)
+        const entry = record?.entry
         if (entry?.state === 'storing' && clock.monotonicMs() - sinceMs < storingMsMax) {
           await sleep(timers, pollMs)
           continue
@@ -126,16 +156,21 @@ export function createDedupRecords(records: RecordStore, { clock, timers }: Runt
         if (isInUse && isOtherMessage(entry?.digest, digest)) return 'reused'
         if (entry !== undefined && isDuplicate(entry, once)) return 'duplicate'
         const keptMs = Math.max(expiresInMs, entry?.keptMs ?? 0)
-        const value = JSON.stringify({ ...withNewCopy(entry, copy), keptMs, digest })
-        if (await records.put({ ...write, expected: record?.version ?? 'absent', value }))
+        const next = { ...withNewCopy(entry, copy), keptMs, digest }
+        if (await writeClaim({ ...write, expected: record?.version ?? 'absent' }, next))
           return 'claimed'
       }
     },
     async markStored(key, copy) {
-      await transition(key, copy, ['storing', 'unknown'], 'waiting')
+      await inOrder(key, async () => {
+        // A consumer of this process was faster. The copy never returns to an earlier state.
+        const { state, copies } = remembered.get(key)?.entry ?? {}
+        if (state === 'taken' && copies?.includes(copy)) return
+        await compareAndSet(key, transition(copy, ['storing', 'unknown'], 'waiting'))
+      })
     },
     async markUnknown(key, copy) {
-      await transition(key, copy, ['storing'], 'unknown')
+      await update(key, transition(copy, ['storing'], 'unknown'))
     },
     async markNotStored(key, copy) {
       await update(key, (entry) => {
@@ -165,7 +200,7 @@ export function createDedupRecords(records: RecordStore, { clock, timers }: Runt
       return isFirst || (!(await cancelled.checkOnArrival(`${key}:${copy}`)) && isAdmitted)
     },
     async markRequeued(key, copy) {
-      await transition(key, copy, ['taken'], 'waiting')
+      await update(key, transition(copy, ['taken'], 'waiting'))
     },
     async cancel(key) {
       let last: DedupEntry | undefined
@@ -186,11 +221,20 @@ export function createDedupRecords(records: RecordStore, { clock, timers }: Runt
       return true
     },
     async cancelledAgoMs(key) {
-      const record = await records.get(space, key)
-      const atMs = record && (JSON.parse(record.value) as DedupEntry).cancelledAtMs
+      const atMs = (await read(key))?.entry.cancelledAtMs
       return atMs === undefined ? undefined : Math.max(0, clock.wallMs() - atMs)
     },
   }
+}
+
+/** Changes the state if it is one of `from` and this copy is a candidate. */
+function transition(
+  copy: string,
+  from: readonly DedupEntry['state'][],
+  state: DedupEntry['state'],
+): Change {
+  return (entry) =>
+    entry.copies.includes(copy) && from.includes(entry.state) ? { ...entry, state } : undefined
 }
 
 const keepNewest = (copies: readonly string[]): readonly string[] => copies.slice(-droppedMax)

@@ -237,3 +237,33 @@ test(
     expect(got).toEqual([])
   }),
 )
+
+test('a message with an id that its sender also consumes takes no read and no conflict', () =>
+  inVirtualTime(async (_world, runtime) => {
+    const context = { runtime, namespace: 'test', observer: silentObserver }
+    const stores = await sqlite('/composed.db').open(context)
+    const wasted: string[] = []
+    const records: typeof stores.records = {
+      ...stores.records,
+      get(space, key) {
+        wasted.push('read')
+        return stores.records.get(space, key)
+      },
+      async put(write) {
+        const version = await stores.records.put(write)
+        if (version === undefined) wasted.push('conflict')
+        return version
+      },
+    }
+    const store = composedQueues(broker(stores.queues, 60_000), records, runtime)
+    await store.declare('orders', {})
+    const got: Delivery[] = []
+    const receiver = { delivered: (one: Delivery) => void got.push(one), lost() {} }
+    const source = store.receive('orders', { inFlightMax: 10, ttlMs: 20_000 }, receiver)
+    await store.publish('orders', { id: 'a', body: '1', once: 'remembered' })
+    await sleep(runtime.timers, 2_000)
+    expect([got.length, wasted]).toEqual([1, []])
+    await source.settle(got[0]?.receipt ?? '', { outcome: 'done' })
+    await source.stop()
+    await stores.close()
+  }))
