@@ -100,11 +100,11 @@ const plainClients = {
     }
   },
   async sqlite(path) {
-    const database = new (await import('better-sqlite3')).default(`${path}.plain`)
+    const database = new (await import('@photostructure/sqlite')).DatabaseSync(`${path}.plain`)
     database.exec(`pragma journal_mode = wal; pragma synchronous = normal;
       create table plain (id text primary key, body text, total integer)`)
     const upsert = 'on conflict (id) do update set'
-    const read = database.prepare('select body from plain where id = ?').pluck()
+    const read = database.prepare('select body from plain where id = ?')
     const write = database.prepare(
       `insert into plain values (?, ?, 0) ${upsert} body = excluded.body`,
     )
@@ -112,7 +112,7 @@ const plainClients = {
       `insert into plain values (?, '', 1) ${upsert} total = total + 1 returning total`,
     )
     return {
-      read: async (key) => read.get(key),
+      read: async (key) => read.get(key).body,
       write: async (key, text) => write.run(key, text),
       increment: async (key) => increment.get(key),
     }

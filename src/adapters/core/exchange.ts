@@ -2,6 +2,7 @@
  * The HTTP exchange as middleware sees it in any framework. Each middleware is written once, as a step over this interface,
  * and each adapter implements the interface for its framework.
  */
+import type { Joined, Transaction } from '../../core/ports/transaction.ts'
 import { anySignal } from '../../core/runtime/lifecycle/shared-signal.ts'
 import type { Problem } from '../../features/services/http/problem.ts'
 import type { Peer } from './client-address.ts'
@@ -48,8 +49,24 @@ export interface RequestValues<Data = unknown> {
   signal: AbortSignal
   /** `idempotent`: a hash of the owner and the key, 32 hex digits. It is the same for every retry of the request. */
   requestId: string
+  /**
+   * `idempotent`: stores a JSON response in the transaction of the effect, so the effect commits at most once, even across
+   * crashes. Call it last in the transaction, and then send the same response. If it throws, let the transaction roll back.
+   * @returns `body`.
+   */
+  keep<Tx extends Transaction, Body>(tx: Tx, body: Body, options?: KeepOptions): Joined<Tx, Body>
   /** `withSession`. */
   session: RequestSession<Data>
+}
+
+export interface KeepOptions {
+  /**
+   * 200 to 499.
+   * @defaultValue 200
+   */
+  readonly status?: number
+  /** Such as `location`. Cookies are not stored. */
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 export interface ExchangeState extends Partial<RequestValues> {

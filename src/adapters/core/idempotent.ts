@@ -5,7 +5,12 @@
  * A server error is stored too, because the handler may have had an effect. After a crash, it runs again with the same `requestId`.
  */
 
-import { isHoldfastError, OutcomeUnknownError } from '../../core/errors/errors.ts'
+import {
+  InvalidArgumentError,
+  isHoldfastError,
+  KeyReusedError,
+  OutcomeUnknownError,
+} from '../../core/errors/errors.ts'
 import {
   requireBoolean,
   requireFunction,
@@ -14,8 +19,10 @@ import {
   requireText,
 } from '../../core/options/arguments.ts'
 import { optionNames } from '../../core/options/option-names.ts'
+import type { Joined, Transaction } from '../../core/ports/transaction.ts'
 import { anySignal } from '../../core/runtime/lifecycle/shared-signal.ts'
 import type { Codec } from '../../core/values/codec.ts'
+import { jsonForOthers } from '../../core/values/json/encode.ts'
 import { depthMax } from '../../core/values/nesting.ts'
 import { problem } from '../../features/services/http/problem.ts'
 import {
@@ -32,7 +39,9 @@ import {
   bodyBytesMax,
   type Exchange,
   jsonReply,
+  type KeepOptions,
   type Reply,
+  type RequestValues,
   raceTimeout,
   type Step,
   safeMethods,
@@ -186,8 +195,8 @@ export function idempotentStep<Request>(
       if (found === undefined) return run(id, work)
       if ('response' in found) return run(id, async () => found.response as StoredReply)
       // The handler must get the `requestId` that it had.
-      return run(id, ({ signal, attempt }) =>
-        work({ signal, attempt: attempt + found.failedAttempts, requestId: unscopedId }),
+      return run(id, ({ signal, attempt, keep }) =>
+        work({ signal, keep, attempt: attempt + found.failedAttempts, requestId: unscopedId }),
       )
     }
     return { id, user, isAnonymous, sender, run: runAfterUnscoped }
@@ -222,6 +231,10 @@ interface KeyedRequest {
 /** The handler's response, once it has run. */
 interface Handled {
   reply?: Reply
+  /** The status that it has passed to `keep`. */
+  keptStatus?: number
+  /** `keep` has failed, because the request began under another caller. */
+  isOtherCaller?: boolean
 }
 
 async function runOnce(
@@ -230,16 +243,21 @@ async function runOnce(
   { id, sender, holdMaxMs, isFinal }: KeyedRequest,
   handled: Handled,
 ): Promise<Reply> {
-  async function work({ signal, attempt, requestId = id }: Attempt): Promise<StoredReply> {
+  async function work({ signal, attempt, keep, requestId = id }: Attempt): Promise<StoredReply> {
     exchange.state.isRetry = attempt > 1
     exchange.state.requestId = requestId
+    exchange.state.keep = replyKeeper(keep, sender, handled)
     if (exchange.state.hasResponded) throw new OutcomeUnknownError('the deadline has passed')
     // The handler would fail at once, and its error would be stored.
     if (handled.reply === undefined) exchange.state.signal?.throwIfAborted()
     // An attempt that lost its key may get it back. The handler does not run again for that.
     handled.reply ??= await captureReply(exchange, signal, holdMaxMs)
-    if (isFinal(handled.reply)) return toStoredReply(handled.reply, sender)
-    throw new OutcomeUnknownError(`the handler answered ${handled.reply.status}`)
+    if (handled.isOtherCaller) handled.reply = otherCaller
+    // After another status than the kept one, only the database knows whether the transaction has committed. A retry looks there.
+    const { status } = handled.reply
+    const isSettled = !handled.isOtherCaller && status === (handled.keptStatus ?? status)
+    if (isSettled && isFinal(handled.reply)) return toStoredReply(handled.reply, sender)
+    throw new OutcomeUnknownError(`the handler answered ${status}`)
   }
   try {
     const result = await run(id, work)
@@ -259,6 +277,41 @@ async function runOnce(
       'id-reused',
       'This Idempotency-Key was already used for a different request.',
     )
+  }
+}
+
+function replyKeeper(
+  keep: Attempt['keep'],
+  sender: string | undefined,
+  handled: Handled,
+): RequestValues['keep'] {
+  return <Tx extends Transaction, Body>(tx: Tx, body: Body, options?: KeepOptions) => {
+    requireOptions('options of keep', options)
+    const { status = 200, headers = {} } = options ?? {}
+    requireInteger('status of keep', status, 200, 499)
+    if (keep === undefined) {
+      handled.isOtherCaller = true
+      throw new KeyReusedError(
+        'this request began in another session or with another token; roll back',
+      )
+    }
+    const text = jsonForOthers('the body of keep', body)
+    const named = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value])
+    const type = text === undefined ? {} : { 'content-type': 'application/json' }
+    const reply = {
+      status,
+      headers: { ...type, ...Object.fromEntries(named) },
+      body: Buffer.from(text ?? ''),
+    }
+    const stored = toStoredReply(reply, sender)
+    if (stored.status !== status) {
+      throw new InvalidArgumentError(
+        `the body of keep has ${reply.body.length} bytes; expected at most about 48,000`,
+      )
+    }
+    handled.keptStatus = status
+    const kept: unknown = keep(tx, stored)
+    return (kept instanceof Promise ? kept.then(() => body) : body) as Joined<Tx, Body>
   }
 }
 

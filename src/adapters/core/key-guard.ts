@@ -1,10 +1,19 @@
 /**
  * Recognises a retry whose caller has changed, as when another request has created or ended the session. Each request also
  * claims an id that no caller is part of. Only another known user may then run the same request with the same key.
+ *
+ * A request takes three round trips: this claim, that of the caller's id, and both responses together. The claims cannot be
+ * concurrent, because a record under the caller's id lets its retries pass this guard.
  */
 import { OutcomeUnknownError } from '../../core/errors/errors.ts'
 import { randomUuid } from '../../features/services/http/caller.ts'
-import { hasId, type Idempotency } from '../../features/transactions/idempotency/idempotency.ts'
+import {
+  hasId,
+  type Idempotency,
+  type IdempotentAttempt,
+  type IdempotentRunOptions,
+  initialProgress,
+} from '../../features/transactions/idempotency/idempotency.ts'
 import type { Reply } from './exchange.ts'
 import { isReused, type KeyUser, storedId } from './key-scope.ts'
 
@@ -19,6 +28,8 @@ export interface Attempt {
   readonly signal: AbortSignal
   readonly attempt: number
   readonly requestId?: string
+  /** Absent if an attempt under another id may have kept a response, which this one would not find. */
+  readonly keep?: IdempotentAttempt['keep'] | undefined
 }
 
 type RunResult =
@@ -68,19 +79,32 @@ export function withKeyGuard(
 
   return async (id, work) => {
     let own: Promise<RunResult> | undefined
-    const guarded = idempotency.run(guardId, null, async ({ saved, save }) => {
-      const earlier = saved as FirstCaller | undefined
-      const first = earlier === undefined || isOtherUser(earlier) ? undefined : earlier
-      if (first === undefined) await save({ id, user })
-      else if (!isRandom && !(await isOwn(id, first)))
-        own ??= Promise.resolve({ status: 'other-caller' })
+    let onResponse: (result: RunResult) => void = () => {}
+    /** Resolves before the response is stored. */
+    const responded = new Promise<RunResult>((resolve) => {
+      onResponse = resolve
+    })
+
+    async function workAfter(first: FirstCaller | undefined, attempt: Attempt) {
       // After a crash or a server error, the handler must get the `requestId` that it had.
-      own ??= run(id, (attempt) =>
-        first === undefined || first.id === id || !isRandom
-          ? work(attempt)
-          : work({ signal: attempt.signal, attempt: attempt.attempt + 1, requestId: first.id }),
-      )
-      const result = await own.catch(async (error: unknown) => {
+      if (first !== undefined && first.id !== id && isRandom) {
+        return work({ signal: attempt.signal, attempt: attempt.attempt + 1, requestId: first.id })
+      }
+      const response = await work(attempt)
+      // The response of a later attempt may still lose to one that an earlier attempt has kept.
+      if (attempt.attempt === 1) onResponse({ status: 'executed', response })
+      return response
+    }
+
+    async function guardWork({ attempt, saved, save }: IdempotentAttempt): Promise<FirstCaller> {
+      const isNew = attempt === 1
+      const earlier = isNew ? undefined : (saved as FirstCaller | undefined)
+      const first = earlier === undefined || isOtherUser(earlier) ? undefined : earlier
+      if (first === undefined && !isNew) await save({ id, user })
+      const isStranger = first !== undefined && !isRandom && !(await isOwn(id, first))
+      if (isStranger) own ??= Promise.resolve({ status: 'other-caller' })
+      own ??= run(id, (ownAttempt) => workAfter(first, ownAttempt))
+      const result = await Promise.race([own, responded]).catch(async (error: unknown) => {
         // The client is expected to log in and retry.
         if (first === undefined && !isRandom && isUnauthorized()) await save(earlier)
         // The idempotency would store this error as the response.
@@ -91,7 +115,10 @@ export function withKeyGuard(
       const whole: FirstCaller = { id, user, response: result.response }
       const isShared = isRandom && isAnonymous && JSON.stringify(whole).length <= storedLengthMax
       return isShared ? whole : { id, user }
-    })
+    }
+
+    const options = { [initialProgress]: { id, user } } as IdempotentRunOptions
+    const guarded = idempotency.run(guardId, null, guardWork, options)
     const guard = await guarded.catch((error: unknown) => {
       if (own === undefined) throw error
     })

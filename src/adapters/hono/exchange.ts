@@ -87,7 +87,7 @@ function createHonoExchange(
 
   async function proceed(): Promise<void> {
     if (state.hasResponded) return
-    for (const name of ['signal', 'requestId', 'session'] as const) {
+    for (const name of ['signal', 'requestId', 'keep', 'session'] as const) {
       if (state[name] !== undefined) context.set(name, state[name])
     }
     await next()

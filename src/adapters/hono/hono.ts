@@ -70,7 +70,7 @@ export function clientAddress(context: Context, options?: ClientAddressOptions):
 export function idempotent(
   idempotency: Idempotency | Idempotency<Codec>,
   options?: IdempotentOptions<Context>,
-): Providing<'requestId' | 'signal'> {
+): Providing<'keep' | 'requestId' | 'signal'> {
   return toMiddleware(idempotentStep(idempotency, options))
 }
 

@@ -50,7 +50,7 @@ export function Idempotent<Request>(
 
 /** Injects a value of `request.holdfast` into a parameter of the handler. */
 export function RequestValue(name: keyof RequestValues): ParameterDecorator {
-  requireOneOf('name of the request value', name, ['signal', 'requestId', 'session'])
+  requireOneOf('name of the request value', name, ['signal', 'requestId', 'keep', 'session'])
   const read = (_: unknown, context: ExecutionContext): unknown =>
     context.switchToHttp().getRequest<NodeRequest>().holdfast?.[name]
   return load('@nestjs/common').createParamDecorator(read)()

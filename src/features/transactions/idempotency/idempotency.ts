@@ -37,7 +37,7 @@ import {
   keySpace,
 } from './idempotent-keys.ts'
 import type { KeyAttempt } from './key-attempt.ts'
-import { decodeResponse, isSameRequest, keyPrefixOf } from './key-record.ts'
+import { decodeResponse, encodeProgress, isSameRequest, keyPrefixOf } from './key-record.ts'
 import { limitAfterWork } from './limit-after-work.ts'
 import { conversionOf, type KeyTimes, keyTimes } from './operation-keys.ts'
 import { createResponseStore, type ResponseStore } from './response-store.ts'
@@ -136,6 +136,8 @@ export interface IdempotentRunOptions extends Waiting {
 
 /** For the middleware. An option of `run`: what a retry must have in common with the first request, besides the request itself. */
 export const requestScope: unique symbol = Symbol.for('holdfast.idempotency.scope')
+/** For the middleware. An option of `run`: the progress of a new id, which its claim stores without another write. */
+export const initialProgress: unique symbol = Symbol.for('holdfast.idempotency.progress')
 /** For the middleware: where an idempotency reports unknown options. */
 export const misuseContext: unique symbol = Symbol.for('holdfast.idempotency.context')
 /** The middleware's method that says whether a call has claimed an id. */
@@ -263,7 +265,10 @@ function createIdempotency(
     id: string,
     request: unknown,
     work: (attempt: IdempotentAttempt) => Promise<Response | Refusal>,
-    options?: IdempotentRunOptions & { readonly [requestScope]?: string },
+    options?: IdempotentRunOptions & {
+      readonly [requestScope]?: string
+      readonly [initialProgress]?: unknown
+    },
   ): Promise<IdempotentAnswer<Response>> {
     if (lifecycle.stopping.aborted) throw lifecycle.stopping.reason
     requireText('id', id, 255)
@@ -284,7 +289,8 @@ function createIdempotency(
       const stopSignal =
         waitMs === 0 ? signal : anySignal([lifecycle.stopping, signal].flatMap(toList))
       const key = keyOf(id)
-      const keyRequest = { ...fingerprint, waitMs, signal: stopSignal }
+      const saved = encodeProgress(key, options?.[initialProgress], values)
+      const keyRequest = { ...fingerprint, saved, waitMs, signal: stopSignal }
       return limitAfterWork(runtime, { subject: runSubject, signal }, work, (watched) =>
         opened.run<Response>(key, keyRequest, (attempt) =>
           observer.span(`run ${name}`, { attributes: { name, id } }, () =>

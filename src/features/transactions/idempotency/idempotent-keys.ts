@@ -86,6 +86,8 @@ export interface KeyRequest {
   /** The hash of the request. */
   readonly request: string
   readonly exact?: string | undefined
+  /** The progress with which a new key is created, in its stored form. */
+  readonly saved?: unknown
   /** How long to wait for the response of a concurrent attempt. */
   readonly waitMs: number
   readonly signal?: AbortSignal | undefined
@@ -236,7 +238,7 @@ export function createIdempotentKeys(
         exact,
         attempts: (before?.attempts ?? 0) + (isOwn ? 0 : 1),
         owner,
-        saved: before?.saved,
+        saved: before === undefined ? keyRequest.saved : before.saved,
         attemptId: before?.attemptId,
       }
       const sentMs = clock.monotonicMs()
