@@ -60,7 +60,7 @@ interface DedupEntry {
   /** Wall time. Absent in 0.2. */
   readonly cancelledAtMs?: number
   /** As in `QueueMessage`. */
-  readonly digest?: number
+  readonly digest?: number | undefined
 }
 
 const space = 'queue-ids'
